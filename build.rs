@@ -10,7 +10,9 @@ fn main() {
         return;
     }
     // Without git, or outside a checkout, there is no commit to name.
-    let Some(commit) = git(&["rev-parse", "--short=9", "HEAD"]) else { return };
+    let Some(commit) = git(&["rev-parse", "--short=9", "HEAD"]) else {
+        return;
+    };
     println!("cargo:rustc-env=FLOTILLA_COMMIT={commit}");
     if let Some(log) = git(&["rev-parse", "--git-path", "logs/HEAD"]) {
         println!("cargo:rerun-if-changed={log}");

@@ -31,20 +31,36 @@ fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
 /// Each command: its name, its declared options, and its clap command.
 fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
     vec![
-        ("runner", vec![runner::cli::Cli::OPTIONS], runner::cli::Cli::command()),
+        (
+            "runner",
+            vec![runner::cli::Cli::OPTIONS],
+            runner::cli::Cli::command(),
+        ),
         (
             "runner history",
             vec![runner::history_command::HistoryCommand::OPTIONS],
             runner::history_command::HistoryCommand::command(),
         ),
-        ("runner why", vec![runner::why::WhyCommand::OPTIONS], runner::why::WhyCommand::command()),
+        (
+            "runner why",
+            vec![runner::why::WhyCommand::OPTIONS],
+            runner::why::WhyCommand::command(),
+        ),
         (
             "runner worker",
             vec![runner::worker::WorkerCommand::OPTIONS],
             runner::worker::WorkerCommand::command(),
         ),
-        ("runner runs", runner::runs::DECLARED.to_vec(), runner::runs::command()),
-        ("runner diff", vec![runner::diff::Diff::OPTIONS], runner::diff::Diff::command()),
+        (
+            "runner runs",
+            runner::runs::DECLARED.to_vec(),
+            runner::runs::command(),
+        ),
+        (
+            "runner diff",
+            vec![runner::diff::Diff::OPTIONS],
+            runner::diff::Diff::command(),
+        ),
         (
             "peerd",
             vec![
@@ -77,7 +93,10 @@ fn ids(command: &Command) -> BTreeSet<String> {
 fn every_option_of_every_command_was_declared_with_a_class() {
     for (name, declared, command) in commands() {
         // Only files have tables.
-        let declared = declared.iter().flat_map(|items| all(items)).filter(|option| !option.rule.table);
+        let declared = declared
+            .iter()
+            .flat_map(|items| all(items))
+            .filter(|option| !option.rule.table);
         let declared: BTreeSet<String> = declared.map(|option| option.field.to_owned()).collect();
         assert_eq!(ids(&command), declared, "{name}");
     }
@@ -93,10 +112,22 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
     }
     for (class, command, fields) in [
         // The programs that run, directly or through a directory ...
-        (Class::Program, "runner", "shell shell_dir host command_prefix valgrind root test_root"),
-        (Class::Program, "runner", "outdir arch mode arch_and_mode gn buildbot"),
+        (
+            Class::Program,
+            "runner",
+            "shell shell_dir host command_prefix valgrind root test_root",
+        ),
+        (
+            Class::Program,
+            "runner",
+            "outdir arch mode arch_and_mode gn buildbot",
+        ),
         // ... and their arguments, environment and permissions, directly or through a file.
-        (Class::Program, "runner", "extra_flags expectations sancov_dir profile"),
+        (
+            Class::Program,
+            "runner",
+            "extra_flags expectations sancov_dir profile",
+        ),
         (Class::Program, "peerd", "set home allow_root"),
         (Class::Program, "peerd.toml", "env"),
         (Class::Secret, "runner", "env inputs launch remote"),
@@ -107,7 +138,11 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
         (Class::Harmless, "runner", "timeout"),
     ] {
         for field in fields.split(' ') {
-            assert_eq!(classes.get(&(command, field)), Some(&class), "{command}: {field}");
+            assert_eq!(
+                classes.get(&(command, field)),
+                Some(&class),
+                "{command}: {field}"
+            );
         }
     }
 }
@@ -116,12 +151,19 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
 fn spelled(arg: &Arg) -> String {
     let short = arg.get_short().map(|short| format!("-{short}"));
     let long = arg.get_long().map(|long| format!("--{long}"));
-    let mut text = [short, long].into_iter().flatten().collect::<Vec<_>>().join("/");
+    let mut text = [short, long]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join("/");
     if text.is_empty() {
         return arg.get_value_names().unwrap_or_default().join(" ");
     }
-    let values: Vec<String> =
-        arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
+    let values: Vec<String> = arg
+        .get_possible_values()
+        .iter()
+        .map(|value| value.get_name().to_owned())
+        .collect();
     let names = arg.get_value_names().unwrap_or_default().join(" ");
     if arg.get_action().takes_values() {
         match values.is_empty() || names.contains('|') {
@@ -149,8 +191,13 @@ fn table_of_options() -> String {
             None => rows.push((heading.to_owned(), vec![spelled])),
         }
     }
-    let rows = rows.iter().map(|(heading, options)| format!("| {heading} | `{}` |\n", options.join(" ")));
-    format!("| task | options |\n|---|---|\n{}", rows.collect::<String>())
+    let rows = rows
+        .iter()
+        .map(|(heading, options)| format!("| {heading} | `{}` |\n", options.join(" ")));
+    format!(
+        "| task | options |\n|---|---|\n{}",
+        rows.collect::<String>()
+    )
 }
 
 /// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.
@@ -158,7 +205,9 @@ fn part_agrees(file: &str, mark: &str, wanted: &str) {
     let start = format!("<!-- {mark} -->\n");
     let end = format!("<!-- /{mark} -->");
     agrees(file, |text| {
-        let (before, rest) = text.split_once(&start).expect("the file has the first mark");
+        let (before, rest) = text
+            .split_once(&start)
+            .expect("the file has the first mark");
         let (_, after) = rest.split_once(&end).expect("the file has the second mark");
         format!("{before}{start}{wanted}{end}{after}")
     });
@@ -171,7 +220,11 @@ fn the_readmes_table_has_every_option_that_help_has() {
 
 #[test]
 fn the_table_of_metrics_has_every_metric_of_a_scrape() {
-    part_agrees("docs/watching.md", "metrics", &peerd::web::table_of_metrics());
+    part_agrees(
+        "docs/watching.md",
+        "metrics",
+        &peerd::web::table_of_metrics(),
+    );
 }
 
 /// The JSON schema of the file that is read as `T`.
@@ -206,7 +259,9 @@ fn without_null(schema: &mut Value) {
                 object.remove("default");
             }
             for key in ["type", "anyOf"] {
-                let Some(Value::Array(all)) = object.get_mut(key) else { continue };
+                let Some(Value::Array(all)) = object.get_mut(key) else {
+                    continue;
+                };
                 all.retain(|one| !is_null(one));
                 if let [one] = &all[..] {
                     let one = one.clone();
@@ -231,8 +286,12 @@ fn without_null(schema: &mut Value) {
 
 #[test]
 fn the_schemas_are_those_of_the_types_that_read_the_files() {
-    agrees("conf/schemas/runner.schema.json", |_| schema::<runner::settings::Settings>("runner.toml"));
-    agrees("conf/schemas/peerd.schema.json", |_| schema::<peerd::config::Settings>("peerd.toml"));
+    agrees("conf/schemas/runner.schema.json", |_| {
+        schema::<runner::settings::Settings>("runner.toml")
+    });
+    agrees("conf/schemas/peerd.schema.json", |_| {
+        schema::<peerd::config::Settings>("peerd.toml")
+    });
 }
 
 #[test]
@@ -241,14 +300,26 @@ fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
     agrees("conf/schemas/events.schema.json", |_| text.clone());
     let schema: Value = serde_json::from_str(&text).unwrap();
     let row = |event: &Value| {
-        let form = schema.pointer(&event["$ref"].as_str().unwrap()[1..]).unwrap();
+        let form = schema
+            .pointer(&event["$ref"].as_str().unwrap()[1..])
+            .unwrap();
         let fields = form["properties"].as_object().into_iter().flatten();
         let fields: Vec<String> = fields.map(|(name, _)| format!("`{name}`")).collect();
         let [name, meaning] =
             [&event["properties"]["type"]["const"], &event["description"]].map(Value::as_str);
-        format!("| `{}` | {} | {} |\n", name.unwrap(), meaning.unwrap(), fields.join(" "))
+        format!(
+            "| `{}` | {} | {} |\n",
+            name.unwrap(),
+            meaning.unwrap(),
+            fields.join(" ")
+        )
     };
-    let rows: String = schema["oneOf"].as_array().unwrap().iter().map(row).collect();
+    let rows: String = schema["oneOf"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(row)
+        .collect();
     let start = "<!-- events -->\n";
     let end = "<!-- /events -->";
     agrees("docs/events.md", |text| {

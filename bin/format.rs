@@ -12,7 +12,11 @@ pub fn seconds(duration: Duration) -> String {
     match secs {
         secs if secs < 9.995 => format!("{secs:.2} s"),
         secs if secs < 59.95 => format!("{secs:.1} s"),
-        _ => format!("{} min {} s", duration.as_secs() / 60, duration.as_secs() % 60),
+        _ => format!(
+            "{} min {} s",
+            duration.as_secs() / 60,
+            duration.as_secs() % 60
+        ),
     }
 }
 
@@ -28,7 +32,11 @@ pub fn span(seconds: u64) -> String {
 
 /// `MM:SS`, as in V8's status lines.
 pub fn clock(duration: Duration) -> String {
-    format!("{:02}:{:02}", duration.as_secs() / 60, duration.as_secs() % 60)
+    format!(
+        "{:02}:{:02}",
+        duration.as_secs() / 60,
+        duration.as_secs() % 60
+    )
 }
 
 /// `2026-11-30 18:07:00`, in UTC.
@@ -38,7 +46,11 @@ pub fn time(at: impl Into<DateTime<Utc>>) -> String {
 
 /// Ends a text with a full stop, unless it has one or is a question.
 pub fn sentence(text: &str) -> String {
-    if text.ends_with(['.', '?']) { text.to_owned() } else { format!("{text}.") }
+    if text.ends_with(['.', '?']) {
+        text.to_owned()
+    } else {
+        format!("{text}.")
+    }
 }
 
 #[cfg(test)]
@@ -49,10 +61,16 @@ mod tests {
 
     #[test]
     fn sizes_and_durations_read_well() {
-        assert_eq!([980, 12_345, 4_000_000].map(bytes), ["980 bytes", "12.3 kB", "4.0 MB"]);
+        assert_eq!(
+            [980, 12_345, 4_000_000].map(bytes),
+            ["980 bytes", "12.3 kB", "4.0 MB"]
+        );
         let durations = [5, 12_340, 200_000].map(|millis| seconds(Duration::from_millis(millis)));
         assert_eq!(durations, ["0.01 s", "12.3 s", "3 min 20 s"]);
-        assert_eq!([59, 60, 3_661, 90_000].map(span), ["59 s", "1 min", "1 h 1 min", "1 d 1 h"]);
+        assert_eq!(
+            [59, 60, 3_661, 90_000].map(span),
+            ["59 s", "1 min", "1 h 1 min", "1 d 1 h"]
+        );
     }
 
     #[test]

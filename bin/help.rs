@@ -28,7 +28,10 @@ fn help_of_runner_why() {
 
 #[test]
 fn help_of_runner_peers_and_of_worker() {
-    let commands = [runner::commands::peers_command(), runner::worker::WorkerCommand::command()];
+    let commands = [
+        runner::commands::peers_command(),
+        runner::worker::WorkerCommand::command(),
+    ];
     assert_snapshot!(commands.map(help).join("\n----------\n\n"));
 }
 

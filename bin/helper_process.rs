@@ -41,7 +41,9 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
     let (first, rest) = words.split_first()?;
     match first.to_str()? {
         SHELL => Some(run_shell(rest)),
-        REAPER => Some(reaper::main(rest.first().and_then(|run| run.to_str()).unwrap_or(""))),
+        REAPER => Some(reaper::main(
+            rest.first().and_then(|run| run.to_str()).unwrap_or(""),
+        )),
         JOB_HOST => Some(job_host::main(rest)),
         preparation::OPTION => Some(preparation::main(rest)),
         _ => None,

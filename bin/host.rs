@@ -26,7 +26,10 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
     match port.map(str::parse) {
         None => Ok((host, None)),
         Some(Ok(port)) => Ok((host, Some(port))),
-        Some(Err(_)) => Err(format!("'{}' is not a port number", port.unwrap_or_default())),
+        Some(Err(_)) => Err(format!(
+            "'{}' is not a port number",
+            port.unwrap_or_default()
+        )),
     }
 }
 
@@ -62,7 +65,16 @@ mod tests {
         ] {
             assert_eq!(split(text), Ok((host, port)), "{text}");
         }
-        for text in ["", ":1", "build7:", "build7:http", "build7:70000", "[::1]9992x", "a b", "[::1"] {
+        for text in [
+            "",
+            ":1",
+            "build7:",
+            "build7:http",
+            "build7:70000",
+            "[::1]9992x",
+            "a b",
+            "[::1",
+        ] {
             assert!(split(text).is_err(), "{text}");
         }
     }
@@ -71,11 +83,20 @@ mod tests {
     fn an_address_needs_no_name_server_and_keeps_its_interface() {
         actix::System::new().block_on(async {
             let found = |text: &'static str| look_up(text, 9992);
-            assert_eq!(found("10.0.0.7").await.unwrap().to_string(), "10.0.0.7:9992");
-            assert_eq!(found("[fd91::2]:7").await.unwrap().to_string(), "[fd91::2]:7");
+            assert_eq!(
+                found("10.0.0.7").await.unwrap().to_string(),
+                "10.0.0.7:9992"
+            );
+            assert_eq!(
+                found("[fd91::2]:7").await.unwrap().to_string(),
+                "[fd91::2]:7"
+            );
             assert!(found("fe80::1%no-such-interface").await.is_err());
             if cfg!(target_os = "linux") {
-                assert_eq!(found("fe80::1%lo").await.unwrap().to_string(), "[fe80::1%1]:9992");
+                assert_eq!(
+                    found("fe80::1%lo").await.unwrap().to_string(),
+                    "[fe80::1%1]:9992"
+                );
             }
         });
     }

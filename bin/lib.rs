@@ -19,7 +19,11 @@
 //! The crate `suites` finds the tests; the crate `actors` runs them and talks to peers.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-#![warn(clippy::print_stdout, clippy::print_stderr, reason = "they panic if the stream is closed or full")]
+#![warn(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic if the stream is closed or full"
+)]
 
 #[cfg(test)]
 #[cfg(feature = "peerd")]

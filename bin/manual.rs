@@ -34,7 +34,10 @@ options! {
 pub fn version() -> String {
     let protocol = SUPPORTED_VERSIONS;
     match option_env!("FLOTILLA_COMMIT") {
-        Some(commit) => format!("{} ({commit}, protocol {protocol})", env!("CARGO_PKG_VERSION")),
+        Some(commit) => format!(
+            "{} ({commit}, protocol {protocol})",
+            env!("CARGO_PKG_VERSION")
+        ),
         None => format!("{} (protocol {protocol})", env!("CARGO_PKG_VERSION")),
     }
 }
@@ -61,6 +64,10 @@ pub struct PagesError {
 /// # Errors
 /// The directory or a page cannot be written.
 pub fn write_pages(command: Command, dir: &Path) -> Result<(), PagesError> {
-    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
-    written.map_err(|source| PagesError { dir: dir.to_owned(), source })
+    let written =
+        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
+    written.map_err(|source| PagesError {
+        dir: dir.to_owned(),
+        source,
+    })
 }

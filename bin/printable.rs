@@ -59,7 +59,11 @@ fn is_plain(text: &str) -> bool {
 /// Returns printable text for a line on standard error. GitHub Actions obeys nothing in it.
 pub fn for_stderr(text: &str) -> Cow<'_, str> {
     let text = printable(text.as_bytes(), false);
-    if is_in_github_actions() { Cow::Owned(without_commands(&text)) } else { text }
+    if is_in_github_actions() {
+        Cow::Owned(without_commands(&text))
+    } else {
+        text
+    }
 }
 
 /// Returns the same JSON value with escapes for all that a terminal or GitHub Actions would obey.
@@ -67,7 +71,11 @@ pub fn printable_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for char in json.chars() {
         if is_harmful(char) && char != '\n' || char == '[' && out.ends_with("##") {
-            out.extend(char.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+            out.extend(
+                char.encode_utf16(&mut [0; 2])
+                    .iter()
+                    .map(|unit| format!("\\u{unit:04x}")),
+            );
         } else {
             out.push(char);
         }
@@ -111,7 +119,8 @@ impl CommandBreaker {
             self.colon = byte == b':' && !self.visible;
             self.hashes = if byte == b'#' { self.hashes + 1 } else { 0 };
             // Beyond ASCII there are more blanks. A backslash too many does no harm.
-            self.visible = !matches!(byte, b'\n' | b'\r') && (self.visible || byte.is_ascii_graphic());
+            self.visible =
+                !matches!(byte, b'\n' | b'\r') && (self.visible || byte.is_ascii_graphic());
         }
         out
     }
@@ -119,7 +128,11 @@ impl CommandBreaker {
 
 /// Returns the name of a test for a line of its own, as V8's formats have it: without quotation marks.
 pub fn on_one_line(name: &str) -> Cow<'_, str> {
-    if name.contains('\n') { Cow::Owned(name.replace('\n', "\\n")) } else { Cow::Borrowed(name) }
+    if name.contains('\n') {
+        Cow::Owned(name.replace('\n', "\\n"))
+    } else {
+        Cow::Borrowed(name)
+    }
 }
 
 /// Returns printable text if standard output is a terminal, and otherwise the text itself, for other programs.
@@ -137,7 +150,9 @@ pub fn for_stdout(text: &str) -> Cow<'_, str> {
 fn colors(text: &str) -> Option<&str> {
     let numbers = text.strip_prefix("\x1b[")?;
     let end = numbers.find(|char: char| !(char.is_ascii_digit() || matches!(char, ';' | ':')))?;
-    numbers[end..].starts_with('m').then(|| &text[..end + "\x1b[m".len()])
+    numbers[end..]
+        .starts_with('m')
+        .then(|| &text[..end + "\x1b[m".len()])
 }
 
 #[cfg(test)]
@@ -149,9 +164,13 @@ mod tests {
     /// The alternate screen hid the rest of a report, and the title of the window was the test's.
     #[test]
     fn a_test_cannot_control_the_terminal() {
-        let text = b"\x1b[2J\x1b[?1049h\x1b]0;title\x07 \x1b[31mred\x1b[0m\r\n\xff\xc2\x9b2J\t50%\r";
+        let text =
+            b"\x1b[2J\x1b[?1049h\x1b]0;title\x07 \x1b[31mred\x1b[0m\r\n\xff\xc2\x9b2J\t50%\r";
         let shown = |color| printable(text, color);
-        assert_eq!(shown(false), "\\x1b[2J\\x1b[?1049h\\x1b]0;title\\x07 red\n\\xff\\u{9b}2J\t50%\\r");
+        assert_eq!(
+            shown(false),
+            "\\x1b[2J\\x1b[?1049h\\x1b]0;title\\x07 red\n\\xff\\u{9b}2J\t50%\\r"
+        );
         assert_eq!(
             shown(true),
             "\\x1b[2J\\x1b[?1049h\\x1b]0;title\\x07 \x1b[31mred\x1b[0m\n\\xff\\u{9b}2J\t50%\\r"
@@ -177,9 +196,16 @@ mod tests {
 
     #[test]
     fn colours_end_with_the_text() {
-        assert_eq!(printable(b"\x1b[1;38:5:9mred", true), "\x1b[1;38:5:9mred\x1b[0m");
+        assert_eq!(
+            printable(b"\x1b[1;38:5:9mred", true),
+            "\x1b[1;38:5:9mred\x1b[0m"
+        );
         assert_eq!(printable(b"\x1b[31mred\x1b[m", true), "\x1b[31mred\x1b[m");
-        assert_eq!(printable(b"\x1b[31", true), "\\x1b[31", "an unfinished sequence would take what follows");
+        assert_eq!(
+            printable(b"\x1b[31", true),
+            "\\x1b[31",
+            "an unfinished sequence would take what follows"
+        );
     }
 
     proptest! {

@@ -77,7 +77,9 @@ pub fn in_foreground() -> bool {
 /// Returns the numbers of columns and rows of the terminal; 80 and 24 if they are not known.
 pub fn size() -> (usize, usize) {
     let size = tcgetwinsize(io::stdout()).map(|size| (size.ws_col.into(), size.ws_row.into()));
-    size.ok().filter(|(columns, rows)| *columns > 0 && *rows > 0).unwrap_or((80, 24))
+    size.ok()
+        .filter(|(columns, rows)| *columns > 0 && *rows > 0)
+        .unwrap_or((80, 24))
 }
 
 #[cfg(test)]
@@ -85,8 +87,12 @@ mod tests {
     use super::*;
 
     fn colored(color: Color, capable: bool, variables: &[(&str, &str)]) -> bool {
-        let value =
-            |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.into());
+        let value = |name: &str| {
+            variables
+                .iter()
+                .find(|(known, _)| *known == name)
+                .map(|(_, value)| value.into())
+        };
         color.decide(capable, value)
     }
 
@@ -103,8 +109,16 @@ mod tests {
             (&[("CLICOLOR_FORCE", "1"), ("CLICOLOR", "0")], true, true),
             (&[("CLICOLOR_FORCE", "0")], true, false),
         ] {
-            assert_eq!(colored(Color::Auto, true, variables), on_terminal, "{variables:?}");
-            assert_eq!(colored(Color::Auto, false, variables), elsewhere, "{variables:?}");
+            assert_eq!(
+                colored(Color::Auto, true, variables),
+                on_terminal,
+                "{variables:?}"
+            );
+            assert_eq!(
+                colored(Color::Auto, false, variables),
+                elsewhere,
+                "{variables:?}"
+            );
         }
     }
 }

@@ -9,11 +9,19 @@ use std::process::Command;
 fn steps(text: &str) -> Vec<String> {
     let indent = |line: &str| line.len() - line.trim_start().len();
     let lines: Vec<&str> = text.lines().collect();
-    let starts = lines.iter().enumerate().filter(|(_, line)| line.trim() == "run: |");
+    let starts = lines
+        .iter()
+        .enumerate()
+        .filter(|(_, line)| line.trim() == "run: |");
     starts
         .map(|(at, start)| {
-            let below = lines[at + 1..].iter().take_while(|line| indent(line) > indent(start));
-            below.map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
+            let below = lines[at + 1..]
+                .iter()
+                .take_while(|line| indent(line) > indent(start));
+            below
+                .map(|line| line.trim_start())
+                .collect::<Vec<_>>()
+                .join("\n")
         })
         .collect()
 }
@@ -24,10 +32,18 @@ fn the_steps_of_the_recipe_run_both_shards() {
     let steps = steps(&std::fs::read_to_string(repository.join("docs/ci.md")).unwrap());
     assert_eq!(steps.len(), 1, "{steps:?}");
     let dir = tempfile::tempdir().unwrap();
-    let copied = Command::new("cp").arg("-R").arg(repository.join("tests/demo/.")).arg(dir.path()).status();
+    let copied = Command::new("cp")
+        .arg("-R")
+        .arg(repository.join("tests/demo/."))
+        .arg(dir.path())
+        .status();
     assert!(copied.unwrap().success());
     let programs = Path::new(env!("CARGO_BIN_EXE_runner")).parent().unwrap();
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
+    let path = format!(
+        "{}:{}",
+        programs.display(),
+        std::env::var("PATH").unwrap_or_default()
+    );
     let mut tests = 0;
     for shard in ["1", "2"] {
         // As GitHub Actions runs a step.
@@ -36,16 +52,25 @@ fn the_steps_of_the_recipe_run_both_shards() {
             .current_dir(dir.path())
             .env("PATH", &path)
             .env("XDG_CACHE_HOME", dir.path().join("cache"))
-            .envs([("SHARD", shard), ("SHARDS", "2"), ("CI", "true"), ("GITHUB_ACTIONS", "true")])
+            .envs([
+                ("SHARD", shard),
+                ("SHARDS", "2"),
+                ("CI", "true"),
+                ("GITHUB_ACTIONS", "true"),
+            ])
             .env("GITHUB_STEP_SUMMARY", dir.path().join("summary.md"))
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
-        let report = std::fs::read_to_string(dir.path().join(format!("results-{shard}.xml"))).unwrap();
+        let report =
+            std::fs::read_to_string(dir.path().join(format!("results-{shard}.xml"))).unwrap();
         tests += report.matches("<testcase ").count();
         assert!(dir.path().join(format!("results-{shard}.json")).exists());
     }
     assert!(tests > 100, "{tests}");
     let summary = std::fs::read_to_string(dir.path().join("summary.md")).unwrap();
-    assert!(summary.contains("### Tests (shard 1 of 2)") && summary.contains("(shard 2 of 2)"), "{summary}");
+    assert!(
+        summary.contains("### Tests (shard 1 of 2)") && summary.contains("(shard 2 of 2)"),
+        "{summary}"
+    );
 }

@@ -21,7 +21,12 @@ fn demo(args: &[&str]) -> Output {
 fn green(args: &[&str]) -> String {
     let output = demo(args);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert_eq!(output.status.code(), Some(0), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{text}\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     text
 }
 
@@ -30,8 +35,14 @@ fn the_demo_is_green() {
     let text = green(&[]);
     assert!(text.contains("built-in shell"), "{text}");
     let summary = text.lines().last().unwrap();
-    assert!(summary.contains(" passed, ") && summary.contains(" failed as expected, "), "{text}");
-    assert!(summary.contains(" skipped (") && !summary.contains("unexpected"), "{text}");
+    assert!(
+        summary.contains(" passed, ") && summary.contains(" failed as expected, "),
+        "{text}"
+    );
+    assert!(
+        summary.contains(" skipped (") && !summary.contains("unexpected"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -11,13 +11,22 @@ use std::process::Command;
 use support::{Fixture, RUNNER, Ran};
 
 fn diff(args: &[&Path], more: &[&str]) -> Ran {
-    Ran(Command::new(RUNNER).arg("diff").args(args).args(more).output().unwrap())
+    Ran(Command::new(RUNNER)
+        .arg("diff")
+        .args(args)
+        .args(more)
+        .output()
+        .unwrap())
 }
 
 #[test]
 fn two_runs_of_a_tree_are_compared() {
-    let tree =
-        Fixture::with(&[("same", "exit 1"), ("worse", "exit 0"), ("better", "exit 1"), ("gone", "exit 0")]);
+    let tree = Fixture::with(&[
+        ("same", "exit 1"),
+        ("worse", "exit 0"),
+        ("better", "exit 1"),
+        ("gone", "exit 0"),
+    ]);
     let old = tree.path("old.json");
     let new = tree.path("new.json");
     let run = |file: &Path| {
@@ -49,17 +58,27 @@ fn two_runs_of_a_tree_are_compared() {
 1 new:
   mjsunit/fresh (default)
 ";
-    assert_eq!((ran.code(), ran.stdout().as_str(), ran.stderr().as_str()), (Some(1), expected, ""));
+    assert_eq!(
+        (ran.code(), ran.stdout().as_str(), ran.stderr().as_str()),
+        (Some(1), expected, "")
+    );
     let ran = diff(&[&old, &new], &["--json"]);
     let value: serde_json::Value = serde_json::from_slice(&ran.0.stdout).unwrap();
-    let first = r#"{"before":"not run","name":"mjsunit/freshly-broken","now":"FAIL","variant":"default"}"#;
-    assert_eq!((ran.code(), value["newly_failing"][0].to_string().as_str()), (Some(1), first));
+    let first =
+        r#"{"before":"not run","name":"mjsunit/freshly-broken","now":"FAIL","variant":"default"}"#;
+    assert_eq!(
+        (ran.code(), value["newly_failing"][0].to_string().as_str()),
+        (Some(1), first)
+    );
     assert_eq!(
         (&value["newly_passing"][0]["name"], &value["notes"]),
         (&"mjsunit/better".into(), &serde_json::json!([]))
     );
     let same = diff(&[&old, &old], &[]);
-    assert_eq!((same.code(), same.stdout().as_str()), (Some(0), "2 still failing.\n"));
+    assert_eq!(
+        (same.code(), same.stdout().as_str()),
+        (Some(0), "2 still failing.\n")
+    );
 }
 
 /// `runner diff` called a test that is expected to fail newly passing, and the other way round newly failing.
@@ -83,7 +102,10 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
     };
     run("old.json", "[]");
     tree.test("breaks", "exit 1");
-    run("new.json", "[[ALWAYS, {'fails': [FAIL], 'passes': [FAIL], 'breaks': [FAIL], 'later': [SKIP]}]]");
+    run(
+        "new.json",
+        "[[ALWAYS, {'fails': [FAIL], 'passes': [FAIL], 'breaks': [FAIL], 'later': [SKIP]}]]",
+    );
     let old = tree.path("old.json");
     let new = tree.path("new.json");
     let ran = diff(&[&old, &new], &[]);
@@ -97,12 +119,22 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
 1 now skipped:
   mjsunit/later (default): skipped: later
 ";
-    assert_eq!((ran.code(), ran.stdout().as_str()), (Some(1), expected), "{}", ran.all());
+    assert_eq!(
+        (ran.code(), ran.stdout().as_str()),
+        (Some(1), expected),
+        "{}",
+        ran.all()
+    );
     tree.test("breaks", "exit 0");
     run("new.json", "[[ALWAYS, {'fails': [FAIL]}]]");
     for files in [[&old, &new], [&new, &old]] {
         let ran = diff(&[files[0], files[1]], &[]);
-        assert_eq!((ran.code(), ran.stdout().contains("newly")), (Some(0), false), "{}", ran.all());
+        assert_eq!(
+            (ran.code(), ran.stdout().contains("newly")),
+            (Some(0), false),
+            "{}",
+            ran.all()
+        );
     }
 }
 
@@ -134,7 +166,12 @@ fn v8s_own_files_are_compared_and_their_gaps_noted() {
 Note: the older file does not distinguish tests that ran as expected from tests that did not run.
 Note: the newer file does not distinguish tests that ran as expected from tests that did not run.
 ";
-    assert_eq!((ran.code(), ran.stdout().as_str()), (Some(1), expected), "{}", ran.all());
+    assert_eq!(
+        (ran.code(), ran.stdout().as_str()),
+        (Some(1), expected),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -144,22 +181,50 @@ fn unusable_files_are_reported_with_the_reason() {
     tree.file("bad.json", "no json");
     tree.file("shape.json", "{\"results\": {\"a\": 1}}");
     tree.file("ran.json", "{\"results\": [], \"ran\": [1]}");
-    tree.file("verdicts.json", "{\"results\": [], \"verdicts\": {\"GOOD\": {}}}");
+    tree.file(
+        "verdicts.json",
+        "{\"results\": [], \"verdicts\": {\"GOOD\": {}}}",
+    );
     let good = tree.path("good.json");
     for (name, said) in [
         ("missing.json", "cannot read "),
-        ("bad.json", "it contains no test results: expected ident at line 1 column 2"),
-        ("shape.json", "invalid type: map, expected a sequence at line 1 column 12"),
-        ("ran.json", "invalid type: sequence, expected a map at line 1 column "),
+        (
+            "bad.json",
+            "it contains no test results: expected ident at line 1 column 2",
+        ),
+        (
+            "shape.json",
+            "invalid type: map, expected a sequence at line 1 column 12",
+        ),
+        (
+            "ran.json",
+            "invalid type: sequence, expected a map at line 1 column ",
+        ),
         ("verdicts.json", "unknown verdict 'GOOD' at line 1 column "),
     ] {
         for files in [[&tree.path(name), &good], [&good, &tree.path(name)]] {
             let ran = diff(&[files[0], files[1]], &[]);
-            assert_eq!((ran.code(), ran.stdout().as_str()), (Some(2), ""), "{}", ran.all());
-            assert!(ran.stderr().contains(said) && ran.stderr().contains(name), "{}", ran.all());
+            assert_eq!(
+                (ran.code(), ran.stdout().as_str()),
+                (Some(2), ""),
+                "{}",
+                ran.all()
+            );
+            assert!(
+                ran.stderr().contains(said) && ran.stderr().contains(name),
+                "{}",
+                ran.all()
+            );
         }
     }
-    assert_eq!(diff(&[&good], &[]).code(), Some(2), "one file is no difference");
+    assert_eq!(
+        diff(&[&good], &[]).code(),
+        Some(2),
+        "one file is no difference"
+    );
     let same = diff(&[&good, &good], &[]);
-    assert_eq!((same.code(), same.stdout().as_str()), (Some(0), "No differences.\n"));
+    assert_eq!(
+        (same.code(), same.stdout().as_str()),
+        (Some(0), "No differences.\n")
+    );
 }

@@ -29,7 +29,10 @@ fn own(tests: &[(&str, &str)]) -> Fixture {
 /// Creates a tree with the suite `own`, whose tests this script lists.
 fn listed_by(script: &str) -> Fixture {
     let tree = Fixture::new();
-    tree.file("test/own/suite.toml", "kind = 'list'\nlist = 'sh {suite}/list.sh'\ncommand = 'true {name}'\n");
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'list'\nlist = 'sh {suite}/list.sh'\ncommand = 'true {name}'\n",
+    );
     tree.file("test/own/list.sh", script);
     tree
 }
@@ -47,12 +50,19 @@ fn run_as_nobody(tree: &Fixture, args: &[&str]) -> Option<Ran> {
     const NOBODY: u32 = 65534;
     let mut command = tree.command(args);
     command.arg("--no-history");
-    if fs::metadata("/proc/self").map(|own| std::os::unix::fs::MetadataExt::uid(&own)).unwrap() == 0 {
+    if fs::metadata("/proc/self")
+        .map(|own| std::os::unix::fs::MetadataExt::uid(&own))
+        .unwrap()
+        == 0
+    {
         fs::set_permissions(tree.root(), fs::Permissions::from_mode(0o755)).unwrap();
         command.uid(NOBODY).gid(NOBODY);
     }
     let output = command.output();
-    if output.as_ref().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+    if output
+        .as_ref()
+        .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    {
         skipped("a runner that every user can start");
         return None;
     }
@@ -69,7 +79,11 @@ fn a_directory_that_cannot_be_read_ends_the_run_before_it_begins() {
         let ran = run_as_nobody(&tree, &[]);
         fs::set_permissions(tree.path(locked), fs::Permissions::from_mode(0o755)).unwrap();
         let Some(ran) = ran else { return };
-        says(&ran, 5, &["runner: cannot read ", locked, "Permission denied"]);
+        says(
+            &ran,
+            5,
+            &["runner: cannot read ", locked, "Permission denied"],
+        );
         assert_eq!(ran.stdout(), "", "nothing ran");
     }
 }
@@ -97,12 +111,24 @@ fn a_link_to_missing_tests_is_an_error_unless_it_is_excluded() {
     let tree = own(&[("a", "")]);
     symlink("nowhere", tree.path("test/own/more")).unwrap();
     symlink("nowhere", tree.path("test/own/notes.txt")).unwrap();
-    says(&tree.run(&["own"]), 5, &["test/own/suite.toml: broken link more"]);
+    says(
+        &tree.run(&["own"]),
+        5,
+        &["test/own/suite.toml: broken link more"],
+    );
     tree.file("test/own/suite.toml", format!("{FILES}exclude = 'more'\n"));
     says(&tree.run(&["own"]), 0, &["1 test: 1 passed"]);
     // A link that is a test itself fails alone.
     symlink("nowhere", tree.path("test/own/b.sh")).unwrap();
-    says(&tree.run(&["own"]), 1, &["2 tests: 1 passed, 1 failed", "own/b (default)", "No such file"]);
+    says(
+        &tree.run(&["own"]),
+        1,
+        &[
+            "2 tests: 1 passed, 1 failed",
+            "own/b (default)",
+            "No such file",
+        ],
+    );
 }
 
 /// A sparse file took all memory, and a pipe the whole time limit.
@@ -110,16 +136,32 @@ fn a_link_to_missing_tests_is_an_error_unless_it_is_excluded() {
 fn a_source_that_cannot_be_read_whole_fails_alone_and_at_once() {
     let tree = own(&[("a", ""), ("huge", "")]);
     tree.file("test/own/suite.toml", format!("{FILES}directives = '#'\n"));
-    fs::File::create(tree.path("test/own/huge.sh")).unwrap().set_len(1 << 40).unwrap();
-    let pipe = Command::new("mkfifo").arg(tree.path("test/own/pipe.sh")).status();
+    fs::File::create(tree.path("test/own/huge.sh"))
+        .unwrap()
+        .set_len(1 << 40)
+        .unwrap();
+    let pipe = Command::new("mkfifo")
+        .arg(tree.path("test/own/pipe.sh"))
+        .status();
     assert!(pipe.unwrap().success());
     let begun = Instant::now();
-    let parts =
-        ["3 tests: 1 passed, 2 failed", "huge.sh: it is larger than 64 MiB", "pipe.sh: not a regular file"];
+    let parts = [
+        "3 tests: 1 passed, 2 failed",
+        "huge.sh: it is larger than 64 MiB",
+        "pipe.sh: not a regular file",
+    ];
     says(&tree.run(&["own"]), 1, &parts);
     tree.file("test/own/suite.toml", FILES);
-    says(&tree.run(&["own/pipe"]), 1, &["pipe.sh: not a regular file"]);
-    assert!(begun.elapsed() < Duration::from_secs(50), "{:?}", begun.elapsed());
+    says(
+        &tree.run(&["own/pipe"]),
+        1,
+        &["pipe.sh: not a regular file"],
+    );
+    assert!(
+        begun.elapsed() < Duration::from_secs(50),
+        "{:?}",
+        begun.elapsed()
+    );
 }
 
 #[test]
@@ -128,10 +170,18 @@ fn a_list_that_does_not_end_is_an_error_within_its_limit() {
     says(
         &tree.run(&["own", "--list-timeout=4"]),
         5,
-        &["the suite 'own'", "it did not finish within 4 s (--list-timeout)", "stdout: one"],
+        &[
+            "the suite 'own'",
+            "it did not finish within 4 s (--list-timeout)",
+            "stdout: one",
+        ],
     );
     assert_eq!(tree.processes(), [] as [u32; 0]);
-    says(&listed_by("yes").run(&["own"]), 5, &["it printed more than 64 MiB"]);
+    says(
+        &listed_by("yes").run(&["own"]),
+        5,
+        &["it printed more than 64 MiB"],
+    );
 }
 
 /// Regression: the time of the run did not end while suites were listed.
@@ -139,7 +189,11 @@ fn a_list_that_does_not_end_is_an_error_within_its_limit() {
 fn the_time_for_the_whole_run_also_limits_a_list() {
     let tree = listed_by("echo one; trap '' TERM; while :; do sleep 100; done");
     let late = "it did not finish before the run's time was over (--total-timeout-sec)";
-    says(&tree.run(&["own", "--total-timeout-sec=3"]), 5, &["the suite 'own'", late]);
+    says(
+        &tree.run(&["own", "--total-timeout-sec=3"]),
+        5,
+        &["the suite 'own'", late],
+    );
 }
 
 #[test]
@@ -147,13 +201,18 @@ fn what_a_list_command_leaves_behind_is_not_waited_for_and_ends() {
     let tree = listed_by("echo one; sleep 100 & setsid sleep 100 & exit 0");
     let begun = Instant::now();
     assert_eq!(tree.run(&["own", "--list"]).stdout(), "own/one (default)\n");
-    assert!(begun.elapsed() < Duration::from_secs(50), "{:?}", begun.elapsed());
+    assert!(
+        begun.elapsed() < Duration::from_secs(50),
+        "{:?}",
+        begun.elapsed()
+    );
     until("its processes end", || tree.processes().is_empty());
 }
 
 #[test]
 fn a_list_command_ends_with_a_runner_that_is_killed() {
-    let tree = listed_by("trap '' INT TERM HUP; touch \"$FIXTURE/begun\"; while :; do sleep 100; done");
+    let tree =
+        listed_by("trap '' INT TERM HUP; touch \"$FIXTURE/begun\"; while :; do sleep 100; done");
     let mut runner = tree.start(&["own"]);
     until("the command begins", || tree.path("begun").exists());
     runner.kill().unwrap();
@@ -165,28 +224,56 @@ fn a_list_command_ends_with_a_runner_that_is_killed() {
 #[test]
 fn only_tests_of_googletest_are_tests_and_one_of_them_must_run() {
     let tree = Fixture::new();
-    tree.file("test/own/suite.toml", "kind = 'gtest'\nprogram = '{suite}/units'\n");
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'gtest'\nprogram = '{suite}/units'\n",
+    );
     let units = "#!/bin/sh\ncase $1 in\n--gtest_list_tests) printf 'Loading modules.\\nA.\\n  one\\n  [debug] x\\n  two\\n';;\n\
                  *one) echo '[       OK ] A.one';;\n\
                  *) echo '[==========] Running 0 tests from 0 test suites.';;\nesac\n";
     tree.file("test/own/units", units);
-    fs::set_permissions(tree.path("test/own/units"), fs::Permissions::from_mode(0o755)).unwrap();
-    assert_eq!(tree.run(&["own", "--list"]).stdout(), "own/A.one (default)\nown/A.two (default)\n");
-    says(&tree.run(&["own"]), 1, &["1 failed", "own/A.two (default)", "0 tests from 0 test suites"]);
+    fs::set_permissions(
+        tree.path("test/own/units"),
+        fs::Permissions::from_mode(0o755),
+    )
+    .unwrap();
+    assert_eq!(
+        tree.run(&["own", "--list"]).stdout(),
+        "own/A.one (default)\nown/A.two (default)\n"
+    );
+    says(
+        &tree.run(&["own"]),
+        1,
+        &[
+            "1 failed",
+            "own/A.two (default)",
+            "0 tests from 0 test suites",
+        ],
+    );
 }
 
 #[test]
 fn settings_without_effect_are_reported_with_their_line() {
     let tree = own(&[("a", "")]);
     let expect = "[[expect]]\ntests = ['a', 'b']\noutcomes = 'PASS'\n";
-    tree.file("test/own/suite.toml", FILES.replace("{file}", "{file} | cat") + expect);
+    tree.file(
+        "test/own/suite.toml",
+        FILES.replace("{file}", "{file} | cat") + expect,
+    );
     let warnings = "runner: warning: test/own/suite.toml:3: '|' is passed as an argument: no shell runs the command\n\
                     runner: warning: test/own/suite.toml:5: 'b' matches no test\n";
     assert_eq!(tree.run(&["own", "--list"]).stderr(), warnings);
     let part = tree.run(&["own/a", "--list"]).stderr();
     assert!(!part.contains("matches no test"), "{part}");
-    tree.file("test/own/suite.toml", FILES.replace("{file}", "{file} \"|\""));
-    assert_eq!(tree.run(&["own", "--list"]).stderr(), "", "in quotes it is meant");
+    tree.file(
+        "test/own/suite.toml",
+        FILES.replace("{file}", "{file} \"|\""),
+    );
+    assert_eq!(
+        tree.run(&["own", "--list"]).stderr(),
+        "",
+        "in quotes it is meant"
+    );
 }
 
 /// Names that mean something else where lists and command lines are read.
@@ -213,11 +300,22 @@ fn every_list_is_read_back_as_the_same_tests() {
     let known = tree.path("known.txt");
     let write = format!("--write-expectations={}", known.display());
     let read = format!("--expectations={}", known.display());
-    says(&tree.run(&["own", &write]), 1, &["13 tests: 1 passed, 12 failed"]);
+    says(
+        &tree.run(&["own", &write]),
+        1,
+        &["13 tests: 1 passed, 12 failed"],
+    );
     let list = fs::read_to_string(&known).unwrap();
-    says(&tree.run(&["own", &read]), 0, &["1 passed, 12 failed as expected"]);
+    says(
+        &tree.run(&["own", &read]),
+        0,
+        &["1 passed, 12 failed as expected"],
+    );
     // As editors of other systems save it.
-    tree.file("known.txt", format!("\u{feff}{}", list.replace('\n', "\r\n")));
+    tree.file(
+        "known.txt",
+        format!("\u{feff}{}", list.replace('\n', "\r\n")),
+    );
     says(&tree.run(&["own", &read]), 0, &["12 failed as expected"]);
 
     let lines = tree.run(&["own", "--list"]).stdout();
@@ -239,7 +337,10 @@ fn every_list_is_read_back_as_the_same_tests() {
 #[test]
 fn what_failed_is_known_without_listing_other_suites() {
     let tree = own(&[("a", "exit 1"), ("b", "")]);
-    tree.file("test/broken/suite.toml", "kind = 'list'\nlist = 'false'\ncommand = 'true {name}'\n");
+    tree.file(
+        "test/broken/suite.toml",
+        "kind = 'list'\nlist = 'false'\ncommand = 'true {name}'\n",
+    );
     says(&tree.run(&[]), 5, &["the suite 'broken'"]);
     says(&tree.run(&["own"]), 1, &["2 tests: "]);
     says(&tree.run(&["--rerun-failed"]), 1, &["1 test: "]);
@@ -256,7 +357,10 @@ fn what_failed_is_known_without_listing_other_suites() {
 fn tests_are_found_by_what_people_type_or_the_hint_works() {
     let tree = own(&[("array-sort", ""), ("d/b", ""), ("d", "")]);
     tree.test("array-join", "");
-    tree.file("test/keep/suite.toml", format!("{FILES}keep-extensions = true\n"));
+    tree.file(
+        "test/keep/suite.toml",
+        format!("{FILES}keep-extensions = true\n"),
+    );
     tree.file("test/keep/x.sh", "");
     let found = |dir: &str, test: &str| {
         let mut command = tree.command(&["--list", test]);
@@ -273,7 +377,11 @@ fn tests_are_found_by_what_people_type_or_the_hint_works() {
         ("", "o*/*array*", "own/array-sort"),
     ] {
         let ran = found(dir, test);
-        let names: Vec<String> = ran.stdout().lines().map(|line| line.replace(" (default)", "")).collect();
+        let names: Vec<String> = ran
+            .stdout()
+            .lines()
+            .map(|line| line.replace(" (default)", ""))
+            .collect();
         assert_eq!(names.join(" "), expected, "{dir}: {test}: {}", ran.all());
     }
     for (dir, test, hint) in [
@@ -283,7 +391,11 @@ fn tests_are_found_by_what_people_type_or_the_hint_works() {
         ("", "onw", "own"),
     ] {
         let ran = found(dir, test);
-        says(&ran, 2, &[&format!("'{test}'"), &format!("did you mean '{hint}'?")]);
+        says(
+            &ran,
+            2,
+            &[&format!("'{test}'"), &format!("did you mean '{hint}'?")],
+        );
         assert_eq!(found(dir, hint).code(), Some(0), "{hint}");
     }
     says(&found("", "*zzz*"), 2, &["no test matches '*zzz*'"]);
@@ -298,7 +410,11 @@ fn names_that_are_not_utf8_are_refused_with_their_bytes() {
     if fs::write(tree.path("test/own").join(odd), "").is_err() {
         return skipped("a file system with names that are not UTF-8");
     }
-    says(&tree.run(&["own"]), 5, &["the name of b\\xff.sh is not UTF-8"]);
+    says(
+        &tree.run(&["own"]),
+        5,
+        &["the name of b\\xff.sh is not UTF-8"],
+    );
     let ran = Ran(tree.command(&[]).arg(odd).output().unwrap());
     says(&ran, 2, &["runner: invalid test name b\\xff.sh: not UTF-8"]);
 }
@@ -314,9 +430,21 @@ fn tests_of_own_suites_see_the_callers_language_and_v8s_see_english() {
         lang.map(|lang| command.env("LANG", lang));
         Ran(command.output().unwrap())
     };
-    says(&run(Some("de_DE.UTF-8"), &["own"]), 1, &["own de_DE.UTF-8 C."]);
-    says(&run(Some("de_DE.UTF-8"), &["own", "mjsunit"]), 1, &["own de_DE.UTF-8 C.", "v8 en_US.UTF-8."]);
-    says(&run(None, &["own", "mjsunit"]), 1, &["own  C.", "v8 en_US.UTF-8."]);
+    says(
+        &run(Some("de_DE.UTF-8"), &["own"]),
+        1,
+        &["own de_DE.UTF-8 C."],
+    );
+    says(
+        &run(Some("de_DE.UTF-8"), &["own", "mjsunit"]),
+        1,
+        &["own de_DE.UTF-8 C.", "v8 en_US.UTF-8."],
+    );
+    says(
+        &run(None, &["own", "mjsunit"]),
+        1,
+        &["own  C.", "v8 en_US.UTF-8."],
+    );
 }
 
 /// Regression: the tests behind such links were left out in silence.
@@ -333,6 +461,12 @@ fn a_broken_link_to_a_directory_is_an_error_in_every_kind_of_suite() {
 #[test]
 fn a_hidden_directory_has_tests_only_if_a_pattern_names_it() {
     let tree = own(&[("a", ""), (".named/b", ""), (".other/c", "")]);
-    tree.file("test/own/suite.toml", FILES.replace("'**/*.sh'", "['**/*.sh', '.named/*.sh']"));
-    assert_eq!(tree.run(&["own", "--list"]).stdout(), "own/a (default)\nown/.named/b (default)\n");
+    tree.file(
+        "test/own/suite.toml",
+        FILES.replace("'**/*.sh'", "['**/*.sh', '.named/*.sh']"),
+    );
+    assert_eq!(
+        tree.run(&["own", "--list"]).stdout(),
+        "own/a (default)\nown/.named/b (default)\n"
+    );
 }

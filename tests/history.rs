@@ -12,7 +12,12 @@ use support::{Fixture, Ran, json};
 
 /// Creates a tree with tests of these durations, in the order in which they are listed.
 fn tree() -> Fixture {
-    Fixture::with(&[("a", "exit 0"), ("b", "sleep 0.4"), ("c", "sleep 0.2"), ("d", "exit 0")])
+    Fixture::with(&[
+        ("a", "exit 0"),
+        ("b", "sleep 0.4"),
+        ("c", "sleep 0.2"),
+        ("d", "exit 0"),
+    ])
 }
 
 fn file(tree: &Fixture) -> PathBuf {
@@ -28,7 +33,14 @@ fn run(tree: &Fixture, args: &[&str]) -> Ran {
 /// Returns the tests in the order in which they were placed.
 fn placed(ran: &Ran) -> Vec<String> {
     let lines = ran.stdout();
-    let name = |line: &str| Some(line.strip_prefix("scheduled mjsunit/")?.split(' ').next()?.to_owned());
+    let name = |line: &str| {
+        Some(
+            line.strip_prefix("scheduled mjsunit/")?
+                .split(' ')
+                .next()?
+                .to_owned(),
+        )
+    };
     lines.lines().filter_map(name).collect()
 }
 
@@ -43,8 +55,16 @@ fn the_longest_of_the_last_run_come_first() {
     let second = run(&tree, &["--explain"]);
     assert_eq!(placed(&second)[..2], ["b", "c"], "{}", second.all());
     let line = "scheduled mjsunit/b (default) locally: ";
-    let said = second.stdout().lines().find(|said| said.starts_with(line)).unwrap().to_owned();
-    assert!(said.contains("(est. 0.4 s)") || said.contains("(est. 0.5 s)"), "{said}");
+    let said = second
+        .stdout()
+        .lines()
+        .find(|said| said.starts_with(line))
+        .unwrap()
+        .to_owned();
+    assert!(
+        said.contains("(est. 0.4 s)") || said.contains("(est. 0.5 s)"),
+        "{said}"
+    );
     assert_eq!(second.stderr(), "");
     // Another configuration has no durations of these tests.
     let other = run(&tree, &["--explain", "--extra-flags=--jitless"]);
@@ -71,13 +91,30 @@ fn a_tree_without_a_build_is_left_as_it_is() {
     let tree = tree();
     fs::remove_file(tree.path("out/v8_build_config.json")).unwrap();
     let cache = tree.path("cache");
-    let args = ["--shell=out/d8", "--no-network", "--variants=default", "mjsunit"];
-    let ran =
-        tree.command(&args).current_dir(tree.root()).env("XDG_CACHE_HOME", &cache).output().map(Ran).unwrap();
+    let args = [
+        "--shell=out/d8",
+        "--no-network",
+        "--variants=default",
+        "mjsunit",
+    ];
+    let ran = tree
+        .command(&args)
+        .current_dir(tree.root())
+        .env("XDG_CACHE_HOME", &cache)
+        .output()
+        .map(Ran)
+        .unwrap();
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     assert!(!tree.path("out/.flotilla").exists() && !tree.path(".flotilla").exists());
-    let kept: Vec<_> = fs::read_dir(cache.join("flotilla/history")).unwrap().flatten().collect();
-    assert!(kept.iter().any(|entry| entry.path().extension().is_some_and(|e| e == "sqlite")), "{kept:?}");
+    let kept: Vec<_> = fs::read_dir(cache.join("flotilla/history"))
+        .unwrap()
+        .flatten()
+        .collect();
+    assert!(
+        kept.iter()
+            .any(|entry| entry.path().extension().is_some_and(|e| e == "sqlite")),
+        "{kept:?}"
+    );
 }
 
 #[test]
@@ -86,10 +123,19 @@ fn a_damaged_history_is_renamed_and_the_run_continues() {
     tree.file("out/.flotilla/history.sqlite", "no database ".repeat(1000));
     let ran = run(&tree, &[]);
     assert_eq!(ran.stderr().lines().count(), 1, "{}", ran.all());
-    assert!(ran.stderr().contains("history.sqlite.damaged-1"), "{}", ran.all());
+    assert!(
+        ran.stderr().contains("history.sqlite.damaged-1"),
+        "{}",
+        ran.all()
+    );
     assert!(tree.path("out/.flotilla/history.sqlite.damaged-1").exists());
     let next = run(&tree, &["--explain"]);
-    assert_eq!((placed(&next)[0].as_str(), next.stderr().as_str()), ("b", ""), "{}", next.all());
+    assert_eq!(
+        (placed(&next)[0].as_str(), next.stderr().as_str()),
+        ("b", ""),
+        "{}",
+        next.all()
+    );
 }
 
 #[test]
@@ -99,7 +145,12 @@ fn an_unwritable_history_only_costs_a_message() {
     tree.file("out/.flotilla", "");
     let ran = run(&tree, &[]);
     assert_eq!(ran.stderr().lines().count(), 1, "{}", ran.all());
-    assert!(ran.stderr().contains("results are not saved in the history: cannot use "), "{}", ran.all());
+    assert!(
+        ran.stderr()
+            .contains("results are not saved in the history: cannot use "),
+        "{}",
+        ran.all()
+    );
 }
 
 /// lit #59265: concurrent runs corrupted .lit_test_times.txt.
@@ -111,14 +162,27 @@ fn two_runners_at_once_on_one_tree_both_keep_what_they_saw() {
         let both = [start(), start()];
         for child in both {
             let ran = Ran(child.wait_with_output().unwrap());
-            assert_eq!((ran.code(), ran.stderr().as_str()), (Some(0), ""), "{}", ran.all());
+            assert_eq!(
+                (ran.code(), ran.stderr().as_str()),
+                (Some(0), ""),
+                "{}",
+                ran.all()
+            );
         }
     }
     let next = run(&tree, &["--explain"]);
     assert_eq!(placed(&next)[..2], ["b", "c"], "{}", next.all());
-    let names: Vec<_> =
-        fs::read_dir(tree.path("out/.flotilla")).unwrap().flatten().map(|e| e.file_name()).collect();
-    assert!(!names.iter().any(|name| name.to_string_lossy().contains("damaged")), "{names:?}");
+    let names: Vec<_> = fs::read_dir(tree.path("out/.flotilla"))
+        .unwrap()
+        .flatten()
+        .map(|e| e.file_name())
+        .collect();
+    assert!(
+        !names
+            .iter()
+            .any(|name| name.to_string_lossy().contains("damaged")),
+        "{names:?}"
+    );
 }
 
 #[test]
@@ -142,17 +206,34 @@ fn reports_say_where_the_time_went_and_agree_with_the_exit_code() {
         assert_eq!(ran.code(), Some(code), "{}", ran.all());
         let results = json(&results);
         // With one job, the last tests wait for the earlier ones.
-        assert_eq!(results["results"].as_array().unwrap().len(), usize::from(failing));
+        assert_eq!(
+            results["results"].as_array().unwrap().len(),
+            usize::from(failing)
+        );
         let slowest = results["slowest_tests"].as_array().unwrap();
-        assert!(slowest.iter().all(|test| test["transfer"] == 0.0), "{slowest:#?}");
-        let waited = slowest.iter().map(|test| test["queued"].as_f64().unwrap()).fold(0.0, f64::max);
+        assert!(
+            slowest.iter().all(|test| test["transfer"] == 0.0),
+            "{slowest:#?}"
+        );
+        let waited = slowest
+            .iter()
+            .map(|test| test["queued"].as_f64().unwrap())
+            .fold(0.0, f64::max);
         assert!((0.4..60.0).contains(&waited), "{slowest:#?}");
         let xml = fs::read_to_string(&junit).unwrap();
         let tests = 4 + usize::from(failing);
         for property in ["attempt", "queued", "transfer"] {
-            assert_eq!(xml.matches(&format!("<property name=\"{property}\"")).count(), tests, "{xml}");
+            assert_eq!(
+                xml.matches(&format!("<property name=\"{property}\""))
+                    .count(),
+                tests,
+                "{xml}"
+            );
         }
-        assert!(xml.contains(&format!("failures=\"{}\"", usize::from(failing))), "{xml}");
+        assert!(
+            xml.contains(&format!("failures=\"{}\"", usize::from(failing))),
+            "{xml}"
+        );
     }
 }
 
@@ -183,7 +264,10 @@ fn mounted(tree: &Fixture, options: &str) -> Option<Ran> {
         .args(runner.get_args());
     let ran = command.output().map(Ran).unwrap();
     if ran.code() == Some(99) {
-        skipped(&format!("a file system that can be mounted: {}", ran.stderr()));
+        skipped(&format!(
+            "a file system that can be mounted: {}",
+            ran.stderr()
+        ));
         return None;
     }
     Some(ran)
@@ -192,17 +276,41 @@ fn mounted(tree: &Fixture, options: &str) -> Option<Ran> {
 #[test]
 fn a_full_disk_only_costs_a_message() {
     let tree = tree();
-    let Some(ran) = mounted(&tree, "size=16k") else { return };
-    assert_eq!((ran.code(), ran.stderr().lines().count()), (Some(0), 1), "{}", ran.all());
-    assert!(ran.stderr().contains("results are not saved in the history: "), "{}", ran.all());
+    let Some(ran) = mounted(&tree, "size=16k") else {
+        return;
+    };
+    assert_eq!(
+        (ran.code(), ran.stderr().lines().count()),
+        (Some(0), 1),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stderr()
+            .contains("results are not saved in the history: "),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
 fn a_read_only_disk_only_costs_a_message() {
     let tree = tree();
-    let Some(ran) = mounted(&tree, "ro") else { return };
-    assert_eq!((ran.code(), ran.stderr().lines().count()), (Some(0), 1), "{}", ran.all());
-    assert!(ran.stderr().contains("results are not saved in the history: "), "{}", ran.all());
+    let Some(ran) = mounted(&tree, "ro") else {
+        return;
+    };
+    assert_eq!(
+        (ran.code(), ran.stderr().lines().count()),
+        (Some(0), 1),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stderr()
+            .contains("results are not saved in the history: "),
+        "{}",
+        ran.all()
+    );
 }
 
 /// The configuration under which a run of such a tree is kept.
@@ -212,8 +320,16 @@ const CONFIGURATION: &str =
 /// Runs `runner history` on this tree, with `args` first.
 fn recall(tree: &Fixture, args: &[&str]) -> Ran {
     let root = tree.root();
-    let all = [&["history"], args, &["--root", root.to_str().unwrap(), "--no-config"]].concat();
-    Ran(std::process::Command::new(support::RUNNER).args(all).output().unwrap())
+    let all = [
+        &["history"],
+        args,
+        &["--root", root.to_str().unwrap(), "--no-config"],
+    ]
+    .concat();
+    Ran(std::process::Command::new(support::RUNNER)
+        .args(all)
+        .output()
+        .unwrap())
 }
 
 /// Returns the names in the lines of a list.
@@ -233,19 +349,42 @@ fn the_slowest_tests_are_listed_in_order() {
     assert!(none.stderr().contains("no history: "), "{}", none.all());
     run(&tree, &[]);
     let all = recall(&tree, &["slowest"]);
-    assert_eq!((all.code(), told(&all).len()), (Some(0), 4), "{}", all.all());
+    assert_eq!(
+        (all.code(), told(&all).len()),
+        (Some(0), 4),
+        "{}",
+        all.all()
+    );
     assert_eq!(told(&all)[..2], ["b", "c"]);
-    assert!(all.stdout().starts_with(&format!("{CONFIGURATION}:\n")), "{}", all.all());
-    assert!(all.stdout().contains("0.4") && all.stdout().contains(" s  mjsunit/b (default): PASS (1 run)"));
+    assert!(
+        all.stdout().starts_with(&format!("{CONFIGURATION}:\n")),
+        "{}",
+        all.all()
+    );
+    assert!(
+        all.stdout().contains("0.4")
+            && all
+                .stdout()
+                .contains(" s  mjsunit/b (default): PASS (1 run)")
+    );
     let two = recall(&tree, &["slowest", "-n", "2"]);
     assert_eq!(
-        (told(&two).len(), two.stdout().contains("... and 2 more (-n 0: all)")),
+        (
+            told(&two).len(),
+            two.stdout().contains("... and 2 more (-n 0: all)")
+        ),
         (2, true),
         "{}",
         two.all()
     );
-    assert_eq!(told(&recall(&tree, &["slowest", "mjsunit/c", "mjsunit/d*"])), ["c", "d"]);
-    assert_eq!(told(&recall(&tree, &["slowest", "webkit"])), [] as [&str; 0]);
+    assert_eq!(
+        told(&recall(&tree, &["slowest", "mjsunit/c", "mjsunit/d*"])),
+        ["c", "d"]
+    );
+    assert_eq!(
+        told(&recall(&tree, &["slowest", "webkit"])),
+        [] as [&str; 0]
+    );
 }
 
 #[test]
@@ -254,16 +393,28 @@ fn all_configurations_are_listed_unless_one_is_selected() {
     run(&tree, &[]);
     run(&tree, &["--extra-flags=--jitless", "mjsunit/a"]);
     let all = recall(&tree, &["slowest"]);
-    let headings: Vec<String> =
-        all.stdout().lines().filter(|line| line.ends_with(':')).map(str::to_owned).collect();
+    let headings: Vec<String> = all
+        .stdout()
+        .lines()
+        .filter(|line| line.ends_with(':'))
+        .map(str::to_owned)
+        .collect();
     assert_eq!(
         headings,
-        [format!("{CONFIGURATION}:"), format!("{CONFIGURATION} --jitless:")],
+        [
+            format!("{CONFIGURATION}:"),
+            format!("{CONFIGURATION} --jitless:")
+        ],
         "{}",
         all.all()
     );
     let one = recall(&tree, &["slowest", "--extra-flags=--jitless"]);
-    assert_eq!((told(&one), one.stdout().lines().count()), (vec!["a".to_owned()], 2), "{}", one.all());
+    assert_eq!(
+        (told(&one), one.stdout().lines().count()),
+        (vec!["a".to_owned()], 2),
+        "{}",
+        one.all()
+    );
     let other = recall(&tree, &["slowest", "--gc-stress"]);
     assert_eq!(other.code(), Some(2), "{}", other.all());
     let said = format!(
@@ -276,11 +427,21 @@ fn all_configurations_are_listed_unless_one_is_selected() {
 #[test]
 fn changed_outcomes_and_flaky_tests_are_listed() {
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 0")]);
-    let run =
-        |tree: &Fixture| tree.run(&["-j1", "--variants=default", "--no-network", "--rerun-failures-count=1"]);
+    let run = |tree: &Fixture| {
+        tree.run(&[
+            "-j1",
+            "--variants=default",
+            "--no-network",
+            "--rerun-failures-count=1",
+        ])
+    };
     run(&tree);
     let none = recall(&tree, &["changed"]);
-    assert!(none.stdout().contains("no changed outcomes"), "{}", none.all());
+    assert!(
+        none.stdout().contains("no changed outcomes"),
+        "{}",
+        none.all()
+    );
     tree.test("a", "exit 1");
     // It fails, and then it passes.
     tree.test("b", "[ -e \"$0.ran\" ] || { : >\"$0.ran\"; exit 1; }");
@@ -289,13 +450,16 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
     let changed = recall(&tree, &["changed"]);
     assert_eq!(told(&changed), ["a"], "{}", changed.all());
     assert!(
-        changed.stdout().contains("mjsunit/a (default): PASS -> FAIL, unexpected\n"),
+        changed
+            .stdout()
+            .contains("mjsunit/a (default): PASS -> FAIL, unexpected\n"),
         "{}",
         changed.all()
     );
     let flaky = recall(&tree, &["flaky"]);
     assert_eq!(told(&flaky), ["b"], "{}", flaky.all());
-    let said = "mjsunit/b (default): failed, then passed in the same run once; 2 runs, 0 unexpected\n";
+    let said =
+        "mjsunit/b (default): failed, then passed in the same run once; 2 runs, 0 unexpected\n";
     assert!(flaky.stdout().contains(said), "{}", flaky.all());
     let flaky = recall(&tree, &["flaky", "--json"]);
     let value: serde_json::Value = serde_json::from_slice(&flaky.0.stdout).unwrap();
@@ -304,7 +468,10 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
         (&b["name"], &b["variant"], &b["flaky_runs"]),
         (&"mjsunit/b".into(), &"default".into(), &1.into())
     );
-    assert_eq!((&b["runs"], &b["configuration"]), (&2.into(), &CONFIGURATION.into()));
+    assert_eq!(
+        (&b["runs"], &b["configuration"]),
+        (&2.into(), &CONFIGURATION.into())
+    );
     assert!(b["last_flaky"].as_str().unwrap().ends_with('Z'), "{b}");
 }
 
@@ -326,7 +493,13 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
     tree.status("[[ALWAYS, {'marked': [FAIL]}]]");
     run(&tree);
     let changed = recall(&tree, &["changed"]);
-    assert!(changed.stdout().contains("mjsunit/marked (default): PASS -> FAIL\n"), "{}", changed.all());
+    assert!(
+        changed
+            .stdout()
+            .contains("mjsunit/marked (default): PASS -> FAIL\n"),
+        "{}",
+        changed.all()
+    );
     tree.test("edited", "exit 0");
     run(&tree);
     let flaky = recall(&tree, &["flaky"]);
@@ -334,8 +507,14 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
     let said = "mjsunit/by-itself (default): outcome changed once with the same test and engine; \
                 4 runs, 3 unexpected\n";
     assert!(flaky.stdout().contains(said), "{}", flaky.all());
-    assert_eq!(told(&recall(&tree, &["flaky", "mjsunit/by-itself (default)"])), ["by-itself"]);
-    assert_eq!(told(&recall(&tree, &["flaky", "mjsunit/by-itself (stress)"])), [] as [&str; 0]);
+    assert_eq!(
+        told(&recall(&tree, &["flaky", "mjsunit/by-itself (default)"])),
+        ["by-itself"]
+    );
+    assert_eq!(
+        told(&recall(&tree, &["flaky", "mjsunit/by-itself (stress)"])),
+        [] as [&str; 0]
+    );
 }
 
 #[test]
@@ -343,8 +522,20 @@ fn an_unreadable_history_is_reported() {
     let tree = tree();
     tree.file("out/.flotilla/history.sqlite", "no database ".repeat(1000));
     let ran = recall(&tree, &["slowest"]);
-    assert_eq!((ran.code(), ran.stdout().as_str()), (Some(5), ""), "{}", ran.all());
-    assert!(ran.stderr().contains("history.sqlite is damaged: "), "{}", ran.all());
-    assert!(!tree.path("out/.flotilla/history.sqlite.damaged-1").exists(), "it was only looked at");
+    assert_eq!(
+        (ran.code(), ran.stdout().as_str()),
+        (Some(5), ""),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stderr().contains("history.sqlite is damaged: "),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        !tree.path("out/.flotilla/history.sqlite.damaged-1").exists(),
+        "it was only looked at"
+    );
     assert_eq!(recall(&tree, &["fastest"]).code(), Some(2));
 }

@@ -11,7 +11,10 @@ use machine::Machine;
 use support::{Fixture, Ran};
 
 fn run(fixture: &Fixture, machine: &Machine) -> Ran {
-    Ran(fixture.command(&["--home", machine.path("").to_str().unwrap()]).output().unwrap())
+    Ran(fixture
+        .command(&["--home", machine.path("").to_str().unwrap()])
+        .output()
+        .unwrap())
 }
 
 #[test]
@@ -24,9 +27,13 @@ fn a_daemon_with_another_identity_is_reported_and_the_tests_still_run() {
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let said = ran.stderr();
     let local = ours.home().socket().display().to_string();
-    for part in
-        [&*local, "a different identity", &ours.name(), &theirs.name(), "all tests run on this machine"]
-    {
+    for part in [
+        &*local,
+        "a different identity",
+        &ours.name(),
+        &theirs.name(),
+        "all tests run on this machine",
+    ] {
         assert!(said.contains(part), "{part:?} is not in {said}");
     }
 }
@@ -41,7 +48,11 @@ fn a_daemon_with_our_identity_and_a_stopped_daemon_need_no_message() {
     assert_eq!(run(&fixture, &machine).stderr(), "");
     fs::write(machine.path("data/peerd.ports"), ports).unwrap();
     drop(std::os::unix::net::UnixListener::bind(machine.home().socket()).unwrap());
-    assert_eq!(run(&fixture, &machine).stderr(), "", "files of a daemon that was killed");
+    assert_eq!(
+        run(&fixture, &machine).stderr(),
+        "",
+        "files of a daemon that was killed"
+    );
 }
 
 #[test]

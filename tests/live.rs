@@ -37,7 +37,11 @@ fn keys_show_the_run_and_end_it_and_none_reaches_the_shell() {
     assert!(terminal.is_untouched());
     terminal.type_keys(b"later\r");
     terminal.wait(&mut child);
-    assert!(terminal.text().contains("read later"), "{}", terminal.text());
+    assert!(
+        terminal.text().contains("read later"),
+        "{}",
+        terminal.text()
+    );
 }
 
 #[test]
@@ -45,7 +49,11 @@ fn no_key_is_read_without_an_input_handler() {
     let tree = Fixture::with(&[PATIENT]);
     let mut terminal = Terminal::new(80);
     let shell = "\"$@\"; read line; echo \"read $line\"";
-    let mut child = terminal.start(&[], shell, &tree.command(&["--no-network", "--no-input-handler"]));
+    let mut child = terminal.start(
+        &[],
+        shell,
+        &tree.command(&["--no-network", "--no-input-handler"]),
+    );
     terminal.until("the test runs", |_| tree.path("runs").exists());
     assert!(terminal.is_untouched());
     terminal.type_keys(b"q\r");
@@ -92,8 +100,16 @@ fn without_capture_each_test_prints_below_its_name_and_is_judged() {
         "3 tests: 2 passed, 1 failed",
     ];
     let places: Vec<_> = order.iter().map(|part| text.find(part)).collect();
-    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?}: {text}");
-    assert_eq!((text.matches("three").count(), ran.stderr().as_str()), (1, "two"), "{}", ran.all());
+    assert!(
+        places.iter().all(Option::is_some) && places.is_sorted(),
+        "{places:?}: {text}"
+    );
+    assert_eq!(
+        (text.matches("three").count(), ran.stderr().as_str()),
+        (1, "two"),
+        "{}",
+        ran.all()
+    );
     assert_eq!(tree.run(&["--nocapture", "--peer", "x"]).code(), Some(2));
 }
 
@@ -103,7 +119,10 @@ const DEBUGGER: &str = "trap 'echo caught' INT\necho ready; read line; echo \"to
 
 #[test]
 fn a_debugger_gets_the_terminal_and_ctrl_c() {
-    let tree = Fixture::with(&[("a", "echo \"I am $(basename \"$0\")\"; exit 5"), ("b", "exit 0")]);
+    let tree = Fixture::with(&[
+        ("a", "echo \"I am $(basename \"$0\")\"; exit 5"),
+        ("b", "exit 0"),
+    ]);
     tree.file("debugger", DEBUGGER);
     let mut terminal = Terminal::new(80);
     let command = tree.command(&["--debugger", "/bin/sh debugger", "-t1", "mjsunit/a"]);
@@ -136,10 +155,15 @@ fn a_debugger_runs_exactly_one_test() {
     let text = "--debugger runs a single test, but 2 are selected:\n  mjsunit/a (default)\n  mjsunit/b (default)\n\
                 Select one by its name: runner 'mjsunit/a (default)' --debugger ...";
     assert!(ran.stderr().contains(text), "{}", ran.all());
-    let ran = tree.run(&["--debugger", "no-such-debugger --args", "mjsunit/a (default)"]);
+    let ran = tree.run(&[
+        "--debugger",
+        "no-such-debugger --args",
+        "mjsunit/a (default)",
+    ]);
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
     assert!(
-        ran.stderr().contains("cannot start `no-such-debugger`: no such program in PATH"),
+        ran.stderr()
+            .contains("cannot start `no-such-debugger`: no such program in PATH"),
         "{}",
         ran.all()
     );
@@ -160,7 +184,15 @@ fn colours_follow_the_option_and_the_variables() {
         }
         let ran = support::Ran(command.env(variable.0, variable.1).output().unwrap());
         let text = ran.stdout();
-        assert_eq!(text.contains("\x1b[32mgreen\x1b[0m"), colored, "{option} {variable:?}: {text:?}");
-        assert_eq!(text.contains('\x1b'), colored, "{option} {variable:?}: {text:?}");
+        assert_eq!(
+            text.contains("\x1b[32mgreen\x1b[0m"),
+            colored,
+            "{option} {variable:?}: {text:?}"
+        );
+        assert_eq!(
+            text.contains('\x1b'),
+            colored,
+            "{option} {variable:?}: {text:?}"
+        );
     }
 }

@@ -21,7 +21,10 @@ fn setup_may_be_repeated_and_keeps_the_identity() {
     let machine = Machine::new();
     let key = fs::read(machine.path("data/identity.key")).unwrap();
     let again = machine.done(&["setup"]);
-    assert!(again.contains("already") && again.contains(&machine.name()), "{again}");
+    assert!(
+        again.contains("already") && again.contains(&machine.name()),
+        "{again}"
+    );
     assert_eq!(fs::read(machine.path("data/identity.key")).unwrap(), key);
     assert_eq!(machine.done(&["peers", "--json"]), "");
 }
@@ -31,20 +34,35 @@ fn home_is_the_option_then_the_variable_then_the_users_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let run = |args: &[&str], set: &[(&str, &str)]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_peerd"));
-        command.args(args).env_remove("FLOTILLA_HOME").env_remove("XDG_DATA_HOME");
+        command
+            .args(args)
+            .env_remove("FLOTILLA_HOME")
+            .env_remove("XDG_DATA_HOME");
         for (name, place) in set {
             command.env(name, dir.path().join(place));
         }
         assert_eq!(command.output().unwrap().status.code(), Some(0));
     };
     let option = dir.path().join("option");
-    let all = [("HOME", "user"), ("XDG_DATA_HOME", "data"), ("FLOTILLA_HOME", "variable")];
+    let all = [
+        ("HOME", "user"),
+        ("XDG_DATA_HOME", "data"),
+        ("FLOTILLA_HOME", "variable"),
+    ];
     run(&["setup", "--home", option.to_str().unwrap()], &all);
     run(&["setup"], &all);
     run(&["setup"], &all[..2]);
     run(&["setup"], &all[..1]);
-    for made in ["option", "variable", "data/flotilla", "user/.local/share/flotilla"] {
-        assert!(dir.path().join(made).join("data/identity.key").exists(), "{made}");
+    for made in [
+        "option",
+        "variable",
+        "data/flotilla",
+        "user/.local/share/flotilla",
+    ] {
+        assert!(
+            dir.path().join(made).join("data/identity.key").exists(),
+            "{made}"
+        );
     }
 }
 
@@ -61,22 +79,54 @@ fn trust_spreads_over_a_chain_and_ends_with_a_revocation() {
     assert_eq!(seen["i_trust"], true);
     assert_eq!(seen["chain"], serde_json::json!([b.name(), c.name()]));
     assert_eq!(a.peer(&b.name())["trusts_me"], true);
-    assert_eq!(a.peer(&a.name()), serde_json::Value::Null, "oneself is no peer");
-    assert!(a.done(&["peers"]).contains(&format!("{}\n  trusted through {}\n", c.name(), b.name())));
+    assert_eq!(
+        a.peer(&a.name()),
+        serde_json::Value::Null,
+        "oneself is no peer"
+    );
+    assert!(a.done(&["peers"]).contains(&format!(
+        "{}\n  trusted through {}\n",
+        c.name(),
+        b.name()
+    )));
 
     b.done(&["revoke", &c.name()]);
     hears(&a, &b);
-    assert!(a.peer(&c.name())["reason"].as_str().unwrap().starts_with("revoked by"));
+    assert!(
+        a.peer(&c.name())["reason"]
+            .as_str()
+            .unwrap()
+            .starts_with("revoked by")
+    );
     b.done(&["approve", "--force", &c.name()]);
     hears(&a, &b);
-    assert_eq!(a.peer(&c.name())["i_trust"], true, "a revoked key is approved again by its fingerprint");
+    assert_eq!(
+        a.peer(&c.name())["i_trust"],
+        true,
+        "a revoked key is approved again by its fingerprint"
+    );
 
     let revoked = a.done(&["revoke", &b.name()[..12]]);
-    assert!(revoked.contains(&format!("revoked: {}", b.name())), "{revoked}");
-    assert!(revoked.contains(&format!("no longer trusted: {}", c.name())), "{revoked}");
+    assert!(
+        revoked.contains(&format!("revoked: {}", b.name())),
+        "{revoked}"
+    );
+    assert!(
+        revoked.contains(&format!("no longer trusted: {}", c.name())),
+        "{revoked}"
+    );
     let seen = a.peer(&b.name());
-    assert_eq!((&seen["i_trust"], &seen["barred"]), (&false.into(), &true.into()));
-    assert!(seen["reason"].as_str().unwrap().starts_with("revoked here on 2"), "{seen}");
+    assert_eq!(
+        (&seen["i_trust"], &seen["barred"]),
+        (&false.into(), &true.into())
+    );
+    assert!(
+        seen["reason"]
+            .as_str()
+            .unwrap()
+            .starts_with("revoked here on 2"),
+        "{seen}"
+    );
     assert!(!a.path(&format!("trusted/{}.pem", b.name())).exists());
 }
 
@@ -94,14 +144,26 @@ fn approving_an_invalid_key_is_an_error() {
     a.done(&["approve", &b.pem()]);
     a.refused(&["approve", &b.name()[..8]], 1, &["16 digits"]);
     assert!(a.done(&["approve", &b.name()[..16]]).contains("already"));
-    assert!(a.done(&["revoke", &"7".repeat(64)]).contains("revoked"), "before it was ever seen");
+    assert!(
+        a.done(&["revoke", &"7".repeat(64)]).contains("revoked"),
+        "before it was ever seen"
+    );
 }
 
 #[test]
 fn an_identity_that_others_can_read_is_not_used() {
     let machine = Machine::new();
-    fs::set_permissions(machine.path("data/identity.key"), fs::Permissions::from_mode(0o644)).unwrap();
-    for args in [&["fingerprint"][..], &["peers"], &["setup"], &["revoke", "abcdef"]] {
+    fs::set_permissions(
+        machine.path("data/identity.key"),
+        fs::Permissions::from_mode(0o644),
+    )
+    .unwrap();
+    for args in [
+        &["fingerprint"][..],
+        &["peers"],
+        &["setup"],
+        &["revoke", "abcdef"],
+    ] {
         machine.refused(args, 1, &["identity.key", "0644", "chmod 600"]);
     }
 }
@@ -139,10 +201,15 @@ fn commands_at_the_same_time_lose_nothing() {
             scope.spawn(|| machine.done(&["approve", &other.pem()]));
         }
     });
-    let statement = fs::read(machine.path(&format!("trusted/{}.statement", machine.name()))).unwrap();
+    let statement =
+        fs::read(machine.path(&format!("trusted/{}.statement", machine.name()))).unwrap();
     let statement = flotilla_messages::statement::SignedStatement::open(&statement).unwrap();
     assert_eq!(statement.content().approvals.len(), others.len());
-    assert!(others.iter().all(|other| statement.approves(&other.name().parse().unwrap())));
+    assert!(
+        others
+            .iter()
+            .all(|other| statement.approves(&other.name().parse().unwrap()))
+    );
 }
 
 #[test]

@@ -19,12 +19,21 @@ fn start_prints_pid_and_fingerprint_and_stop_stops_the_daemon() {
     let machine = Machine::new();
     let said = machine.start(&[]);
     let pid = machine.pid().unwrap();
-    assert_eq!(said, format!("peerd is running (pid {pid}), fingerprint {}\n", machine.name()));
+    assert_eq!(
+        said,
+        format!(
+            "peerd is running (pid {pid}), fingerprint {}\n",
+            machine.name()
+        )
+    );
     let ports = machine.ports().unwrap();
     for address in [ports.work, ports.status] {
         assert!(TcpStream::connect(address).is_ok(), "{address}");
     }
-    assert_eq!(machine.done(&["stop"]), format!("peerd has stopped (pid {pid})\n"));
+    assert_eq!(
+        machine.done(&["stop"]),
+        format!("peerd has stopped (pid {pid})\n")
+    );
     assert!(TcpStream::connect(ports.work).is_err());
     for left in ["data/peerd.pid", "data/peerd.ports", "data/peerd.sock"] {
         assert!(!machine.path(left).exists(), "{left} is left");
@@ -36,10 +45,20 @@ fn start_prints_pid_and_fingerprint_and_stop_stops_the_daemon() {
 fn the_daemon_is_in_a_session_of_its_own_and_keeps_no_directory() {
     let machine = Machine::running();
     let process = format!("/proc/{}", machine.pid().unwrap());
-    assert_eq!(fs::read_link(format!("{process}/cwd")).unwrap(), std::path::Path::new("/"));
+    assert_eq!(
+        fs::read_link(format!("{process}/cwd")).unwrap(),
+        std::path::Path::new("/")
+    );
     let stat = fs::read_to_string(format!("{process}/stat")).unwrap();
     // After the name in parentheses: state, parent, group, session.
-    let session = stat.rsplit_once(") ").unwrap().1.split(' ').nth(3).unwrap().to_owned();
+    let session = stat
+        .rsplit_once(") ")
+        .unwrap()
+        .1
+        .split(' ')
+        .nth(3)
+        .unwrap()
+        .to_owned();
     assert_eq!(session, machine.pid().unwrap().to_string());
 }
 
@@ -48,7 +67,10 @@ fn the_daemon_is_in_a_session_of_its_own_and_keeps_no_directory() {
 fn starting_a_daemon_that_runs_already_is_no_failure() {
     let machine = Machine::running();
     let pid = machine.pid().unwrap();
-    assert_eq!(machine.done(&["start"]), format!("peerd is already running (pid {pid})\n"));
+    assert_eq!(
+        machine.done(&["start"]),
+        format!("peerd is already running (pid {pid})\n")
+    );
     assert_eq!(machine.pid(), Some(pid));
 }
 
@@ -57,8 +79,16 @@ fn a_second_daemon_on_the_same_home_is_refused() {
     let machine = Machine::running();
     let pid = machine.pid().unwrap();
     let running = format!("peerd is already running (pid {pid})");
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &[&running, "peerd restart --set"]);
-    failed(machine.serving("run", &[]).output().unwrap(), 1, &[&running]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &[&running, "peerd restart --set"],
+    );
+    failed(
+        machine.serving("run", &[]).output().unwrap(),
+        1,
+        &[&running],
+    );
     assert_eq!(machine.pid(), Some(pid));
     assert!(machine.ports().is_some());
     let log = machine.log();
@@ -72,13 +102,20 @@ fn a_second_daemon_on_the_same_home_is_refused() {
 fn of_many_starts_at_a_time_one_wins() {
     let machine = Machine::new();
     let outputs: Vec<Output> = std::thread::scope(|scope| {
-        let starts: Vec<_> =
-            (0..5).map(|_| scope.spawn(|| machine.serving("start", &[]).output().unwrap())).collect();
-        starts.into_iter().map(|start| start.join().unwrap()).collect()
+        let starts: Vec<_> = (0..5)
+            .map(|_| scope.spawn(|| machine.serving("start", &[]).output().unwrap()))
+            .collect();
+        starts
+            .into_iter()
+            .map(|start| start.join().unwrap())
+            .collect()
     });
-    let (won, lost): (Vec<_>, Vec<_>) = outputs.into_iter().partition(|output| output.status.success());
+    let (won, lost): (Vec<_>, Vec<_>) = outputs
+        .into_iter()
+        .partition(|output| output.status.success());
     assert_eq!((won.len(), lost.len()), (1, 4));
-    lost.into_iter().for_each(|output| failed(output, 1, &["peerd is already running"]));
+    lost.into_iter()
+        .for_each(|output| failed(output, 1, &["peerd is already running"]));
 }
 
 #[test]
@@ -86,15 +123,24 @@ fn restart_replaces_the_daemon_or_starts_one() {
     let machine = Machine::new();
     let said = succeeded(machine.serving("restart", &[]).output().unwrap());
     let first = machine.pid().unwrap();
-    assert!(said.starts_with(&format!("peerd is running (pid {first})")), "{said}");
+    assert!(
+        said.starts_with(&format!("peerd is running (pid {first})")),
+        "{said}"
+    );
     let said = succeeded(machine.serving("restart", &[]).output().unwrap());
     let second = machine.pid().unwrap();
     assert_ne!(first, second);
     assert!(
-        said.starts_with(&format!("peerd has stopped (pid {first})\npeerd is running (pid {second})")),
+        said.starts_with(&format!(
+            "peerd has stopped (pid {first})\npeerd is running (pid {second})"
+        )),
         "{said}"
     );
-    assert!(!machine.log().contains("connection lost"), "the command took leave: {}", machine.log());
+    assert!(
+        !machine.log().contains("connection lost"),
+        "the command took leave: {}",
+        machine.log()
+    );
 }
 
 #[test]
@@ -115,7 +161,11 @@ fn restart_leaves_the_old_daemon_when_the_new_one_could_not_run() {
     let machine = Machine::running();
     let pid = machine.pid();
     fs::write(machine.path("peerd.toml"), "[work]\njobs = \"many\"\n").unwrap();
-    failed(machine.serving("restart", &[]).output().unwrap(), 1, &["peerd.toml", "line 2"]);
+    failed(
+        machine.serving("restart", &[]).output().unwrap(),
+        1,
+        &["peerd.toml", "line 2"],
+    );
     assert_eq!(machine.pid(), pid);
 }
 
@@ -127,8 +177,15 @@ fn a_stale_pid_file_is_reported_and_replaced() {
     let output = machine.serving("start", &[]).output().unwrap();
     assert!(output.status.success());
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("(pid 4711) did not shut down cleanly"), "{said}");
-    assert!(machine.log().contains("(pid 4711) did not shut down cleanly"));
+    assert!(
+        said.contains("(pid 4711) did not shut down cleanly"),
+        "{said}"
+    );
+    assert!(
+        machine
+            .log()
+            .contains("(pid 4711) did not shut down cleanly")
+    );
 }
 
 #[test]
@@ -141,7 +198,10 @@ fn after_a_kill_it_starts_again() {
     assert_eq!(machine.ports(), ports, "nobody took it away");
     let output = machine.serving("start", &[]).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains(&format!("(pid {killed}) did not shut down")), "{said}");
+    assert!(
+        output.status.success() && said.contains(&format!("(pid {killed}) did not shut down")),
+        "{said}"
+    );
     assert_ne!(machine.ports(), ports);
 }
 
@@ -150,9 +210,16 @@ fn start_reports_a_port_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let machine = Machine::new();
-    let output = machine.serving("start", &["--set", &format!("status.address={address}")]).output().unwrap();
+    let output = machine
+        .serving("start", &["--set", &format!("status.address={address}")])
+        .output()
+        .unwrap();
     // The daemon's own message is enough.
-    assert_eq!(String::from_utf8_lossy(&output.stderr).lines().count(), 1, "{output:?}");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr).lines().count(),
+        1,
+        "{output:?}"
+    );
     failed(output, 1, &[&address, "in use"]);
     assert!(machine.log().contains(&address), "{}", machine.log());
     assert_eq!(machine.pid(), None);
@@ -163,25 +230,41 @@ fn start_reports_a_port_in_use() {
 fn start_reports_files_that_cannot_be_written() {
     let machine = Machine::new();
     fs::write(machine.path("log"), "").unwrap();
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &["cannot write the log", "log/peerd.log"]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &["cannot write the log", "log/peerd.log"],
+    );
     assert_eq!(machine.pid(), None);
     fs::remove_file(machine.path("log")).unwrap();
 
     fs::create_dir(machine.path("data/peerd.pid")).unwrap();
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &["cannot write", "peerd.pid"]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &["cannot write", "peerd.pid"],
+    );
 
     let nowhere = Machine::bare();
     fs::write(nowhere.path(""), "").unwrap_err();
     fs::write(nowhere.dir.path().join("home"), "a file").unwrap();
     nowhere.refused(&["setup"], 1, &["cannot create the directory", "home"]);
-    failed(nowhere.serving("start", &[]).output().unwrap(), 1, &["home"]);
+    failed(
+        nowhere.serving("start", &[]).output().unwrap(),
+        1,
+        &["home"],
+    );
 }
 
 #[test]
 fn without_an_identity_only_start_makes_one() {
     let machine = Machine::bare();
     for word in ["run", "restart"] {
-        failed(machine.serving(word, &[]).output().unwrap(), 1, &["peerd setup"]);
+        failed(
+            machine.serving(word, &[]).output().unwrap(),
+            1,
+            &["peerd setup"],
+        );
     }
     machine.refused(&["stop"], 1, &["peerd setup"]);
     machine.refused(&["log"], 1, &["peerd setup"]);
@@ -227,11 +310,15 @@ fn the_service_manager_is_notified_of_start_and_stop() {
     let machine = Machine::new();
     let path = machine.dir.path().join("notify");
     let manager = UnixDatagram::bind(&path).unwrap();
-    manager.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    manager
+        .set_read_timeout(Some(Duration::from_secs(20)))
+        .unwrap();
     let hear = || {
         let mut bytes = [0; 256];
         let count = manager.recv(&mut bytes).unwrap();
-        String::from_utf8_lossy(&bytes[..count]).trim_end().to_owned()
+        String::from_utf8_lossy(&bytes[..count])
+            .trim_end()
+            .to_owned()
     };
     let mut child = machine.foreground(|command| {
         command.env("NOTIFY_SOCKET", &path);
@@ -250,7 +337,10 @@ fn stop_sends_a_signal_when_the_local_port_does_not_answer() {
     let output = machine.run(&["stop"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains(&format!("sending SIGTERM to pid {pid}")), "{said}");
+    assert!(
+        said.contains(&format!("sending SIGTERM to pid {pid}")),
+        "{said}"
+    );
     assert_eq!(machine.pid(), None);
     assert!(machine.log().contains("shutting down (SIGTERM)"));
 }

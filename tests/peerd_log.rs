@@ -18,7 +18,9 @@ fn after_a_rename_a_hangup_reopens_the_log() {
     let old = machine.path("log/peerd.log.1");
     fs::rename(machine.path("log/peerd.log"), &old).unwrap();
     machine.send(Signal::HUP);
-    until("there is a new file", || machine.log().contains("log reopened"));
+    until("there is a new file", || {
+        machine.log().contains("log reopened")
+    });
     let before = fs::read_to_string(&old).unwrap();
     machine.done(&["stop"]);
     assert!(machine.log().contains("shutting down ("));
@@ -53,7 +55,11 @@ fn levels_are_for_all_and_for_parts() {
     assert_eq!(machine.log(), "");
     machine.done(&["stop"]);
     machine.start(&["--set", "log.level=off", "--set", "log.levels.peerd=info"]);
-    assert!(machine.log().contains("info  peerd: fingerprint"), "{}", machine.log());
+    assert!(
+        machine.log().contains("info  peerd: fingerprint"),
+        "{}",
+        machine.log()
+    );
 }
 
 #[test]
@@ -68,7 +74,11 @@ fn the_last_lines_are_shown() {
     assert_eq!(machine.done(&["log", "-n0"]), "");
     fs::write(machine.path("other"), "x\n").unwrap();
     fs::write(machine.path("peerd.toml"), "[log]\nfile = \"other\"\n").unwrap();
-    assert_eq!(machine.done(&["log"]), "x\n", "where the configuration says");
+    assert_eq!(
+        machine.done(&["log"]),
+        "x\n",
+        "where the configuration says"
+    );
 }
 
 /// A running `peerd log -f`, and its output so far.
@@ -79,14 +89,21 @@ struct Follower {
 
 impl Follower {
     fn new(machine: &Machine) -> Self {
-        let mut child = machine.command(&["log", "-f", "-n1"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = machine
+            .command(&["log", "-f", "-n1"])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut output = child.stdout.take().unwrap();
         let printed = Arc::new(Mutex::new(String::new()));
         let reader = Arc::clone(&printed);
         std::thread::spawn(move || {
             let mut bytes = [0; 1024];
             while let Ok(count @ 1..) = output.read(&mut bytes) {
-                reader.lock().unwrap().push_str(std::str::from_utf8(&bytes[..count]).unwrap());
+                reader
+                    .lock()
+                    .unwrap()
+                    .push_str(std::str::from_utf8(&bytes[..count]).unwrap());
             }
         });
         Self { child, printed }
@@ -110,7 +127,11 @@ fn following_survives_rotation_and_truncation_and_ends_with_ctrl_c() {
     let log = machine.path("log/peerd.log");
     fs::create_dir(machine.path("log")).unwrap();
     let append = |text: &str| {
-        let mut file = OpenOptions::new().append(true).create(true).open(&log).unwrap();
+        let mut file = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(&log)
+            .unwrap();
         file.write_all(text.as_bytes()).unwrap();
     };
     append("one\ntwo\n");
@@ -126,7 +147,11 @@ fn following_survives_rotation_and_truncation_and_ends_with_ctrl_c() {
     append("five\n");
     follower.prints("two\nthree\nfour\nfive\n");
 
-    OpenOptions::new().write(true).truncate(true).open(&log).unwrap();
+    OpenOptions::new()
+        .write(true)
+        .truncate(true)
+        .open(&log)
+        .unwrap();
     append("6\n");
     follower.prints("two\nthree\nfour\nfive\n6\n");
 
@@ -139,5 +164,7 @@ fn following_waits_for_a_log_that_is_not_there_yet() {
     let machine = Machine::new();
     let follower = Follower::new(&machine);
     machine.start(&[]);
-    until("the daemon's lines", || follower.printed.lock().unwrap().contains("fingerprint"));
+    until("the daemon's lines", || {
+        follower.printed.lock().unwrap().contains("fingerprint")
+    });
 }

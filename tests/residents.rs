@@ -14,13 +14,22 @@ use rustix::process::{Pid, Signal, kill_process};
 use support::test262::checkout;
 use support::{Fixture, Ran, json, until};
 
-const ONE_BY_ONE: [&str; 5] = ["-j1", "-pverbose", "--no-history", "--no-sorting", "--show-output=all"];
+const ONE_BY_ONE: [&str; 5] = [
+    "-j1",
+    "-pverbose",
+    "--no-history",
+    "--no-sorting",
+    "--show-output=all",
+];
 
 /// Returns a checkout with these tests in `own`, which run once each, in this order.
 fn with(tests: &[&str]) -> Fixture {
     let tree = checkout();
     for (number, code) in tests.iter().enumerate() {
-        tree.file(&format!("test/own/t{number}.js"), format!("/*---\nflags: [noStrict]\n---*/\n{code}\n"));
+        tree.file(
+            &format!("test/own/t{number}.js"),
+            format!("/*---\nflags: [noStrict]\n---*/\n{code}\n"),
+        );
     }
     tree
 }
@@ -31,7 +40,10 @@ fn run(tree: &Fixture, args: &[&str]) -> Ran {
 
 /// Returns what follows `prefix` in the lines that have it.
 fn after(ran: &Ran, prefix: &str) -> Vec<String> {
-    ran.stdout().lines().filter_map(|line| Some(line.split_once(prefix)?.1.to_owned())).collect()
+    ran.stdout()
+        .lines()
+        .filter_map(|line| Some(line.split_once(prefix)?.1.to_owned()))
+        .collect()
 }
 
 fn distinct(values: Vec<String>) -> usize {
@@ -50,7 +62,13 @@ fn forks_share_a_parent_but_neither_state_nor_random_numbers() {
             return skipped("confinement");
         }
         assert_eq!(after(&ran, "server="), ["true"; 6], "{}", ran.all());
-        assert_eq!([distinct(after(&ran, "parent=")), distinct(after(&ran, "random="))], [1, 6]);
+        assert_eq!(
+            [
+                distinct(after(&ran, "parent=")),
+                distinct(after(&ran, "random="))
+            ],
+            [1, 6]
+        );
         assert!(tree.processes().is_empty());
     }
 }
@@ -61,26 +79,44 @@ fn what_a_harness_does_happens_for_each_test() {
         ("print('seen=1')", 1),
         ("printErr('seen=1')", 1),
         ("print('seen=' + Math.random())", 5),
-        ("print('seen=' + $262.createRealm().global.Math.random())", 5),
+        (
+            "print('seen=' + $262.createRealm().global.Math.random())",
+            5,
+        ),
         ("print('seen=' + read('/proc/self/stat'))", 5),
         ("print('seen=1'); quit(0)", 1),
-        ("print('seen=1'); for (let t = Date.now(); Date.now() < t + 250;);", 1),
+        (
+            "print('seen=1'); for (let t = Date.now(); Date.now() < t + 250;);",
+            1,
+        ),
     ] {
         let tree = with(&[""; 5]);
         tree.file("harness/sta.js", harness);
         let ran = run(&tree, &[]);
         let seen = after(&ran, "seen=");
-        assert_eq!((ran.code(), seen.len(), distinct(seen)), (Some(0), 5, kinds), "{}", ran.all());
+        assert_eq!(
+            (ran.code(), seen.len(), distinct(seen)),
+            (Some(0), 5, kinds),
+            "{}",
+            ran.all()
+        );
     }
 }
 
 /// Returns the processes of a tree's run that are fork servers or forks, each with its parent.
 fn forks(tree: &Fixture) -> Vec<(i32, i32)> {
     let fork = |pid: u32| {
-        fs::read_to_string(format!("/proc/{pid}/cmdline")).ok().filter(|it| it.contains("--fork-server"))?;
+        fs::read_to_string(format!("/proc/{pid}/cmdline"))
+            .ok()
+            .filter(|it| it.contains("--fork-server"))?;
         Some((
             pid.cast_signed(),
-            fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.split(' ').nth(3)?.parse().ok()?,
+            fs::read_to_string(format!("/proc/{pid}/stat"))
+                .ok()?
+                .split(' ')
+                .nth(3)?
+                .parse()
+                .ok()?,
         ))
     };
     tree.processes().into_iter().filter_map(fork).collect()
@@ -93,23 +129,42 @@ fn running(tree: &Fixture) -> [Pid; 2] {
         all = forks(tree);
         all.len() == 2
     });
-    let (fork, server) = *all.iter().find(|(_, parent)| all.iter().any(|(pid, _)| pid == parent)).unwrap();
+    let (fork, server) = *all
+        .iter()
+        .find(|(_, parent)| all.iter().any(|(pid, _)| pid == parent))
+        .unwrap();
     [fork, server].map(|pid| Pid::from_raw(pid).unwrap())
 }
 
 #[test]
 fn a_fork_has_its_own_timeout_crash_and_output() {
-    let tree = with(&["print('first'); for (;;);", "print('second'); quit(3)", "print('third')"]);
+    let tree = with(&[
+        "print('first'); for (;;);",
+        "print('second'); quit(3)",
+        "print('third')",
+    ]);
     let ran = run(&tree, &["--timeout=1"]);
-    assert_eq!(after(&ran, " default: "), ["TIMEOUT", "FAIL", "pass"], "{}", ran.all());
     assert_eq!(
-        ["first", "second", "third"].map(|word| ran.stdout().lines().filter(|it| *it == word).count()),
+        after(&ran, " default: "),
+        ["TIMEOUT", "FAIL", "pass"],
+        "{}",
+        ran.all()
+    );
+    assert_eq!(
+        ["first", "second", "third"].map(|word| ran
+            .stdout()
+            .lines()
+            .filter(|it| *it == word)
+            .count()),
         [1; 3]
     );
 
     let runner = tree.start(&[&ONE_BY_ONE[..], &["--timeout=1000", "own"]].concat());
     kill_process(running(&tree)[0], Signal::KILL).unwrap();
-    assert_eq!(after(&Ran(runner.wait_with_output().unwrap()), " default: "), ["CRASH", "FAIL", "pass"]);
+    assert_eq!(
+        after(&Ran(runner.wait_with_output().unwrap()), " default: "),
+        ["CRASH", "FAIL", "pass"]
+    );
 }
 
 #[test]
@@ -126,12 +181,18 @@ fn a_killed_server_is_no_verdict_and_a_killed_runner_leaves_no_fork() {
     kill_process(running(&tree)[1], Signal::KILL).unwrap();
     until("the fork has ended too", || forks(&tree).is_empty());
     tree.file("gate", "");
-    assert_eq!(after(&Ran(runner.wait_with_output().unwrap()), " default: "), ["pass", "pass"]);
+    assert_eq!(
+        after(&Ran(runner.wait_with_output().unwrap()), " default: "),
+        ["pass", "pass"]
+    );
 }
 
 /// An engine whose tests are shell scripts. `$WARM` is set in a warm one.
 fn shell_host(tree: &Fixture) -> [&'static str; 4] {
-    tree.file("engine", "#!/bin/sh\necho Test262:HarnessLoaded\nexec /bin/sh \"$@\"\n");
+    tree.file(
+        "engine",
+        "#!/bin/sh\necho Test262:HarnessLoaded\nexec /bin/sh \"$@\"\n",
+    );
     fs::set_permissions(tree.path("engine"), fs::Permissions::from_mode(0o755)).unwrap();
     tree.file(
         "host.toml",
@@ -165,8 +226,15 @@ fn only_a_pass_counts_from_a_warm_engine() {
         "echo engine=$WARM",
         "echo engine=$WARM",
     ]);
-    let ran =
-        run_warm(&tree, &["--warm=100", "--warm-check=0", "--timeout=2", "--json-test-results=results"]);
+    let ran = run_warm(
+        &tree,
+        &[
+            "--warm=100",
+            "--warm-check=0",
+            "--timeout=2",
+            "--json-test-results=results",
+        ],
+    );
     let warm = "pass; warm";
     let cold = "pass";
     assert_eq!(
@@ -176,8 +244,18 @@ fn only_a_pass_counts_from_a_warm_engine() {
         ran.all()
     );
     assert_eq!(distinct(after(&ran, "engine=")), 2);
-    assert!(ran.stdout().contains("9 tests: 8 passed, 1 failed, 3 warm"), "{}", ran.all());
-    assert_eq!(json(&tree.path("results"))["warm"]["default"]["test262/own"].as_array().unwrap().len(), 3);
+    assert!(
+        ran.stdout().contains("9 tests: 8 passed, 1 failed, 3 warm"),
+        "{}",
+        ran.all()
+    );
+    assert_eq!(
+        json(&tree.path("results"))["warm"]["default"]["test262/own"]
+            .as_array()
+            .unwrap()
+            .len(),
+        3
+    );
     until("all processes have ended", || tree.processes().is_empty());
 }
 
@@ -186,9 +264,16 @@ fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
     let tree = with(&["true"]);
     let words = [&ONE_BY_ONE[..], &shell_host(&tree), &["--warm=10", "own"]].concat();
     let host = fs::read_to_string(tree.path("host.toml")).unwrap();
-    tree.file("host.toml", host.replace("while read", "echo no realms here >&2; exit 1; while read"));
-    let ran =
-        Ran(tree.command(&words).current_dir(tree.root()).env("FLOTILLA_LOG", "info").output().unwrap());
+    tree.file(
+        "host.toml",
+        host.replace("while read", "echo no realms here >&2; exit 1; while read"),
+    );
+    let ran = Ran(tree
+        .command(&words)
+        .current_dir(tree.root())
+        .env("FLOTILLA_LOG", "info")
+        .output()
+        .unwrap());
     assert_eq!(after(&ran, " default: "), ["pass"], "{}", ran.all());
     for text in ["no realms here", "--warm has saved nothing"] {
         assert!(ran.stderr().contains(text), "{}", ran.all());
@@ -201,7 +286,11 @@ fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
     tests[0] = "true";
     tests[8] = "true";
     let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
-    assert!(ran.stdout().contains("9 tests: 9 passed, 2 warm"), "{}", ran.all());
+    assert!(
+        ran.stdout().contains("9 tests: 9 passed, 2 warm"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -213,16 +302,27 @@ fn a_warm_pass_does_not_erase_a_known_failure() {
     };
     assert_eq!(run(&[]).code(), Some(1));
     assert_eq!(run(&["--warm=10", "--warm-check=0"]).code(), Some(0));
-    for option in ["--rerun-failed", "--conformance=table.md", "--write-expectations=list.txt"] {
+    for option in [
+        "--rerun-failed",
+        "--conformance=table.md",
+        "--write-expectations=list.txt",
+    ] {
         let ran = run(&[option, "--warm=10", "--warm-check=0"]);
         assert!(ran.stdout().contains("1 failed"), "{}", ran.all());
-        assert!(ran.stderr().contains("--warm has no effect with"), "{}", ran.all());
+        assert!(
+            ran.stderr().contains("--warm has no effect with"),
+            "{}",
+            ran.all()
+        );
     }
 }
 
 #[test]
 fn an_engine_is_replaced_after_its_number_of_tests() {
-    let ran = run_warm(&with(&["echo engine=$WARM"; 5]), &["--warm=2", "--warm-check=0"]);
+    let ran = run_warm(
+        &with(&["echo engine=$WARM"; 5]),
+        &["--warm=2", "--warm-check=0"],
+    );
     assert_eq!(distinct(after(&ran, "engine=")), 3, "{}", ran.all());
 }
 
@@ -230,9 +330,15 @@ fn an_engine_is_replaced_after_its_number_of_tests() {
 fn one_difference_ends_warm_running() {
     let tree = with(&["true", "[ -n \"$WARM\" ]", "[ -z $WARM ] || touch ran-warm"]);
     let ran = run_warm(&tree, &["--warm=100", "--warm-check=100"]);
-    assert_eq!(after(&ran, " default: "), ["pass", "FAIL", "pass"], "{}", ran.all());
+    assert_eq!(
+        after(&ran, " default: "),
+        ["pass", "FAIL", "pass"],
+        "{}",
+        ran.all()
+    );
     assert!(
-        ran.stdout().contains("Warm running was ended: test262/own/t1 (default) passed warm"),
+        ran.stdout()
+            .contains("Warm running was ended: test262/own/t1 (default) passed warm"),
         "{}",
         ran.all()
     );
@@ -243,10 +349,17 @@ fn one_difference_ends_warm_running() {
 fn real_engines_have_the_same_verdicts_warm() {
     let tree = checkout();
     let refused = tree.run(&["--warm=10"]);
-    assert!(refused.code() != Some(0) && refused.stderr().contains("cannot use --warm"), "{}", refused.all());
-    let Ok(node) = which::which("node") else { return skipped("node") };
+    assert!(
+        refused.code() != Some(0) && refused.stderr().contains("cannot use --warm"),
+        "{}",
+        refused.all()
+    );
+    let Ok(node) = which::which("node") else {
+        return skipped("node");
+    };
     let verdicts = |args: &[&str]| {
-        let ran = tree.run(&[&ONE_BY_ONE[..4], &["--shell", node.to_str().unwrap()], args].concat());
+        let ran =
+            tree.run(&[&ONE_BY_ONE[..4], &["--shell", node.to_str().unwrap()], args].concat());
         after(&ran, " default")
             .into_iter()
             .map(|it| (it.replace("; warm", ""), it.ends_with("; warm")))

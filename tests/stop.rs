@@ -18,7 +18,11 @@ use support::{Fixture, Ran, json, until};
 /// separate session. Both hold its output open.
 fn hanging() -> Fixture {
     let script = "setsid sleep 1000 &\nsleep 1000 &\ntouch \"$FIXTURE/runs\"\nsleep 1000";
-    Fixture::with(&[("a-first", "exit 0"), ("b-hang", script), ("c-last", "exit 0")])
+    Fixture::with(&[
+        ("a-first", "exit 0"),
+        ("b-hang", script),
+        ("c-last", "exit 0"),
+    ])
 }
 
 fn send(child: &Child, signal: Signal) {
@@ -47,7 +51,10 @@ fn ctrl_c_ends_the_run_with_a_partial_summary_and_exit_code_3() {
         "{text}"
     );
     assert!(
-        text.lines().last().unwrap().starts_with("1 test: 1 passed, 2 not run (interrupted) ("),
+        text.lines()
+            .last()
+            .unwrap()
+            .starts_with("1 test: 1 passed, 2 not run (interrupted) ("),
         "{text}"
     );
     until("nothing is left", || tree.processes().is_empty());
@@ -66,15 +73,22 @@ fn sigterm_ends_the_run_with_exit_code_4() {
 #[test]
 fn a_second_ctrl_c_kills_at_once() {
     // This test ignores SIGTERM.
-    let tree =
-        Fixture::with(&[("stubborn", "trap '' TERM\ntouch \"$FIXTURE/runs\"\nsleep 1000\nsleep 1000")]);
+    let tree = Fixture::with(&[(
+        "stubborn",
+        "trap '' TERM\ntouch \"$FIXTURE/runs\"\nsleep 1000\nsleep 1000",
+    )]);
     let mut child = tree.start(&["-j1"]);
     until("the test runs", || tree.path("runs").exists());
     let mut text = String::new();
     send(&child, Signal::INT);
     let start = Instant::now();
     send(&child, Signal::INT);
-    child.stdout.take().unwrap().read_to_string(&mut text).unwrap();
+    child
+        .stdout
+        .take()
+        .unwrap()
+        .read_to_string(&mut text)
+        .unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(3));
     assert!(start.elapsed() < Duration::from_secs(20));
     until("nothing is left", || tree.processes().is_empty());
@@ -84,7 +98,10 @@ fn a_second_ctrl_c_kills_at_once() {
 fn no_child_outlives_a_runner_that_is_killed() {
     let tree = hanging();
     let mut child = started(&tree);
-    assert!(tree.processes().len() >= 4, "runner, engine and two sleeps at least");
+    assert!(
+        tree.processes().len() >= 4,
+        "runner, engine and two sleeps at least"
+    );
     send(&child, Signal::KILL);
     assert_eq!(child.wait().unwrap().signal(), Some(9));
     until("nothing is left", || tree.processes().is_empty());
@@ -99,20 +116,34 @@ fn a_test_that_ended_in_time_while_the_runner_was_stopped_did_not_time_out() {
     until("the test runs", || tree.path("runs").exists());
     send(&child, Signal::STOP);
     tree.file("go", "");
-    let engines = || tree.processes().iter().filter(|pid| is_engine(**pid)).count();
+    let engines = || {
+        tree.processes()
+            .iter()
+            .filter(|pid| is_engine(**pid))
+            .count()
+    };
     until("the test has ended", || engines() == 0);
-    until("its deadline has passed", || begun.elapsed() > Duration::from_secs(3));
+    until("its deadline has passed", || {
+        begun.elapsed() > Duration::from_secs(3)
+    });
     send(&child, Signal::CONT);
     let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stdout));
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{}",
+        String::from_utf8_lossy(&output.stdout)
+    );
 }
 
 /// Regression: the signal killed the runner, and the reports of an earlier run stayed. GitHub got no summary.
 #[test]
 fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
-    for (signal, code, reason) in
-        [(Signal::INT, 3, "interrupted"), (Signal::TERM, 4, "terminated"), (Signal::HUP, 4, "terminated")]
-    {
+    for (signal, code, reason) in [
+        (Signal::INT, 3, "interrupted"),
+        (Signal::TERM, 4, "terminated"),
+        (Signal::HUP, 4, "terminated"),
+    ] {
         let tree = Fixture::new();
         tree.file("list", "touch \"$FIXTURE/lists\"; sleep 1000; sleep 1000");
         tree.file("test/mine/suite.toml", LISTED);
@@ -121,25 +152,48 @@ fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
         tree.file("r.json", "old");
         tree.file("r.xml", "old");
         let option = |name: &str, path: &Path| format!("--{name}={}", path.display());
-        let reports = [option("json-test-results", &results), option("junitout", &junit)];
+        let reports = [
+            option("json-test-results", &results),
+            option("junitout", &junit),
+        ];
         let mut command = tree.command(&["--no-network", "mine", &reports[0], &reports[1]]);
-        command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
-        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        command
+            .env("GITHUB_ACTIONS", "true")
+            .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
+        let child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         until("tests are listed", || tree.path("lists").exists());
         send(&child, signal);
         let output = child.wait_with_output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(code), "{text}");
-        assert!(text.contains(&format!("No test finished: not all tests were listed ({reason})")), "{text}");
+        assert!(
+            text.contains(&format!(
+                "No test finished: not all tests were listed ({reason})"
+            )),
+            "{text}"
+        );
         let annotation =
             format!("::error title=The run is incomplete::not all tests were listed ({reason})\n");
         assert!(text.contains(&annotation), "{text}");
         let summary = fs::read_to_string(tree.path("summary.md")).unwrap();
-        assert!(summary.contains(&format!("not all tests were listed ({reason})")), "{summary}");
+        assert!(
+            summary.contains(&format!("not all tests were listed ({reason})")),
+            "{summary}"
+        );
         let report = json(&results);
-        assert_eq!((&report["stopped"], &report["counts"]["all_listed"]), (&reason.into(), &false.into()));
+        assert_eq!(
+            (&report["stopped"], &report["counts"]["all_listed"]),
+            (&reason.into(), &false.into())
+        );
         let report = fs::read_to_string(junit).unwrap();
-        assert!(report.contains("every test has a verdict") && report.contains(reason), "{report}");
+        assert!(
+            report.contains("every test has a verdict") && report.contains(reason),
+            "{report}"
+        );
         until("nothing is left", || tree.processes().is_empty());
     }
 }
@@ -155,7 +209,11 @@ fn a_signal_ends_a_list_and_a_debugger_with_the_exit_code_of_a_run() {
         let child = tree.start(&["--list", "mine"]);
         until("tests are listed", || tree.path("waits").exists());
         send(&child, signal);
-        assert_eq!(child.wait_with_output().unwrap().status.code(), Some(code), "{signal:?}");
+        assert_eq!(
+            child.wait_with_output().unwrap().status.code(),
+            Some(code),
+            "{signal:?}"
+        );
         until("nothing is left", || tree.processes().is_empty());
     }
     for (signal, code) in [(Signal::TERM, 4), (Signal::HUP, 4)] {
@@ -166,7 +224,11 @@ fn a_signal_ends_a_list_and_a_debugger_with_the_exit_code_of_a_run() {
         // Ctrl-C is for the debugger.
         send(&child, Signal::INT);
         send(&child, signal);
-        assert_eq!(child.wait_with_output().unwrap().status.code(), Some(code), "{signal:?}");
+        assert_eq!(
+            child.wait_with_output().unwrap().status.code(),
+            Some(code),
+            "{signal:?}"
+        );
         until("nothing is left", || tree.processes().is_empty());
     }
 }
@@ -179,24 +241,38 @@ fn reports_say_why_tests_could_not_be_listed() {
     tree.file("test/mine/suite.toml", LISTED);
     tree.file("r.json", "old");
     let results = tree.path("r.json");
-    let mut command =
-        tree.command(&["--no-network", "mine", &format!("--json-test-results={}", results.display())]);
-    command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
+    let mut command = tree.command(&[
+        "--no-network",
+        "mine",
+        &format!("--json-test-results={}", results.display()),
+    ]);
+    command
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
     let ran = Ran(command.output().unwrap());
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    let annotation = "::error title=The run could not start::cannot list the tests of the suite 'mine'";
+    let annotation =
+        "::error title=The run could not start::cannot list the tests of the suite 'mine'";
     assert!(ran.stdout().contains(annotation), "{}", ran.all());
     let summary = fs::read_to_string(tree.path("summary.md")).unwrap();
-    assert!(summary.contains("### Tests") && summary.contains("cannot list the tests"), "{summary}");
+    assert!(
+        summary.contains("### Tests") && summary.contains("cannot list the tests"),
+        "{summary}"
+    );
     let report = json(&results);
     let stopped = report["stopped"].as_str().unwrap();
-    assert!(stopped.starts_with("the run could not start: ") && stopped.contains("broken"), "{stopped}");
+    assert!(
+        stopped.starts_with("the run could not start: ") && stopped.contains("broken"),
+        "{stopped}"
+    );
 }
 
 /// A suite whose tests the script `list` lists.
-const LISTED: &str = "kind = \"list\"\nlist = [\"/bin/sh\", \"list\"]\ncommand = [\"true\", \"{name}\"]\n";
+const LISTED: &str =
+    "kind = \"list\"\nlist = [\"/bin/sh\", \"list\"]\ncommand = [\"true\", \"{name}\"]\n";
 
 /// Returns true if this process is the shell that runs a test's file.
 fn is_engine(pid: u32) -> bool {
-    fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|words| words.contains("patient.js"))
+    fs::read_to_string(format!("/proc/{pid}/cmdline"))
+        .is_ok_and(|words| words.contains("patient.js"))
 }

@@ -31,7 +31,10 @@ fn script(fixture: &Fixture, path: &str, text: &str) {
 }
 
 fn listed(ran: &Ran) -> Vec<Value> {
-    ran.stdout().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    ran.stdout()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 #[track_caller]
@@ -48,16 +51,31 @@ fn files_are_run_by_the_built_in_shell_and_compared() {
     let ran = tree.run(&["files", "--shell=builtin"]);
     says(&ran, 0, &["3 tests: 2 passed, 1 failed as expected ("]);
     let lines = listed(&tree.run(&["files", "--shell=builtin", "--list-format=json"]));
-    let names: Vec<_> = lines.iter().map(|line| line["name"].as_str().unwrap()).collect();
-    assert_eq!(names, ["greet", "known-bug", "errors/status"], "lib is left out");
+    let names: Vec<_> = lines
+        .iter()
+        .map(|line| line["name"].as_str().unwrap())
+        .collect();
+    assert_eq!(
+        names,
+        ["greet", "known-bug", "errors/status"],
+        "lib is left out"
+    );
     assert_eq!(
         lines[0]["argv"],
-        serde_json::json!(["runner", "shell", "test/files/lib/greeting.js", "test/files/greet.js"])
+        serde_json::json!([
+            "runner",
+            "shell",
+            "test/files/lib/greeting.js",
+            "test/files/greet.js"
+        ])
     );
     // Each part of the judge can fail.
     tree.file("test/files/greet.out", "hello, you\n");
     tree.file("test/files/known-bug.js", "print(0.3);\n");
-    tree.file("test/files/errors/status.js", "print('before');\n// Exit-Code: 4\nquit(3);\n");
+    tree.file(
+        "test/files/errors/status.js",
+        "print('before');\n// Exit-Code: 4\nquit(3);\n",
+    );
     says(
         &tree.run(&["files", "--shell=builtin"]),
         1,
@@ -69,7 +87,11 @@ fn files_are_run_by_the_built_in_shell_and_compared() {
         ],
     );
     fs::remove_file(tree.path("test/files/greet.out")).unwrap();
-    says(&tree.run(&["files/greet", "--shell=builtin"]), 1, &["cannot read the expected output"]);
+    says(
+        &tree.run(&["files/greet", "--shell=builtin"]),
+        1,
+        &["cannot read the expected output"],
+    );
 }
 
 #[test]
@@ -77,9 +99,15 @@ fn a_gtest_binary_lists_its_tests() {
     let tree = examples();
     says(&tree.run(&["gtest"]), 0, &["4 tests: 4 passed"]);
     let lines = listed(&tree.run(&["gtest", "--list-format=json", "--random-seed=7"]));
-    let disabled = lines.iter().find(|line| line["name"] == "Printer.DISABLED_Colours").unwrap();
+    let disabled = lines
+        .iter()
+        .find(|line| line["name"] == "Printer.DISABLED_Colours")
+        .unwrap();
     assert_eq!(disabled["skipped"]["rule"], "Printer.DISABLED_Colours");
-    let deep = lines.iter().find(|line| line["name"] == "Levels/Scan.Deep/1").unwrap();
+    let deep = lines
+        .iter()
+        .find(|line| line["name"] == "Levels/Scan.Deep/1")
+        .unwrap();
     assert_eq!(
         deep["argv"],
         serde_json::json!([
@@ -89,7 +117,10 @@ fn a_gtest_binary_lists_its_tests() {
             "--gtest_print_time=0"
         ])
     );
-    assert_eq!((deep["timeout"].as_f64(), &deep["env"]["UNITS_LEVEL"]), (Some(120.0), &"3".into()));
+    assert_eq!(
+        (deep["timeout"].as_f64(), &deep["env"]["UNITS_LEVEL"]),
+        (Some(120.0), &"3".into())
+    );
     // With `--run-skipped` the disabled test runs, and the binary gets the option for that.
     says(
         &tree.run(&["gtest", "--run-skipped"]),
@@ -125,45 +156,105 @@ fn own_suites_are_selected_listed_divided_and_shown_like_all_others() {
     let tree = examples();
     tree.test("a", "exit 0");
     // A tree without groups runs all suites.
-    assert_eq!(tree.run(&["--list"]).stdout().lines().count(), 1 + 3 + 4 + 3);
-    assert_eq!(tree.run(&["--list", "list/arithmetic/*"]).stdout().lines().count(), 2);
-    says(&tree.run(&["list/aritmetic/add"]), 2, &["did you mean 'list/arithmetic/add'?"]);
-    let part = |run: &str| tree.run(&["--list", "--shard-count=2", run, "list", "files", "gtest"]).stdout();
+    assert_eq!(
+        tree.run(&["--list"]).stdout().lines().count(),
+        1 + 3 + 4 + 3
+    );
+    assert_eq!(
+        tree.run(&["--list", "list/arithmetic/*"])
+            .stdout()
+            .lines()
+            .count(),
+        2
+    );
+    says(
+        &tree.run(&["list/aritmetic/add"]),
+        2,
+        &["did you mean 'list/arithmetic/add'?"],
+    );
+    let part = |run: &str| {
+        tree.run(&["--list", "--shard-count=2", run, "list", "files", "gtest"])
+            .stdout()
+    };
     let one = part("--shard-run=1");
     let other = part("--shard-run=2");
-    assert_eq!(one.lines().count() + other.lines().count(), 10, "{one}\n{other}");
+    assert_eq!(
+        one.lines().count() + other.lines().count(),
+        10,
+        "{one}\n{other}"
+    );
     let cat = tree.run(&["--cat", "files/greet"]).stdout();
     assert!(cat.contains("print(greeting(\"world\"));"), "{cat}");
     let junit = tree.path("junit.xml");
-    says(&tree.run(&["list", "--junitout", junit.to_str().unwrap()]), 0, &[]);
-    assert!(fs::read_to_string(junit).unwrap().contains("list/strings/join"));
+    says(
+        &tree.run(&["list", "--junitout", junit.to_str().unwrap()]),
+        0,
+        &[],
+    );
+    assert!(
+        fs::read_to_string(junit)
+            .unwrap()
+            .contains("list/strings/join")
+    );
 }
 
 #[test]
 fn a_tree_with_only_custom_suites_is_found_from_within() {
     let dir = tempfile::tempdir().unwrap();
-    support::copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"), &dir.path().join("test"));
+    support::copy(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"),
+        &dir.path().join("test"),
+    );
     let run = |args: &[&str]| {
         let mut command = std::process::Command::new(support::RUNNER);
-        command.args(args).args(["--no-config", "--no-history", "--no-network"]);
-        Ran(command.current_dir(dir.path().join("test/files")).output().unwrap())
+        command
+            .args(args)
+            .args(["--no-config", "--no-history", "--no-network"]);
+        Ran(command
+            .current_dir(dir.path().join("test/files"))
+            .output()
+            .unwrap())
     };
-    says(&run(&[]), 0, &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("]);
+    says(
+        &run(&[]),
+        0,
+        &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("],
+    );
     says(&run(&["nothing"]), 2, &["no test matches 'nothing'"]);
-    says(&run(&["../nothing"]), 2, &["unknown suite '../nothing'", "suites here: files gtest list"]);
+    says(
+        &run(&["../nothing"]),
+        2,
+        &[
+            "unknown suite '../nothing'",
+            "suites here: files gtest list",
+        ],
+    );
 }
 
 #[test]
 fn a_directory_of_suites_may_have_any_name() {
     let dir = tempfile::tempdir().unwrap();
-    support::copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"), &dir.path().join("checks"));
+    support::copy(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"),
+        &dir.path().join("checks"),
+    );
     let run = |args: &[&str]| {
         let mut command = std::process::Command::new(support::RUNNER);
-        command.args(args).args(["--no-config", "--no-history", "--no-network"]);
+        command
+            .args(args)
+            .args(["--no-config", "--no-history", "--no-network"]);
         Ran(command.current_dir(dir.path()).output().unwrap())
     };
-    says(&run(&["--test-root=checks"]), 0, &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("]);
-    says(&run(&[]), 2, &["(a tree has test/SUITE/SUITE.status or suite.toml)"]);
+    says(
+        &run(&["--test-root=checks"]),
+        0,
+        &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("],
+    );
+    says(
+        &run(&[]),
+        2,
+        &["(a tree has test/SUITE/SUITE.status or suite.toml)"],
+    );
 }
 
 #[test]
@@ -174,7 +265,12 @@ fn words_before_commands_list_binaries_but_not_what_knows_names() {
     says(&tree.run(&[&wrap, "gtest", "list", "--list"]), 0, &[]);
     let wrapped = fs::read_to_string(tree.path("wrapped")).unwrap();
     assert_eq!(wrapped.lines().count(), 1, "{wrapped}");
-    assert!(wrapped.trim_end().ends_with("test/gtest/units --gtest_list_tests"), "{wrapped}");
+    assert!(
+        wrapped
+            .trim_end()
+            .ends_with("test/gtest/units --gtest_list_tests"),
+        "{wrapped}"
+    );
 }
 
 #[test]
@@ -184,28 +280,47 @@ fn tests_may_be_programs_and_programs_may_be_anywhere() {
          --name=a --x$'\n",
     );
     script(&tree, "test/own/a.sh", "echo a \"$@\"");
-    says(&tree.run(&["own", "--extra-flags=--x"]), 0, &["with programs of their own", "1 test: "]);
+    says(
+        &tree.run(&["own", "--extra-flags=--x"]),
+        0,
+        &["with programs of their own", "1 test: "],
+    );
     // A program from PATH, a program from the build, and an engine that another program runs.
-    for command in
-        ["['sh', '{file}']", "'{build}/run {file}'", "['sh', '-c', '\"$0\" \"$1\"', '{shell}', '{file}']"]
-    {
-        let tree = own(&format!("kind = 'files'\nfiles = '*.js'\ncommand = {command}\n"));
+    for command in [
+        "['sh', '{file}']",
+        "'{build}/run {file}'",
+        "['sh', '-c', '\"$0\" \"$1\"', '{shell}', '{file}']",
+    ] {
+        let tree = own(&format!(
+            "kind = 'files'\nfiles = '*.js'\ncommand = {command}\n"
+        ));
         script(&tree, "out/run", "exec /bin/sh \"$1\"");
         tree.file("test/own/good.js", "exit 0\n");
         tree.file("test/own/bad.js", "exit 1\n");
-        says(&tree.run(&["own"]), 1, &["2 tests: 1 passed, 1 failed", "own/bad (default)"]);
+        says(
+            &tree.run(&["own"]),
+            1,
+            &["2 tests: 1 passed, 1 failed", "own/bad (default)"],
+        );
     }
     let tree = own("kind = 'files'\nfiles = '*.js'\ncommand = 'no-such-program {file}'\n");
     tree.file("test/own/a.js", "");
-    says(&tree.run(&["own"]), 5, &["the shell no-such-program was not found in PATH; needed by own"]);
+    says(
+        &tree.run(&["own"]),
+        5,
+        &["the shell no-such-program was not found in PATH; needed by own"],
+    );
 }
 
 #[test]
 fn tests_run_in_variants_only_if_the_suite_says_so() {
     let with = |variants: bool| {
-        let tree = own(&format!("kind = 'files'\nfiles = '*.js'\nvariants = {variants}\n"));
+        let tree = own(&format!(
+            "kind = 'files'\nfiles = '*.js'\nvariants = {variants}\n"
+        ));
         tree.file("test/own/a.js", "");
-        tree.run(&["own", "--list", "--variants=stress,default"]).stdout()
+        tree.run(&["own", "--list", "--variants=stress,default"])
+            .stdout()
     };
     assert_eq!(with(false), "own/a (default)\n");
     assert_eq!(with(true), "own/a (stress)\nown/a (default)\n");
@@ -213,13 +328,21 @@ fn tests_run_in_variants_only_if_the_suite_says_so() {
 
 #[test]
 fn status_files_and_tables_say_what_is_expected() {
-    let tree = own("kind = 'files'\nfiles = '*.js'\n[[expect]]\ntests = ['b', 'c']\noutcomes = 'SKIP'\n\
-         [[expect]]\ntests = 'd'\nwhen = 'arch == arm'\noutcomes = 'SKIP'\n[[expect]]\ntests = 'no'\n");
+    let tree = own(
+        "kind = 'files'\nfiles = '*.js'\n[[expect]]\ntests = ['b', 'c']\noutcomes = 'SKIP'\n\
+         [[expect]]\ntests = 'd'\nwhen = 'arch == arm'\noutcomes = 'SKIP'\n[[expect]]\ntests = 'no'\n",
+    );
     for (name, code) in [("a", 1), ("b", 1), ("c", 1), ("d", 0)] {
         tree.file(&format!("test/own/{name}.js"), format!("exit {code}\n"));
     }
-    tree.file("test/own/own.status", "[[ALWAYS, {'a': [FAIL], 'e': [SKIP]}]]");
-    tree.file("test/own/own.expect.toml", "[[expect]]\ntests = 'c'\noutcomes = 'FAIL'\nreason = 'known'\n");
+    tree.file(
+        "test/own/own.status",
+        "[[ALWAYS, {'a': [FAIL], 'e': [SKIP]}]]",
+    );
+    tree.file(
+        "test/own/own.expect.toml",
+        "[[expect]]\ntests = 'c'\noutcomes = 'FAIL'\nreason = 'known'\n",
+    );
     let ran = tree.run(&["own", "--warn-unused"]);
     says(
         &ran,
@@ -238,7 +361,10 @@ fn test262s_frontmatter_says_which_error_must_end_a_test() {
     let tree = own("kind = 'files'\nfiles = '*.js'\n[judge]\ntest262 = true\n");
     let negative = "/*---\nnegative:\n  phase: parse\n  type: SyntaxError\n---*/\n";
     tree.file("test/own/syntax.js", format!("{negative}var 1;\n"));
-    tree.file("test/own/wrong.js", format!("{negative}throw new TypeError('SyntaxErrors');\n"));
+    tree.file(
+        "test/own/wrong.js",
+        format!("{negative}throw new TypeError('SyntaxErrors');\n"),
+    );
     tree.file("test/own/none.js", negative);
     tree.file("test/own/plain.js", "print(1);\n");
     says(
@@ -257,7 +383,9 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
     for (toml, parts) in [
         (
             "kind = 'fils'\n",
-            &["test/own/suite.toml:1:8: unknown value `fils`, expected one of `files`, `gtest`, `list`"][..],
+            &[
+                "test/own/suite.toml:1:8: unknown value `fils`, expected one of `files`, `gtest`, `list`",
+            ][..],
         ),
         (
             "kind = 'files'\nfiels = '*'\n",
@@ -284,7 +412,10 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
             "kind = 'files'\nfiles = '*'\ncommand = \"{shell} -I{dir} {seeds}\"\n",
             &["suite.toml:3:28: {seeds} is not a placeholder; did you mean 'seed'?"],
         ),
-        ("kind = 'files'\nfiles = '*'\ncommand = 'x'\n", &["suite.toml:3:11: the command lacks {file}"]),
+        (
+            "kind = 'files'\nfiles = '*'\ncommand = 'x'\n",
+            &["suite.toml:3:11: the command lacks {file}"],
+        ),
         (
             "kind = 'files'\nfiles = '*'\ncommand = \"x 'y\"\n",
             &["suite.toml:3:11: a quotation mark is not closed"],
@@ -310,11 +441,19 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
             "kind = 'files'\nfiles = '*'\n[[expect]]\ntests = 'a'\noutcomes = 'FIAL'\n",
             &["suite.toml:5:12: unknown outcome 'FIAL'; did you mean 'FAIL'?"],
         ),
-        ("kind = 'files'\nfiles = '*.none'\n", &["test/own/suite.toml: no tests among the files in"]),
-        ("kind = 'files'\nfiles = '*'\ndir = 'no'\n", &["test/own/suite.toml: no such directory"]),
+        (
+            "kind = 'files'\nfiles = '*.none'\n",
+            &["test/own/suite.toml: no tests among the files in"],
+        ),
+        (
+            "kind = 'files'\nfiles = '*'\ndir = 'no'\n",
+            &["test/own/suite.toml: no such directory"],
+        ),
         (
             "kind = 'files'\nfiles = '**/*'\n",
-            &["a.js and a.mjs would both be the test 'a': exclude one of them, or set keep-extensions"],
+            &[
+                "a.js and a.mjs would both be the test 'a': exclude one of them, or set keep-extensions",
+            ],
         ),
         ("kind = \n", &["suite.toml:1:8: "]),
     ] {
@@ -342,13 +481,29 @@ fn a_listing_that_fails_or_is_empty_is_an_error() {
             "/cases --all)",
         ],
     );
-    says(&list("echo; echo no cases here >&2"), 5, &[begin, "it lists no tests\n    stderr: no cases here"]);
-    says(&list("echo a; echo a"), 5, &["test/own/suite.toml: the test 'a' is listed twice"]);
+    says(
+        &list("echo; echo no cases here >&2"),
+        5,
+        &[begin, "it lists no tests\n    stderr: no cases here"],
+    );
+    says(
+        &list("echo a; echo a"),
+        5,
+        &["test/own/suite.toml: the test 'a' is listed twice"],
+    );
     let long = list("yes | head -c 100000; exit 1");
     assert!(long.stderr().len() < 30_000, "the output is shown in part");
     let tree = own("kind = 'gtest'\nprogram = '{suite}/units'\n");
-    script(&tree, "test/own/units", "echo 'A.'; echo oops >&2; kill -SEGV $$");
-    says(&tree.run(&["own"]), 5, &["it ended with signal 11\n    stdout: A.\n    stderr: oops"]);
+    script(
+        &tree,
+        "test/own/units",
+        "echo 'A.'; echo oops >&2; kill -SEGV $$",
+    );
+    says(
+        &tree.run(&["own"]),
+        5,
+        &["it ended with signal 11\n    stdout: A.\n    stderr: oops"],
+    );
     let tree = own("kind = 'gtest'\nprogram = '{suite}/none'\n");
     says(&tree.run(&["own"]), 5, &["No such file"]);
 }
@@ -363,7 +518,9 @@ fn sharding_variables_do_not_reach_the_listing() {
          printf 'A.\\n  a\\n'\necho '[       OK ] A.a'",
     );
     let mut command = tree.command(&["own"]);
-    command.env("GTEST_TOTAL_SHARDS", "1").env("GTEST_SHARD_INDEX", "0");
+    command
+        .env("GTEST_TOTAL_SHARDS", "1")
+        .env("GTEST_SHARD_INDEX", "0");
     says(&Ran(command.output().unwrap()), 0, &["1 test: "]);
 }
 
@@ -384,7 +541,11 @@ fn what_needs_a_build_or_an_engine_says_so() {
         Ran(command.output().unwrap())
     };
     let build = "kind = 'gtest'\nprogram = '{build}/units'\n";
-    says(&run(build, &["own"]), 5, &["own/suite.toml: {build} has no value: there is no build"]);
+    says(
+        &run(build, &["own"]),
+        5,
+        &["own/suite.toml: {build} has no value: there is no build"],
+    );
     says(
         &run(build, &[]),
         2,
@@ -393,7 +554,11 @@ fn what_needs_a_build_or_an_engine_says_so() {
         ],
     );
     let engine = "kind = 'files'\nfiles = '*.js'\ncommand = 'sh {shell} {file}'\n";
-    says(&run(engine, &["own"]), 5, &["{shell} has no value: the built-in shell is not a file"]);
+    says(
+        &run(engine, &["own"]),
+        5,
+        &["{shell} has no value: the built-in shell is not a file"],
+    );
 }
 
 #[test]
@@ -403,6 +568,8 @@ fn a_directory_without_any_description_names_the_remedy() {
     says(
         &tree.run(&["odd"]),
         2,
-        &["unsupported suite 'odd': add a suite.toml to its directory that says how to run its tests"],
+        &[
+            "unsupported suite 'odd': add a suite.toml to its directory that says how to run its tests",
+        ],
     );
 }

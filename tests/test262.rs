@@ -21,9 +21,13 @@ fn outcomes(tree: &Fixture, args: &[&str]) -> (Ran, BTreeMap<String, bool>) {
     let ran = tree.run(&all);
     let out = ran.stdout();
     // Lines such as `test262/NAME default strict: pass`.
-    let lines =
-        out.lines().filter(|line| line.starts_with("test262/")).filter_map(|line| line.rsplit_once(": "));
-    let found = lines.map(|(name, verdict)| (name.to_owned(), verdict == "pass")).collect();
+    let lines = out
+        .lines()
+        .filter(|line| line.starts_with("test262/"))
+        .filter_map(|line| line.rsplit_once(": "));
+    let found = lines
+        .map(|(name, verdict)| (name.to_owned(), verdict == "pass"))
+        .collect();
     (ran, found)
 }
 
@@ -47,16 +51,29 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
     let (ran, found) = outcomes(&tree, &[]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     for (name, passes) in verdicts() {
-        let halves: Vec<_> =
-            found.iter().filter(|(half, _)| half.starts_with(&format!("test262/{name} "))).collect();
+        let halves: Vec<_> = found
+            .iter()
+            .filter(|(half, _)| half.starts_with(&format!("test262/{name} ")))
+            .collect();
         assert!(!halves.is_empty(), "{name} did not run: {}", ran.all());
-        assert!(halves.iter().all(|(_, passed)| **passed == passes), "{name}: {halves:?}\n{}", ran.all());
+        assert!(
+            halves.iter().all(|(_, passed)| **passed == passes),
+            "{name}: {halves:?}\n{}",
+            ran.all()
+        );
     }
     let halves = |name: &str| {
         let prefix = format!("test262/{name} ");
-        found.keys().filter_map(|half| half.strip_prefix(&prefix)).map(String::from).collect::<Vec<_>>()
+        found
+            .keys()
+            .filter_map(|half| half.strip_prefix(&prefix))
+            .map(String::from)
+            .collect::<Vec<_>>()
     };
-    assert_eq!(halves("built-ins/Array/pass"), ["default", "default strict"]);
+    assert_eq!(
+        halves("built-ins/Array/pass"),
+        ["default", "default strict"]
+    );
     assert_eq!(halves("built-ins/Array/raw"), ["default"]);
     assert_eq!(halves("built-ins/Array/only-strict"), ["default strict"]);
     assert_eq!(halves("language/module/imports"), ["default module"]);
@@ -73,7 +90,11 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
         assert!(out.contains(part), "{part:?} is not in {}", ran.all());
     }
     for _ in LEFT_OUT {
-        assert!(ran.stderr().contains("skipped: 1 test: "), "{}", ran.stderr());
+        assert!(
+            ran.stderr().contains("skipped: 1 test: "),
+            "{}",
+            ran.stderr()
+        );
     }
 }
 
@@ -92,10 +113,18 @@ fn node_runs_scripts_and_modules_as_the_built_in_shell_does() {
         "language/directive",
         "built-ins/Array/realm",
     ];
-    let (ran, found) = outcomes(&tree, &[&["--shell", node.to_str().unwrap()], &tests[..]].concat());
+    let (ran, found) = outcomes(
+        &tree,
+        &[&["--shell", node.to_str().unwrap()], &tests[..]].concat(),
+    );
     let mut compared = 0;
-    for (name, passes) in verdicts().filter(|(name, _)| tests.iter().any(|test| name.starts_with(test))) {
-        for (half, passed) in found.iter().filter(|(half, _)| half.starts_with(&format!("test262/{name} "))) {
+    for (name, passes) in
+        verdicts().filter(|(name, _)| tests.iter().any(|test| name.starts_with(test)))
+    {
+        for (half, passed) in found
+            .iter()
+            .filter(|(half, _)| half.starts_with(&format!("test262/{name} ")))
+        {
             assert_eq!(*passed, passes, "{half}\n{}", ran.all());
             compared += 1;
         }
@@ -117,56 +146,119 @@ file = "%{strict}%{harness}%{test}"
 fn negative_tests_pass_by_their_own_error_in_its_phase_alone() {
     let tree = checkout();
     tree.file("harness/unparsable.js", "var = ;");
-    tree.file("harness/throws.js", "throw new Test262Error('of the include');");
+    tree.file(
+        "harness/throws.js",
+        "throw new Test262Error('of the include');",
+    );
     for (name, phase, kind, include, code) in [
-        ("of-include", "parse", "SyntaxError", "unparsable.js", "$DONOTEVALUATE();"),
-        ("thrown-by-include", "runtime", "Test262Error", "throws.js", ""),
-        ("late", "parse", "SyntaxError", "more.js", "throw new SyntaxError('late');"),
-        ("late-by-eval", "parse", "SyntaxError", "more.js", "eval('var = ;');"),
+        (
+            "of-include",
+            "parse",
+            "SyntaxError",
+            "unparsable.js",
+            "$DONOTEVALUATE();",
+        ),
+        (
+            "thrown-by-include",
+            "runtime",
+            "Test262Error",
+            "throws.js",
+            "",
+        ),
+        (
+            "late",
+            "parse",
+            "SyntaxError",
+            "more.js",
+            "throw new SyntaxError('late');",
+        ),
+        (
+            "late-by-eval",
+            "parse",
+            "SyntaxError",
+            "more.js",
+            "eval('var = ;');",
+        ),
         ("early", "runtime", "SyntaxError", "more.js", "var = ;"),
     ] {
         let matter = format!("negative:\n  phase: {phase}\n  type: {kind}\nincludes: [{include}]");
-        tree.file(&format!("test/wrong/{name}.js"), format!("/*---\n{matter}\n---*/\n{code}\n"));
+        tree.file(
+            &format!("test/wrong/{name}.js"),
+            format!("/*---\n{matter}\n---*/\n{code}\n"),
+        );
     }
     tree.file("one.toml", ONE_PROGRAM);
     let one = tree.path("one.toml");
-    let mut shells =
-        vec![vec!["--shell", "builtin"], vec!["--shell", RUNNER, "--host", one.to_str().unwrap()]];
+    let mut shells = vec![
+        vec!["--shell", "builtin"],
+        vec!["--shell", RUNNER, "--host", one.to_str().unwrap()],
+    ];
     let node = which::which("node").ok();
     match &node {
         Some(node) => shells.push(vec!["--shell", node.to_str().unwrap()]),
         None => skipped("node"),
     }
     for shell in shells {
-        let (ran, found) =
-            outcomes(&tree, &[&shell[..], &["wrong", "language/parse", "language/runtime"]].concat());
+        let (ran, found) = outcomes(
+            &tree,
+            &[&shell[..], &["wrong", "language/parse", "language/runtime"]].concat(),
+        );
         assert_eq!(found.len(), 2 * (5 + 2), "{shell:?}: {}", ran.all());
         for (half, passed) in found {
-            assert_eq!(passed, half.starts_with("test262/language/"), "{half} with {shell:?}: {}", ran.all());
+            assert_eq!(
+                passed,
+                half.starts_with("test262/language/"),
+                "{half} with {shell:?}: {}",
+                ran.all()
+            );
         }
         assert!(
-            ran.stdout().contains("the harness did not load: uncaught Test262Error: of the include"),
+            ran.stdout()
+                .contains("the harness did not load: uncaught Test262Error: of the include"),
             "{}",
             ran.all()
         );
-        assert!(!ran.stdout().contains("Test262:HarnessLoaded"), "{}", ran.all());
+        assert!(
+            !ran.stdout().contains("Test262:HarnessLoaded"),
+            "{}",
+            ran.all()
+        );
     }
 }
 
 #[test]
 fn the_harness_is_not_blamed_for_a_test_that_does_not_parse_in_its_file() {
     let tree = checkout();
-    tree.file("test/new.js", "/*---\nnegative:\n  phase: runtime\n  type: TypeError\n---*/\nvar = ;");
+    tree.file(
+        "test/new.js",
+        "/*---\nnegative:\n  phase: runtime\n  type: TypeError\n---*/\nvar = ;",
+    );
     tree.file("one.toml", ONE_PROGRAM);
-    let (ran, _) =
-        outcomes(&tree, &["--shell", RUNNER, "--host", tree.path("one.toml").to_str().unwrap(), "new"]);
-    assert!(ran.stdout().contains("the test does not parse, in one file with its harness"), "{}", ran.all());
+    let (ran, _) = outcomes(
+        &tree,
+        &[
+            "--shell",
+            RUNNER,
+            "--host",
+            tree.path("one.toml").to_str().unwrap(),
+            "new",
+        ],
+    );
+    assert!(
+        ran.stdout()
+            .contains("the test does not parse, in one file with its harness"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
 fn an_include_outside_the_harness_is_the_tests_failure() {
     let tree = checkout();
-    tree.file("test/x/outside.js", "/*---\nincludes: [../features.txt]\n---*/\n");
+    tree.file(
+        "test/x/outside.js",
+        "/*---\nincludes: [../features.txt]\n---*/\n",
+    );
     let ran = tree.run(&["--no-history", "x", "built-ins/Array/pass"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let reason = "test/x/outside.js: the include '../features.txt' is not below harness/";
@@ -177,12 +269,15 @@ fn an_include_outside_the_harness_is_the_tests_failure() {
 fn a_shell_that_does_not_load_its_host_ends_the_run() {
     let tree = checkout();
     let shell = tree.path("d8");
-    fs::write(&shell, "#!/bin/sh\necho 'host.js:3: SyntaxError: Unexpected token {'\nexit 1\n").unwrap();
+    fs::write(
+        &shell,
+        "#!/bin/sh\necho 'host.js:3: SyntaxError: Unexpected token {'\nexit 1\n",
+    )
+    .unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
     let ran = tree.run(&["--no-history", "--shell", shell.to_str().unwrap()]);
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    let reason =
-        "runner: the host d8 does not load on this shell: host.js:3: SyntaxError: Unexpected token {";
+    let reason = "runner: the host d8 does not load on this shell: host.js:3: SyntaxError: Unexpected token {";
     assert!(ran.stderr().contains(reason), "{}", ran.all());
     assert!(!ran.stdout().contains("FAIL"), "{}", ran.all());
 }
@@ -191,7 +286,11 @@ fn a_shell_that_does_not_load_its_host_ends_the_run() {
 fn no_test_passes_on_a_shell_that_runs_nothing() {
     let tree = checkout();
     for (host, script, test) in [
-        ("hermes", "echo '/x/h.js:1:1: error: bad' >&2; exit 1", "language/parse"),
+        (
+            "hermes",
+            "echo '/x/h.js:1:1: error: bad' >&2; exit 1",
+            "language/parse",
+        ),
         ("d8", "exit 0", "built-ins/Array/pass"),
     ] {
         // A file that is called like the kind is no host file.
@@ -200,13 +299,24 @@ fn no_test_passes_on_a_shell_that_runs_nothing() {
         let mut command = tree.command(&["--no-history", "--shell", host, "--host", host, test]);
         let ran = Ran(command.current_dir(tree.root()).output().unwrap());
         assert_eq!(ran.code(), Some(5), "{}", ran.all());
-        assert!(ran.stderr().contains(&format!("the host {host} does not load")), "{}", ran.all());
+        assert!(
+            ran.stderr()
+                .contains(&format!("the host {host} does not load")),
+            "{}",
+            ran.all()
+        );
     }
 }
 
 #[test]
 fn the_trial_has_the_extra_flags_but_not_the_limit_on_output() {
-    let shell = ["--shell", RUNNER, "--host=builtin", "--extra-flags=shell", "--max-output=4"];
+    let shell = [
+        "--shell",
+        RUNNER,
+        "--host=builtin",
+        "--extra-flags=shell",
+        "--max-output=4",
+    ];
     let ran = checkout().run(&[&shell[..], &["built-ins/Array/pass"]].concat());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
 }
@@ -214,13 +324,27 @@ fn the_trial_has_the_extra_flags_but_not_the_limit_on_output() {
 #[test]
 fn a_module_that_never_finishes_fails() {
     let tree = checkout();
-    tree.file("test/x/waits.js", "/*---\nflags: [module]\n---*/\nawait new Promise(() => {}); throw 1;");
+    tree.file(
+        "test/x/waits.js",
+        "/*---\nflags: [module]\n---*/\nawait new Promise(() => {}); throw 1;",
+    );
     tree.file("test/x/ends.js", "/*---\nflags: [module]\n---*/\nawait 1;");
-    let node = which::which("node").map(|_| "node").inspect_err(|_| skipped("node"));
+    let node = which::which("node")
+        .map(|_| "node")
+        .inspect_err(|_| skipped("node"));
     for shell in ["builtin"].into_iter().chain(node) {
         let (ran, found) = outcomes(&tree, &["--shell", shell, "x"]);
-        assert_eq!(found.into_values().collect::<Vec<_>>(), [true, false], "{}", ran.all());
-        assert!(ran.stdout().contains("the module never finished"), "{}", ran.all());
+        assert_eq!(
+            found.into_values().collect::<Vec<_>>(),
+            [true, false],
+            "{}",
+            ran.all()
+        );
+        assert!(
+            ran.stdout().contains("the module never finished"),
+            "{}",
+            ran.all()
+        );
     }
 }
 
@@ -234,8 +358,16 @@ fn a_link_out_of_the_harness_is_refused_unless_the_harness_is_made_of_links() {
         tree.run(&["--no-history", "built-ins/Array/includes"])
     };
     let ran = with_link("more.js");
-    assert!(ran.stdout().contains("the include 'more.js' is a link out of harness/"), "{}", ran.all());
-    assert_eq!((ran.code(), with_link("assert.js").code()), (Some(1), Some(0)));
+    assert!(
+        ran.stdout()
+            .contains("the include 'more.js' is a link out of harness/"),
+        "{}",
+        ran.all()
+    );
+    assert_eq!(
+        (ran.code(), with_link("assert.js").code()),
+        (Some(1), Some(0))
+    );
 }
 
 #[test]
@@ -245,16 +377,33 @@ fn the_harness_is_checked_in_v8s_layout_too() {
     tree.file("test/test262/test262.status", "[]");
     tree.file("test/test262/data/o.js", "");
     tree.file("test/test262/data/harness/unparsable.js", "var = ;");
-    tree.file("test/test262/data/harness/throws.js", "throw new SyntaxError('x');");
+    tree.file(
+        "test/test262/data/harness/throws.js",
+        "throw new SyntaxError('x');",
+    );
     for (include, reason) in [
         ("../o.js", "the include '../o.js' is not below harness/"),
-        ("unparsable.js", "the harness did not load: the error is in unparsable.js"),
-        ("throws.js", "the harness did not load: the error is in throws.js"),
+        (
+            "unparsable.js",
+            "the harness did not load: the error is in unparsable.js",
+        ),
+        (
+            "throws.js",
+            "the harness did not load: the error is in throws.js",
+        ),
     ] {
-        let matter = format!("negative:\n  phase: parse\n  type: SyntaxError\nincludes: [{include}]");
-        tree.file("test/test262/data/test/x.js", format!("/*---\n{matter}\n---*/\nvar = ;\n"));
+        let matter =
+            format!("negative:\n  phase: parse\n  type: SyntaxError\nincludes: [{include}]");
+        tree.file(
+            "test/test262/data/test/x.js",
+            format!("/*---\n{matter}\n---*/\nvar = ;\n"),
+        );
         let ran = tree.run(&["--no-history", "--shell=builtin", "test262/x"]);
-        assert!(ran.code() == Some(1) && ran.stdout().contains(reason), "{}", ran.all());
+        assert!(
+            ran.code() == Some(1) && ran.stdout().contains(reason),
+            "{}",
+            ran.all()
+        );
     }
 }
 
@@ -278,7 +427,10 @@ fn the_host_for_d8_loads_on_an_old_v8() {
         .current_dir(tree.root())
         .output()
         .unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "1 2 undefined true\n");
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        "1 2 undefined true\n"
+    );
 }
 
 #[test]
@@ -302,7 +454,10 @@ fn a_run_is_summed_up_by_area_and_edition() {
         assert!(ran.stdout().contains(row), "{row} is not in {}", ran.all());
     }
     let written = fs::read_to_string(markdown).unwrap();
-    assert!(written.contains("| language/module |      3 |      3 | 100.0 % |"), "{written}");
+    assert!(
+        written.contains("| language/module |      3 |      3 | 100.0 % |"),
+        "{written}"
+    );
     tree.run(&["--conformance", file.to_str().unwrap(), "built-ins"]);
     let summary = json(&file);
     assert_eq!(summary["areas"]["built-ins/Array"]["passed"], 8);
@@ -314,7 +469,11 @@ fn nothing_is_left_behind() {
     let tree = checkout();
     let tmp = tree.path("tmp");
     fs::create_dir(&tmp).unwrap();
-    let output = tree.command(&["--no-history", "language"]).env("TMPDIR", &tmp).output().unwrap();
+    let output = tree
+        .command(&["--no-history", "language"])
+        .env("TMPDIR", &tmp)
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(fs::read_dir(&tmp).unwrap().count(), 0);
 }
@@ -328,8 +487,18 @@ fn nothing_is_left_behind_by_a_runner_that_was_killed() {
     fs::create_dir(&tmp).unwrap();
     fs::write(&shell, "#!/bin/sh\nexec sleep 1000\n").unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
-    let args = ["--no-history", "--shell", shell.to_str().unwrap(), "built-ins/Array/pass"];
-    let mut runner = tree.command(&args).env("TMPDIR", &tmp).stdout(Stdio::null()).spawn().unwrap();
+    let args = [
+        "--no-history",
+        "--shell",
+        shell.to_str().unwrap(),
+        "built-ins/Array/pass",
+    ];
+    let mut runner = tree
+        .command(&args)
+        .env("TMPDIR", &tmp)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
     let files = || fs::read_dir(&tmp).unwrap().count();
     until("a file is put together", || files() > 0);
     runner.kill().unwrap();
@@ -342,11 +511,19 @@ fn a_place_that_cannot_be_written_is_each_tests_failure() {
     let tree = checkout();
     let tmp = tree.path("tmp");
     fs::write(&tmp, "a file").unwrap();
-    let output =
-        tree.command(&["--no-history", "built-ins/Array/pass"]).env("TMPDIR", &tmp).output().unwrap();
+    let output = tree
+        .command(&["--no-history", "built-ins/Array/pass"])
+        .env("TMPDIR", &tmp)
+        .output()
+        .unwrap();
     let ran = Ran(output);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    assert!(ran.stdout().contains("cannot assemble the test: cannot write "), "{}", ran.all());
+    assert!(
+        ran.stdout()
+            .contains("cannot assemble the test: cannot write "),
+        "{}",
+        ran.all()
+    );
     assert!(ran.stdout().contains("2 tests: "), "{}", ran.all());
 }
 
@@ -361,7 +538,10 @@ fn tests_are_chosen_by_path_and_by_feature() {
     let all = count(&[]);
     assert_eq!(count(&["test"]), all);
     assert_eq!(count(&["test/language", "built-ins"]), all);
-    assert_eq!(count(&["test262/built-ins/Array/*"]), count(&["test/built-ins/Array/"]));
+    assert_eq!(
+        count(&["test262/built-ins/Array/*"]),
+        count(&["test/built-ins/Array/"])
+    );
     assert_eq!(count(&["test/built-ins/Array/pass.js"]), 2);
     // A test whose frontmatter cannot be read is never left out: it fails.
     assert_eq!(count(&["--features=class"]), 2 + 1);
@@ -369,26 +549,51 @@ fn tests_are_chosen_by_path_and_by_feature() {
     assert_eq!(count(&["--features", "-class"]), all - 2);
     let unknown = tree.run(&["--features=+klass"]);
     assert_eq!(unknown.code(), Some(2), "{}", unknown.all());
-    assert!(unknown.stderr().contains("did you mean 'class'?"), "{}", unknown.stderr());
+    assert!(
+        unknown.stderr().contains("did you mean 'class'?"),
+        "{}",
+        unknown.stderr()
+    );
     let nothing = tree.run(&["test/built-ins/Aray"]);
     assert_eq!(nothing.code(), Some(2), "{}", nothing.all());
-    assert!(nothing.stderr().contains("no test matches 'test/built-ins/Aray'"), "{}", nothing.stderr());
+    assert!(
+        nothing
+            .stderr()
+            .contains("no test matches 'test/built-ins/Aray'"),
+        "{}",
+        nothing.stderr()
+    );
 }
 
 #[test]
 fn listings_say_which_tests_are_skipped_and_why() {
     let tree = checkout();
     let ran = tree.run(&["--list-format=json", "language"]);
-    let lines: Vec<serde_json::Value> =
-        ran.stdout().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let lines: Vec<serde_json::Value> = ran
+        .stdout()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
     let of = |name: &str| lines.iter().find(|line| line["name"] == name).unwrap();
-    assert!(of("language/agent")["skipped"]["rule"].as_str().unwrap().contains("no agents"));
+    assert!(
+        of("language/agent")["skipped"]["rule"]
+            .as_str()
+            .unwrap()
+            .contains("no agents")
+    );
     assert_eq!(of("language/module/imports")["skipped"], false);
     let argv = of("language/module/imports")["argv"].as_array().unwrap();
     let words: Vec<&str> = argv.iter().filter_map(|word| word.as_str()).collect();
     assert_eq!(
         words,
-        ["runner", "shell", "--test262", "%{compiled}", "--module", "test/language/module/imports.js"]
+        [
+            "runner",
+            "shell",
+            "--test262",
+            "%{compiled}",
+            "--module",
+            "test/language/module/imports.js"
+        ]
     );
     assert_eq!(of("language/runtime")["timeout"], 10.0);
 }
@@ -400,9 +605,19 @@ fn a_status_file_in_the_root_says_what_is_expected() {
         "test262.status",
         "[[ALWAYS, {'built-ins/Array/fail': [FAIL], 'built-ins/Array/no-such': [FAIL]}]]",
     );
-    let ran = tree.run(&["--no-history", "--warn-unused", "built-ins/Array/fail", "built-ins/Array/pass"]);
+    let ran = tree.run(&[
+        "--no-history",
+        "--warn-unused",
+        "built-ins/Array/fail",
+        "built-ins/Array/pass",
+    ]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    assert!(ran.all().contains("'built-ins/Array/no-such' (ALWAYS) matches no test"), "{}", ran.all());
+    assert!(
+        ran.all()
+            .contains("'built-ins/Array/no-such' (ALWAYS) matches no test"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -411,7 +626,12 @@ fn a_checkout_without_its_harness_is_refused() {
     fs::remove_dir_all(tree.path("harness")).unwrap();
     let ran = tree.run(&["--list"]);
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    assert!(ran.stderr().contains("looks like test262, but has no harness/assert.js"), "{}", ran.stderr());
+    assert!(
+        ran.stderr()
+            .contains("looks like test262, but has no harness/assert.js"),
+        "{}",
+        ran.stderr()
+    );
 }
 
 #[test]
@@ -421,11 +641,25 @@ fn an_unknown_shell_needs_its_kind() {
     let shell = shell.to_str().unwrap();
     let ran = tree.run(&["--shell", shell]);
     assert_eq!(ran.code(), Some(2), "{}", ran.all());
-    assert!(ran.stderr().contains("unknown kind of shell 'fake': set it with --host"), "{}", ran.stderr());
-    assert!(ran.stderr().contains("boa builtin d8 hermes jsc node qjs sm"), "{}", ran.stderr());
+    assert!(
+        ran.stderr()
+            .contains("unknown kind of shell 'fake': set it with --host"),
+        "{}",
+        ran.stderr()
+    );
+    assert!(
+        ran.stderr()
+            .contains("boa builtin d8 hermes jsc node qjs sm"),
+        "{}",
+        ran.stderr()
+    );
     let odd = tree.run(&["--shell", shell, "--host", "nodejs"]);
     assert_eq!(odd.code(), Some(2));
-    assert!(odd.stderr().contains("unknown host 'nodejs'"), "{}", odd.stderr());
+    assert!(
+        odd.stderr().contains("unknown host 'nodejs'"),
+        "{}",
+        odd.stderr()
+    );
     tree.file("broken.toml", "can-block = 3\n");
     let broken = tree.path("broken.toml");
     let broken = tree.run(&["--shell", shell, "--host", broken.to_str().unwrap()]);
@@ -438,7 +672,11 @@ fn an_unknown_shell_needs_its_kind() {
     fs::set_permissions(shell, fs::Permissions::from_mode(0o644)).unwrap();
     let unusable = tree.run(&["--shell", shell, "--host", "d8"]);
     assert_eq!(unusable.code(), Some(5), "{}", unusable.all());
-    assert!(unusable.stderr().contains("is not executable"), "{}", unusable.stderr());
+    assert!(
+        unusable.stderr().contains("is not executable"),
+        "{}",
+        unusable.stderr()
+    );
 }
 
 #[test]
@@ -460,14 +698,35 @@ fn a_host_file_is_all_that_another_shell_takes() {
     ];
     let (ran, found) = outcomes(&tree, &args);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    assert_eq!(found.values().filter(|passed| **passed).count(), 2, "{}", ran.all());
-    assert!(ran.stdout().contains("uncaught TypeError: no (ended with exit code 3)"), "{}", ran.all());
-    assert!(ran.stderr().contains("skipped: 1 test: the host does not support modules"), "{}", ran.stderr());
+    assert_eq!(
+        found.values().filter(|passed| **passed).count(),
+        2,
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stdout()
+            .contains("uncaught TypeError: no (ended with exit code 3)"),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stderr()
+            .contains("skipped: 1 test: the host does not support modules"),
+        "{}",
+        ran.stderr()
+    );
     let file = fs::read_to_string(kept.join("built-ins/Array/pass.strict.js")).unwrap();
-    assert!(file.starts_with("\"use strict\";\n// the prelude\nfunction assert("), "{file}");
+    assert!(
+        file.starts_with("\"use strict\";\n// the prelude\nfunction assert("),
+        "{file}"
+    );
     assert!(file.ends_with("assert.sameValue(1, 1);\n"), "{file}");
     let sloppy = fs::read_to_string(kept.join("built-ins/Array/pass.default.js")).unwrap();
-    assert_eq!(file.strip_prefix("\"use strict\";\n"), Some(sloppy.as_str()));
+    assert_eq!(
+        file.strip_prefix("\"use strict\";\n"),
+        Some(sloppy.as_str())
+    );
 }
 
 /// The command in the report of a failure runs one half on the engine itself. It used to run both on `runner`.
@@ -475,8 +734,14 @@ fn a_host_file_is_all_that_another_shell_takes() {
 fn the_command_of_a_failure_runs_its_half_alone() {
     let tree = checkout();
     let source = fs::read_to_string(tree.path("test/built-ins/Array/fail.js")).unwrap();
-    let line = 1 + source.lines().position(|line| line.contains("sameValue(1, 2)")).unwrap();
-    let place = format!("{}:{line}", tree.root().join("test/built-ins/Array/fail.js").display());
+    let line = 1 + source
+        .lines()
+        .position(|line| line.contains("sameValue(1, 2)"))
+        .unwrap();
+    let place = format!(
+        "{}:{line}",
+        tree.root().join("test/built-ins/Array/fail.js").display()
+    );
     let mut shells = vec!["builtin".to_owned()];
     match which::which("node") {
         Ok(node) => shells.push(node.to_str().unwrap().into()),
@@ -494,20 +759,33 @@ fn the_command_of_a_failure_runs_its_half_alone() {
         ];
         let ran = tree.run(&args);
         let out = ran.stdout();
-        let commands: Vec<&str> = out.lines().filter_map(|line| line.strip_prefix("Command: ")).collect();
+        let commands: Vec<&str> = out
+            .lines()
+            .filter_map(|line| line.strip_prefix("Command: "))
+            .collect();
         assert_eq!(commands.len(), 2, "{}", ran.all());
         assert_eq!(out.matches(&place).count(), 2, "{place}: {}", ran.all());
         for command in commands {
             assert!(!command.contains("--root"), "{command}");
-            let direct = Ran(Command::new("/bin/sh").args(["-c", command]).output().unwrap());
+            let direct = Ran(Command::new("/bin/sh")
+                .args(["-c", command])
+                .output()
+                .unwrap());
             assert_eq!(direct.code(), Some(1), "{}", direct.all());
             let error = "Test262:Uncaught:runtime:Test262Error: 1 is not 2";
             assert!(direct.all().contains(error), "{}", direct.all());
         }
         // The file with the results may be read on another machine, so its commands need no file of this run.
-        let again = json(&report)["results"][1]["command"].as_str().unwrap().to_owned();
+        let again = json(&report)["results"][1]["command"]
+            .as_str()
+            .unwrap()
+            .to_owned();
         let again = Ran(tree.shell(&again));
-        assert!(again.stdout().contains("1 test: 1 failed ("), "{}", again.all());
+        assert!(
+            again.stdout().contains("1 test: 1 failed ("),
+            "{}",
+            again.all()
+        );
     }
 }
 
@@ -515,21 +793,45 @@ fn the_command_of_a_failure_runs_its_half_alone() {
 fn what_a_kept_test_imports_lies_beside_it() {
     let tree = checkout();
     let kept = tree.path("kept");
-    let ran = tree.run(&["--no-history", "--keep-compiled", kept.to_str().unwrap(), "language/import", "-v"]);
+    let ran = tree.run(&[
+        "--no-history",
+        "--keep-compiled",
+        kept.to_str().unwrap(),
+        "language/import",
+        "-v",
+    ]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let shown = ran.stdout();
-    let command = shown.lines().find_map(|line| line.strip_prefix("# ")).unwrap();
-    let output = Command::new("/bin/sh").arg("-c").arg(command).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&output.stdout), "Test262:AsyncTestComplete\n");
+    let command = shown
+        .lines()
+        .find_map(|line| line.strip_prefix("# "))
+        .unwrap();
+    let output = Command::new("/bin/sh")
+        .arg("-c")
+        .arg(command)
+        .output()
+        .unwrap();
+    assert_eq!(
+        String::from_utf8_lossy(&output.stdout),
+        "Test262:AsyncTestComplete\n"
+    );
 }
 
 #[test]
 fn reports_name_halves() {
     let tree = checkout();
     let report = tree.path("report.json");
-    tree.run(&["--no-history", "--json-test-results", report.to_str().unwrap(), "built-ins/Array/fail"]);
+    tree.run(&[
+        "--no-history",
+        "--json-test-results",
+        report.to_str().unwrap(),
+        "built-ins/Array/fail",
+    ]);
     let report = json(&report);
     let text = report.to_string();
     assert!(text.contains("test262/built-ins/Array/fail"), "{text}");
-    assert!(text.contains("\"built-ins/Array/fail.strict.js\"") && !text.contains("%{"), "{text}");
+    assert!(
+        text.contains("\"built-ins/Array/fail.strict.js\"") && !text.contains("%{"),
+        "{text}"
+    );
 }

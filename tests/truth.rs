@@ -57,20 +57,34 @@ fn says(ran: &Ran, code: i32, parts: &[&str]) {
 
 /// Runs a shell script in a mount namespace of its own; `None` if that needs root. `$RUNNER` runs the tree.
 fn with_mounts(tree: &Fixture, script: &str) -> Option<Ran> {
-    if !Command::new("unshare").args(["--mount", "true"]).output().is_ok_and(|it| it.status.success()) {
+    if !Command::new("unshare")
+        .args(["--mount", "true"])
+        .output()
+        .is_ok_and(|it| it.status.success())
+    {
         skipped("root, for mounts");
         return None;
     }
     let mut command = Command::new("unshare");
-    command.envs(tree.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.args(["--mount", "sh", "-ec", script]).current_dir(tree.root()).env("RUNNER", RUNNER);
+    command.envs(
+        tree.command(&[])
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    command
+        .args(["--mount", "sh", "-ec", script])
+        .current_dir(tree.root())
+        .env("RUNNER", RUNNER);
     Some(Ran(command.env_remove("GITHUB_ACTIONS").output().unwrap()))
 }
 
 #[test]
 fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
     let own = Fixture::new();
-    own.file("test/unittests/suite.toml", "kind = 'gtest'\nprogram = '{build}/unittests'\n");
+    own.file(
+        "test/unittests/suite.toml",
+        "kind = 'gtest'\nprogram = '{build}/unittests'\n",
+    );
     let of_v8 = Fixture::new();
     of_v8.file("test/unittests/unittests.status", "[]");
     let variables = [
@@ -82,11 +96,19 @@ fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
     for tree in [own, of_v8] {
         program(&tree, "out/unittests", UNITS);
         for (name, value) in variables {
-            let ran = Ran(tree.command(&["--no-variants", "unittests"]).env(name, value).output().unwrap());
+            let ran = Ran(tree
+                .command(&["--no-variants", "unittests"])
+                .env(name, value)
+                .output()
+                .unwrap());
             says(
                 &ran,
                 1,
-                &["2 tests: 1 passed, 1 failed", "A.Exits (default): FAIL", "GoogleTest did not report"],
+                &[
+                    "2 tests: 1 passed, 1 failed",
+                    "A.Exits (default): FAIL",
+                    "GoogleTest did not report",
+                ],
             );
         }
     }
@@ -96,17 +118,38 @@ fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
 fn a_shard_that_only_the_environment_asks_for_is_announced() {
     let tree = scripts("", &[("a", ""), ("b", "")]);
     let mut command = tree.command(&["--list"]);
-    command.env("GTEST_TOTAL_SHARDS", "2").env("GTEST_SHARD_INDEX", "0");
-    says(&Ran(command.output().unwrap()), 0, &["only shard 1 of 2, as GTEST_SHARD_INDEX"]);
+    command
+        .env("GTEST_TOTAL_SHARDS", "2")
+        .env("GTEST_SHARD_INDEX", "0");
+    says(
+        &Ran(command.output().unwrap()),
+        0,
+        &["only shard 1 of 2, as GTEST_SHARD_INDEX"],
+    );
 }
 
 #[test]
 fn a_missing_expected_file_hides_no_crash() {
-    let tests = [("crashes", "kill -SEGV $$"), ("aborts", "echo the stack; kill -ABRT $$"), ("ends", "")];
+    let tests = [
+        ("crashes", "kill -SEGV $$"),
+        ("aborts", "echo the stack; kill -ABRT $$"),
+        ("ends", ""),
+    ];
     let tree = scripts("[judge]\nexpected = '{dir}/{name}.out'\n", &tests);
     says(&tree.run(&["s/crashes"]), 1, &["got CRASH"]);
-    says(&tree.run(&["s/aborts"]), 1, &["ended with signal 6; cannot read the expected output", "the stack"]);
-    says(&tree.run(&["s/ends"]), 1, &["got FAIL: cannot read the expected output"]);
+    says(
+        &tree.run(&["s/aborts"]),
+        1,
+        &[
+            "ended with signal 6; cannot read the expected output",
+            "the stack",
+        ],
+    );
+    says(
+        &tree.run(&["s/ends"]),
+        1,
+        &["got FAIL: cannot read the expected output"],
+    );
 }
 
 #[test]
@@ -117,15 +160,32 @@ fn flaky_tests_pass_by_default_in_a_tree_that_is_not_v8s() {
 
 #[test]
 fn a_list_of_known_failures_loses_nothing_about_tests_that_did_not_run() {
-    let tests = [("a", "exit 1"), ("b", "exit 1"), ("c", "exit 1"), ("d", "exit 1")];
+    let tests = [
+        ("a", "exit 1"),
+        ("b", "exit 1"),
+        ("c", "exit 1"),
+        ("d", "exit 1"),
+    ];
     let tree = scripts("[judge]\nskip-exit-code = 77\n", &tests);
     let known = tree.path("known.txt");
     let write = |more: &[&str], code| {
-        let ran = tree
-            .run(&[&["-j1", "--no-sorting", "--write-expectations", known.to_str().unwrap()], more].concat());
+        let ran = tree.run(
+            &[
+                &[
+                    "-j1",
+                    "--no-sorting",
+                    "--write-expectations",
+                    known.to_str().unwrap(),
+                ],
+                more,
+            ]
+            .concat(),
+        );
         says(&ran, code, &[]);
         let text = fs::read_to_string(&known).unwrap();
-        let names = text.lines().filter_map(|line| line.strip_prefix("s/")?.strip_suffix(" FAIL"));
+        let names = text
+            .lines()
+            .filter_map(|line| line.strip_prefix("s/")?.strip_suffix(" FAIL"));
         BTreeSet::from_iter(names).into_iter().collect::<String>()
     };
     assert_eq!(write(&[], 1), "abcd");
@@ -145,7 +205,9 @@ fn annotations_name_files_relative_to_a_workspace_that_is_a_link() {
     let elsewhere = Fixture::new();
     symlink(tree.root(), elsewhere.path("workspace")).unwrap();
     let mut command = tree.command(&[]);
-    command.env("GITHUB_ACTIONS", "true").env("GITHUB_WORKSPACE", elsewhere.path("workspace"));
+    command
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_WORKSPACE", elsewhere.path("workspace"));
     says(
         &Ran(command.env_remove("GITHUB_STEP_SUMMARY").output().unwrap()),
         1,
@@ -157,23 +219,46 @@ fn annotations_name_files_relative_to_a_workspace_that_is_a_link() {
 fn a_failure_that_only_a_peer_has_is_in_every_report() {
     // Peers do not get the runner's environment. Tests here wait until the peer has ended one test and begins the next.
     let meeting = Fixture::new();
-    let script =
-        r#"[ -n "$BEGUN" ] || { echo the clue; exit 1; }; until [ -e "$BEGUN" ]; do sleep 0.05; done"#;
-    let tree = scripts("", &["a", "b", "c", "d", "e", "f"].map(|name| (name, script)));
-    let launch = format!("--launch={RUNNER} worker -j1 --store={}", meeting.path("store").display());
-    let reports = ["--junitout=r.xml", "--json-test-results=r.json", "--events=r.ndjson", "--logfile=r.tap"];
+    let script = r#"[ -n "$BEGUN" ] || { echo the clue; exit 1; }; until [ -e "$BEGUN" ]; do sleep 0.05; done"#;
+    let tree = scripts(
+        "",
+        &["a", "b", "c", "d", "e", "f"].map(|name| (name, script)),
+    );
+    let launch = format!(
+        "--launch={RUNNER} worker -j1 --store={}",
+        meeting.path("store").display()
+    );
+    let reports = [
+        "--junitout=r.xml",
+        "--json-test-results=r.json",
+        "--events=r.ndjson",
+        "--logfile=r.tap",
+    ];
     let mut command = tree.command(&[&["--local-jobs=1", "-t300", &launch], &reports[..]].concat());
-    command.current_dir(meeting.root()).env("BEGUN", meeting.path("begun"));
-    let run = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
+    command
+        .current_dir(meeting.root())
+        .env("BEGUN", meeting.path("begun"));
+    let run = command
+        .stdout(std::process::Stdio::piped())
+        .spawn()
+        .unwrap();
     support::until("the peer has failed", || {
         let log = fs::read_to_string(meeting.path("r.ndjson")).unwrap_or_default();
-        log.lines().filter(|line| line.contains("test_started") && line.contains("launch-1")).count() > 1
+        log.lines()
+            .filter(|line| line.contains("test_started") && line.contains("launch-1"))
+            .count()
+            > 1
     });
     meeting.file("begun", "");
     let ran = Ran(run.wait_with_output().unwrap());
     says(&ran, 0, &["(only on launch-1) ===", "the clue", "6 passed"]);
     for report in ["r.xml", "r.json", "r.ndjson", "r.tap"] {
-        assert!(fs::read_to_string(meeting.path(report)).unwrap().contains("the clue"), "{report}");
+        assert!(
+            fs::read_to_string(meeting.path(report))
+                .unwrap()
+                .contains("the clue"),
+            "{report}"
+        );
     }
 }
 
@@ -181,7 +266,9 @@ fn a_failure_that_only_a_peer_has_is_in_every_report() {
 fn a_worker_that_cannot_start_programs_fails_no_test() {
     let script = r#"mkdir store; mount -t tmpfs -o noexec store store
         $RUNNER --no-config --local-jobs=0 --infra-wait=1 --launch "$RUNNER worker --store=$PWD/store/s""#;
-    let Some(ran) = with_mounts(&scripts("", &[("a", "")]), script) else { return };
+    let Some(ran) = with_mounts(&scripts("", &[("a", "")]), script) else {
+        return;
+    };
     says(&ran, 5, &["mounted noexec"]);
 }
 
@@ -198,7 +285,9 @@ fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
         run
         python3 -c 'import mmap; f = open("data/large", "r+b"); m = mmap.mmap(f.fileno(), 0); m[0] += 1'
         run"#;
-    let Some(ran) = with_mounts(&tree, script) else { return };
+    let Some(ran) = with_mounts(&tree, script) else {
+        return;
+    };
     says(&ran, 1, &["1 passed", "1 failed"]);
 }
 
@@ -207,11 +296,22 @@ fn the_limit_on_threads_is_named_without_a_panic() {
     // Stacks that do not fit into the address space have the same effect, and need no root.
     let tree = scripts("", &[("a", "")]);
     let mut command = Command::new("sh");
-    command.envs(tree.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command.envs(
+        tree.command(&[])
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
     command
-        .args(["-c", r#"ulimit -v 40000000 && exec "$0" --no-config -j64"#, RUNNER])
+        .args([
+            "-c",
+            r#"ulimit -v 40000000 && exec "$0" --no-config -j64"#,
+            RUNNER,
+        ])
         .current_dir(tree.root());
-    let ran = Ran(command.env("RUST_MIN_STACK", (1_u64 << 30).to_string()).output().unwrap());
+    let ran = Ran(command
+        .env("RUST_MIN_STACK", (1_u64 << 30).to_string())
+        .output()
+        .unwrap());
     says(&ran, 5, &["the limit on processes and threads"]);
     assert!(!ran.all().contains("panicked"), "{}", ran.all());
 }
@@ -240,7 +340,10 @@ fn tree_of(kind: Kind, fates: &[u8]) -> Fixture {
                 support::BUILD_CONFIG.replacen('{', r#"{"v8_use_snapshot": true,"#, 1),
             );
             tree.file("tools/testrunner/local/execution.py", "");
-            tree.file("tools/run-tests.py", "VARIANTS = ['default']\nTEST_MAP = {'default': ['mjsunit']}\n");
+            tree.file(
+                "tools/run-tests.py",
+                "VARIANTS = ['default']\nTEST_MAP = {'default': ['mjsunit']}\n",
+            );
             tree.file("out/x64.release/.keep", "");
             fs::copy(tree.path("out/d8"), tree.path("out/x64.release/d8")).unwrap();
             tree
@@ -278,7 +381,11 @@ fn tree_of(kind: Kind, fates: &[u8]) -> Fixture {
 fn names(tree: &Fixture, options: &[&str]) -> Vec<String> {
     let ran = tree.run(&[&["--list", "--variants=default"], options].concat());
     assert!(matches!(ran.code(), Some(0 | 2)), "{}", ran.all());
-    ran.stdout().lines().filter(|line| line.ends_with(')')).map(String::from).collect()
+    ran.stdout()
+        .lines()
+        .filter(|line| line.ends_with(')'))
+        .map(String::from)
+        .collect()
 }
 
 /// Checks the shards of a CI, each of which has a tree and a history of its own.
@@ -288,22 +395,47 @@ fn check_shards(kind: Kind, fates: &[u8], count: usize, narrowing: &[&str]) {
     let fate = |name: &String| fates[number_in(name).unwrap()];
     for number in 1..=count {
         let tree = tree_of(kind, fates);
-        let shard = [format!("--shard-count={count}"), format!("--shard-run={number}")];
+        let shard = [
+            format!("--shard-count={count}"),
+            format!("--shard-run={number}"),
+        ];
         let options = [&[shard[0].as_str(), &shard[1]], narrowing].concat();
         let own = names(&tree, &options);
         if own.is_empty() {
             continue;
         }
-        tree.run(&[&["--variants=default", "--rerun-failures-count=1"], &options[..]].concat());
+        tree.run(
+            &[
+                &["--variants=default", "--rerun-failures-count=1"],
+                &options[..],
+            ]
+            .concat(),
+        );
 
         let with = |more: &[&str]| names(&tree, &[&options[..], more].concat());
-        let those =
-            |wanted: &dyn Fn(u8) -> bool| Vec::from_iter(own.iter().filter(|it| wanted(fate(it))).cloned());
-        assert_eq!(with(&["--rerun-failed"]), those(&|fate| fate != 0), "{kind:?}");
-        assert_eq!(with(&["-E", "failed(last)"]), those(&|fate| fate != 0), "{kind:?}");
-        assert_eq!(with(&["-E", "not failed(last)"]), those(&|fate| fate == 0), "{kind:?}");
+        let those = |wanted: &dyn Fn(u8) -> bool| {
+            Vec::from_iter(own.iter().filter(|it| wanted(fate(it))).cloned())
+        };
+        assert_eq!(
+            with(&["--rerun-failed"]),
+            those(&|fate| fate != 0),
+            "{kind:?}"
+        );
+        assert_eq!(
+            with(&["-E", "failed(last)"]),
+            those(&|fate| fate != 0),
+            "{kind:?}"
+        );
+        assert_eq!(
+            with(&["-E", "not failed(last)"]),
+            those(&|fate| fate == 0),
+            "{kind:?}"
+        );
         if matches!(kind, Kind::Node) {
-            assert_eq!(with(&["--flaky-from-history", "--flaky-tests=skip"]), those(&|fate| fate != 2));
+            assert_eq!(
+                with(&["--flaky-from-history", "--flaky-tests=skip"]),
+                those(&|fate| fate != 2)
+            );
         }
         in_shards.extend(own);
     }
@@ -316,7 +448,9 @@ fn check_shards(kind: Kind, fates: &[u8], count: usize, narrowing: &[&str]) {
 /// Returns the only digit after the directory of a test's name.
 fn number_in(name: &str) -> Option<usize> {
     let own = name.rsplit('/').next()?;
-    own.chars().find_map(|char| char.to_digit(10)).map(|digit| digit as usize)
+    own.chars()
+        .find_map(|char| char.to_digit(10))
+        .map(|digit| digit as usize)
 }
 
 proptest! {
@@ -336,27 +470,49 @@ proptest! {
 
 #[test]
 fn the_report_of_a_sanitizer_is_shown_although_the_expected_file_is_missing() {
-    let tree =
-        scripts("[judge]\nexpected = '{dir}/{name}.out'\n", &[("a", "echo AddressSanitizer >&2; exit 1")]);
-    says(&tree.run(&[]), 1, &["cannot read the expected output", "AddressSanitizer"]);
+    let tree = scripts(
+        "[judge]\nexpected = '{dir}/{name}.out'\n",
+        &[("a", "echo AddressSanitizer >&2; exit 1")],
+    );
+    says(
+        &tree.run(&[]),
+        1,
+        &["cannot read the expected output", "AddressSanitizer"],
+    );
 }
 
 #[test]
 fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are_listed() {
     let tree = scripts("", &[("a", "")]);
     tree.file("runner.toml", "junitout = 'junit.xml'\n");
-    let is_green = || fs::read_to_string(tree.path("junit.xml")).is_ok_and(|it| it.contains(r#"errors="0""#));
+    let is_green =
+        || fs::read_to_string(tree.path("junit.xml")).is_ok_and(|it| it.contains(r#"errors="0""#));
     let run = |args: &[&str]| {
         let mut command = Command::new(RUNNER);
-        command.current_dir(tree.root()).env("HOME", tree.path("home")).env_remove("XDG_CONFIG_HOME");
-        command.args(["--no-network", "--no-history"]).args(args).output().unwrap().status.code()
+        command
+            .current_dir(tree.root())
+            .env("HOME", tree.path("home"))
+            .env_remove("XDG_CONFIG_HOME");
+        command
+            .args(["--no-network", "--no-history"])
+            .args(args)
+            .output()
+            .unwrap()
+            .status
+            .code()
     };
-    for wrong in [["--test-list", "no-such-file"], ["--no-sorting", "--shuffle"]] {
+    for wrong in [
+        ["--test-list", "no-such-file"],
+        ["--no-sorting", "--shuffle"],
+    ] {
         assert_eq!((run(&[]), is_green()), (Some(0), true));
         assert_eq!((run(&wrong), is_green()), (Some(2), false), "{wrong:?}");
     }
     assert_eq!((run(&[]), is_green()), (Some(0), true));
-    tree.file("test/g/suite.toml", "kind = 'gtest'\nprogram = '{root}/units'\n");
+    tree.file(
+        "test/g/suite.toml",
+        "kind = 'gtest'\nprogram = '{root}/units'\n",
+    );
     program(&tree, "units", "#!/bin/sh\nkill -KILL $PPID\n");
     assert_eq!((run(&["g"]), is_green()), (None, false));
 }
@@ -365,14 +521,27 @@ fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are
 fn a_run_that_cannot_start_replaces_neither_a_list_nor_the_target_of_a_link() {
     let tree = scripts("", &[("a", "")]);
     let outside = tempfile::NamedTempFile::new().unwrap();
-    let [list, link] = ["known.txt", "link.xml"].map(|name| tree.path(name).to_str().unwrap().to_owned());
+    let [list, link] =
+        ["known.txt", "link.xml"].map(|name| tree.path(name).to_str().unwrap().to_owned());
     tree.file("known.txt", "s/a FAIL\n");
-    says(&tree.run(&["--write-expectations", &list, "--junitout", &list]), 2, &["two reports to one file"]);
-    says(&tree.run(&["--conformance", &list]), 2, &["--conformance works only"]);
+    says(
+        &tree.run(&["--write-expectations", &list, "--junitout", &list]),
+        2,
+        &["two reports to one file"],
+    );
+    says(
+        &tree.run(&["--conformance", &list]),
+        2,
+        &["--conformance works only"],
+    );
     assert_eq!(fs::read_to_string(&list).unwrap(), "s/a FAIL\n");
 
     // Whether the user's file asks for the sandbox is unknown.
     symlink(outside.path(), &link).unwrap();
-    says(&tree.run(&["--profile", "none", "--junitout", &link]), 2, &[]);
+    says(
+        &tree.run(&["--profile", "none", "--junitout", &link]),
+        2,
+        &[],
+    );
     assert_eq!(fs::read(outside.path()).unwrap(), b"");
 }

@@ -46,7 +46,9 @@ impl Handler<LinkNews<u32>> for Client {
 
     fn handle(&mut self, news: LinkNews<u32>, _: &mut Self::Context) {
         match news.what {
-            LinkEvent::Up(up) => up.link.do_send(Close { reason: "enough".to_owned() }),
+            LinkEvent::Up(up) => up.link.do_send(Close {
+                reason: "enough".to_owned(),
+            }),
             LinkEvent::Ended(end) => {
                 // The measurement may already be over.
                 let _ = self.over.send(end.in_order());
@@ -58,7 +60,10 @@ impl Handler<LinkNews<u32>> for Client {
 
 #[actix_rt::main]
 async fn main() -> ExitCode {
-    let seconds = std::env::args().nth(1).and_then(|given| given.parse().ok()).unwrap_or(5);
+    let seconds = std::env::args()
+        .nth(1)
+        .and_then(|given| given.parse().ok())
+        .unwrap_or(5);
     match measure(Duration::from_secs(seconds)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -76,7 +81,10 @@ async fn measure(duration: Duration) -> Result<(), Box<dyn std::error::Error>> {
     let server_tls = tls(&server)?;
     let client_tls = tls(&client)?;
     let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
-    let quotas = Quotas { per_key: 1024, ..Quotas::default() };
+    let quotas = Quotas {
+        per_key: 1024,
+        ..Quotas::default()
+    };
     let at = SocketAddr::from(([127, 0, 0, 1], 0));
     let owner = Server.start().recipient();
     let listening = listen(at, server_tls, Rc::clone(&settings), quotas, owner).await?;
@@ -87,7 +95,14 @@ async fn measure(duration: Duration) -> Result<(), Box<dyn std::error::Error>> {
         number += 1;
         let settings = Rc::clone(&settings);
         let expected = Some(name(&server));
-        Link::dial(number, listening.address(), expected, &client_tls, settings, owner.clone().recipient());
+        Link::dial(
+            number,
+            listening.address(),
+            expected,
+            &client_tls,
+            settings,
+            owner.clone().recipient(),
+        );
     };
     (0..AT_A_TIME).for_each(|_| dial());
     let start = Instant::now();

@@ -24,7 +24,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: inputs ROOT SCRATCH PATH...".into());
     };
     fs::create_dir(&scratch)?;
-    let mut selection = Selection { root: root.into(), chosen: args.collect(), ..Selection::default() };
+    let mut selection = Selection {
+        root: root.into(),
+        chosen: args.collect(),
+        ..Selection::default()
+    };
     let cache_path = scratch.join("stat-cache");
     let load = || StatCache::load(&cache_path);
 
@@ -33,8 +37,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     timed("save the cache", || cache.save())?;
     let counts = tree.counts;
     let directories = tree.directories.len();
-    println!("{} files, {} bytes, {directories} directories by content", counts.files, counts.bytes);
-    let again = timed("load the cache, scan, all known", || scan(&selection, &mut load()))?;
+    println!(
+        "{} files, {} bytes, {directories} directories by content",
+        counts.files, counts.bytes
+    );
+    let again = timed("load the cache, scan, all known", || {
+        scan(&selection, &mut load())
+    })?;
     println!("{} files were read again", again.counts.read);
 
     let mut store = BlobStore::open(scratch.join("blobs"), 64 << 30)?;
@@ -42,25 +51,39 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("{packs} packs, {bytes} bytes");
     let mut workspace = Workspace::open(scratch.join("workspace"))?;
     let limits = TreeLimits::default();
-    timed("make the workspace", || workspace.update(tree.root, &limits, &mut store))?;
+    timed("make the workspace", || {
+        workspace.update(tree.root, &limits, &mut store)
+    })?;
 
     let mut store = {
         drop(store);
-        timed("open the store again", || BlobStore::open(scratch.join("blobs"), 64 << 30))?
+        timed("open the store again", || {
+            BlobStore::open(scratch.join("blobs"), 64 << 30)
+        })?
     };
     let all = || tree.directories.keys().chain(tree.files.keys()).copied();
-    timed("ask what is missing", || Ok::<_, SurveyError>(store.missing(all())))?;
-    timed("update, nothing changed", || workspace.update(tree.root, &limits, &mut store))?;
-    timed("the same once more", || workspace.update(tree.root, &limits, &mut store))?;
+    timed("ask what is missing", || {
+        Ok::<_, SurveyError>(store.missing(all()))
+    })?;
+    timed("update, nothing changed", || {
+        workspace.update(tree.root, &limits, &mut store)
+    })?;
+    timed("the same once more", || {
+        workspace.update(tree.root, &limits, &mut store)
+    })?;
 
     // Adds one file, which the client has outside the root.
     let source = scratch.join("one-file");
     fs::write(&source, "changed\n")?;
     let place = "flotilla-changed.js".into();
-    selection.placed.push(flotilla_actors::content::inputs::Placed { source, place });
+    selection
+        .placed
+        .push(flotilla_actors::content::inputs::Placed { source, place });
     let changed = scan(&selection, &mut load())?;
     ship(&changed, &mut store)?;
-    timed("update, one file changed", || workspace.update(changed.root, &limits, &mut store))?;
+    timed("update, one file changed", || {
+        workspace.update(changed.root, &limits, &mut store)
+    })?;
     println!("{:?}", store.usage());
     drop((store, workspace));
     fs::remove_dir_all(&scratch)?;

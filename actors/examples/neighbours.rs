@@ -36,9 +36,14 @@ async fn run() -> Result<(), Box<dyn Error>> {
     let mut words = std::env::args().skip(1);
     let peers: usize = words.next().ok_or("how many?")?.parse()?;
     let port: u16 = words.next().ok_or("at which UDP port?")?.parse()?;
-    let guest = words.next().map(|path| public_key_file(path.as_ref())).transpose()?;
+    let guest = words
+        .next()
+        .map(|path| public_key_file(path.as_ref()))
+        .transpose()?;
 
-    let dirs = (0..peers).map(|_| tempfile::tempdir()).collect::<Result<Vec<_>, _>>()?;
+    let dirs = (0..peers)
+        .map(|_| tempfile::tempdir())
+        .collect::<Result<Vec<_>, _>>()?;
     let homes: Vec<Home> = dirs.iter().map(|dir| Home::at(dir.path())).collect();
     let mut keys = Vec::new();
     for home in &homes {
@@ -54,20 +59,36 @@ async fn run() -> Result<(), Box<dyn Error>> {
         first.trust().send(Command::Approve(*key)).await??;
         other.trust().send(Command::Approve(keys[0])).await??;
     }
-    println!("{peers} daemons run after {:.2} s", start.elapsed().as_secs_f64());
+    println!(
+        "{peers} daemons run after {:.2} s",
+        start.elapsed().as_secs_f64()
+    );
     let mut interval = actix_rt::time::interval(POLL_INTERVAL);
     for daemon in &daemons {
         loop {
             let shown = daemon.registry().send(GetPeers).await?;
-            if shown.peers.iter().filter(|peer| peer.obstacle.is_none()).count() == peers - 1 {
+            if shown
+                .peers
+                .iter()
+                .filter(|peer| peer.obstacle.is_none())
+                .count()
+                == peers - 1
+            {
                 break;
             }
             interval.tick().await;
         }
     }
-    println!("each can use all {} others after {:.2} s", peers - 1, start.elapsed().as_secs_f64());
+    println!(
+        "each can use all {} others after {:.2} s",
+        peers - 1,
+        start.elapsed().as_secs_f64()
+    );
     if let Some(guest) = guest {
-        first.trust().send(Command::Approve(guest.to_bytes())).await??;
+        first
+            .trust()
+            .send(Command::Approve(guest.to_bytes()))
+            .await??;
         println!("{}", homes[0].trusted_file(&first.fingerprint()).display());
     }
     // Only the end of input counts; the content is ignored.
@@ -82,11 +103,18 @@ async fn run() -> Result<(), Box<dyn Error>> {
 fn settings(port: u16) -> Settings {
     let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
     let interfaces = Interfaces::Only(vec!["lo".to_owned()]);
-    let network = Network { port, interfaces, ..Network::default() };
+    let network = Network {
+        port,
+        interfaces,
+        ..Network::default()
+    };
     Settings {
         work: anywhere,
         status: anywhere,
-        discovery: Some(UdpSettings { network, ..UdpSettings::default() }),
+        discovery: Some(UdpSettings {
+            network,
+            ..UdpSettings::default()
+        }),
         ..Settings::default()
     }
 }

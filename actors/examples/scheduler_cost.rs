@@ -14,7 +14,9 @@ use flotilla_actors::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
 use flotilla_actors::run::scheduler::{Effect, Input, SchedulerCore};
-use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place, TestCase};
+use flotilla_messages::{
+    Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place, TestCase,
+};
 
 const SLOTS: usize = 16;
 const TESTS_PER_SLOT: u64 = 100;
@@ -70,7 +72,14 @@ fn passed(case: TestCase, duration: Duration) -> LeaseResult {
         cached: false,
         warmth: None,
     };
-    LeaseResult::Judged(Box::new(Judged::of(case, output, Judgement { outcome: Outcome::Pass, why: None })))
+    LeaseResult::Judged(Box::new(Judged::of(
+        case,
+        output,
+        Judgement {
+            outcome: Outcome::Pass,
+            why: None,
+        },
+    )))
 }
 
 impl Simulation<'_> {
@@ -112,12 +121,19 @@ impl Simulation<'_> {
             history_key: id,
         };
         let tests: Vec<Entry> = (0..u64::from(slots) * TESTS_PER_SLOT).map(entry).collect();
-        tests.chunks(1024).for_each(|batch| self.handle(Input::Found(batch.to_vec())));
+        tests
+            .chunks(1024)
+            .for_each(|batch| self.handle(Input::Found(batch.to_vec())));
         self.handle(Input::AllFound);
         for number in 0..executors {
             let executor = ExecutorId(number);
             let place = Place::Peer(format!("peer{number}"));
-            self.handle(Input::Joined { executor, place, credit: 2 * SLOTS, max_heavy: 1 });
+            self.handle(Input::Joined {
+                executor,
+                place,
+                credit: 2 * SLOTS,
+                max_heavy: 1,
+            });
         }
         let mut machines = vec![Machine::default(); executors as usize];
         let case = TestCase::for_tests("");
@@ -150,35 +166,63 @@ impl Simulation<'_> {
                 && let Some((lease, length)) = queue.pop_front()
             {
                 running.push(lease);
-                self.steps.push(Reverse((now + length, executor, Step::Ended(lease, length))));
+                self.steps.push(Reverse((
+                    now + length,
+                    executor,
+                    Step::Ended(lease, length),
+                )));
                 let name = case.name.clone();
                 let timeout = case.timeout;
-                self.handle(event(ExecutorEventKind::Started { lease, name, timeout }));
+                self.handle(event(ExecutorEventKind::Started {
+                    lease,
+                    name,
+                    timeout,
+                }));
             }
         }
-        self.now.div_duration_f64(tests.iter().map(|test| length(test.id)).sum::<Duration>() / slots)
+        self.now
+            .div_duration_f64(tests.iter().map(|test| length(test.id)).sum::<Duration>() / slots)
     }
 }
 
 fn main() -> Result<(), std::num::ParseIntError> {
-    let given: Vec<std::num::NonZeroU32> =
-        std::env::args().skip(1).map(|word| word.parse()).collect::<Result<_, _>>()?;
+    let given: Vec<std::num::NonZeroU32> = std::env::args()
+        .skip(1)
+        .map(|word| word.parse())
+        .collect::<Result<_, _>>()?;
     let sizes = match given[..] {
         [] => vec![1, 10, 100, 1000, 3000],
         _ => given.into_iter().map(u32::from).collect(),
     };
-    println!("| executors | per lease | longest event | makespan / ideal | digest |\n|---|---|---|---|---|");
+    println!(
+        "| executors | per lease | longest event | makespan / ideal | digest |\n|---|---|---|---|---|"
+    );
     for executors in sizes {
         let mut cost = Cost::default();
         let mut makespan = 0.0;
         for _ in 0..300_u32.div_ceil(executors) {
             let (core, now, steps, effects) = Default::default();
-            makespan = Simulation { core, begun: Instant::now(), now, steps, effects, cost: &mut cost }
-                .run(executors);
+            makespan = Simulation {
+                core,
+                begun: Instant::now(),
+                now,
+                steps,
+                effects,
+                cost: &mut cost,
+            }
+            .run(executors);
         }
-        let Cost { total, longest, leases, decisions } = cost;
+        let Cost {
+            total,
+            longest,
+            leases,
+            decisions,
+        } = cost;
         let digest = decisions.finish() as u32;
-        println!("| {executors} | {:.2?} | {longest:.1?} | {makespan:.3} | {digest:08x} |", total / leases);
+        println!(
+            "| {executors} | {:.2?} | {longest:.1?} | {makespan:.3} | {digest:08x} |",
+            total / leases
+        );
     }
     Ok(())
 }

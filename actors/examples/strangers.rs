@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
+use flotilla_actors::net::link::{
+    Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
+};
 use flotilla_actors::trust::TrustedKeys;
 use flotilla_actors::trust::identity::Home;
 use flotilla_messages::port::status::StatusMessage;
@@ -71,7 +73,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let key = &SigningKey::from_bytes(&secret);
         let issued = unix_seconds();
         if let Some(port) = ports.discovery {
-            udp.send_to(&PRESENCE.sign(DatagramKind::Announce, key), (Ipv4Addr::LOCALHOST, port))?;
+            udp.send_to(
+                &PRESENCE.sign(DatagramKind::Announce, key),
+                (Ipv4Addr::LOCALHOST, port),
+            )?;
         }
         let statement = Statement {
             issuer: key.verifying_key(),
@@ -82,7 +87,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
             revocations: Vec::new(),
         };
         let message = StatusMessage::TrustYouNow(statement.sign(key)?.bytes().to_vec().into());
-        let owner = Stranger { message, over: over.clone() }.start().recipient();
+        let owner = Stranger {
+            message,
+            over: over.clone(),
+        }
+        .start()
+        .recipient();
         let tls = Tls::new(key, Admission::AnyKey(TrustedKeys::from_iter([daemon])))?;
         Link::dial(0, ports.status, None, &tls, Rc::clone(&settings), owner);
         keys += u32::from(ends.recv().await == Some(true));

@@ -12,18 +12,35 @@ fn main() -> Result<(), Box<dyn Error>> {
     let target = env::var("TARGET")?;
     let build = |linking: &str| {
         let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["rustc", "--quiet", "--manifest-path=wrapper/Cargo.toml", "--bin=flotilla-wrapper"]);
-        cargo.args(["--profile=wrapper", "--target", &target, "--target-dir"]).arg(&out);
+        cargo.args([
+            "rustc",
+            "--quiet",
+            "--manifest-path=wrapper/Cargo.toml",
+            "--bin=flotilla-wrapper",
+        ]);
+        cargo
+            .args(["--profile=wrapper", "--target", &target, "--target-dir"])
+            .arg(&out);
         // Those of clippy, and flags such as -Ctarget-cpu=native.
-        cargo.env_remove("RUSTC_WORKSPACE_WRAPPER").env("CARGO_ENCODED_RUSTFLAGS", "");
-        cargo.args(["--", linking]).status().map(|status| status.success())
+        cargo
+            .env_remove("RUSTC_WORKSPACE_WRAPPER")
+            .env("CARGO_ENCODED_RUSTFLAGS", "");
+        cargo
+            .args(["--", linking])
+            .status()
+            .map(|status| status.success())
     };
     if !build("-Ctarget-feature=+crt-static")? {
         println!(
             "cargo::warning=the wrapper of --remote is linked dynamically: install the static C library (libc.a)"
         );
-        build("-Ctarget-feature=-crt-static")?.then_some(()).ok_or("cannot build the wrapper")?;
+        build("-Ctarget-feature=-crt-static")?
+            .then_some(())
+            .ok_or("cannot build the wrapper")?;
     }
-    fs::copy(out.join(target).join("wrapper/flotilla-wrapper"), out.join("program"))?;
+    fs::copy(
+        out.join(target).join("wrapper/flotilla-wrapper"),
+        out.join("program"),
+    )?;
     Ok(())
 }

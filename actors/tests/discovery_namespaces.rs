@@ -15,7 +15,8 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_actors::net::discovery::{
-    Announced, Census, Discovery, DiscoverySetup, GetCensus, Network, Notice, OwnState, StopDiscovery,
+    Announced, Census, Discovery, DiscoverySetup, GetCensus, Network, Notice, OwnState,
+    StopDiscovery,
 };
 use flotilla_actors::net::membership::Peer;
 use flotilla_messages::MachineName;
@@ -42,9 +43,13 @@ impl Bridge {
         for n in 1..=HOSTS {
             let host = bridge.host(n);
             ip(&format!("netns add {host}"))?;
-            ip(&format!("-n {hub} link add port{n} type veth peer name eth0 netns {host}"))?;
+            ip(&format!(
+                "-n {hub} link add port{n} type veth peer name eth0 netns {host}"
+            ))?;
             ip(&format!("-n {hub} link set port{n} master br0 up"))?;
-            ip(&format!("-n {host} address add 10.77.0.{n}/24 broadcast + dev eth0"))?;
+            ip(&format!(
+                "-n {host} address add 10.77.0.{n}/24 broadcast + dev eth0"
+            ))?;
             ip(&format!("-n {host} link set lo up"))?;
             ip(&format!("-n {host} link set eth0 up"))?;
         }
@@ -69,9 +74,16 @@ impl Drop for Bridge {
 }
 
 fn ip(arguments: &str) -> Result<(), String> {
-    let output = Command::new("ip").args(arguments.split(' ')).output().map_err(|e| format!("ip: {e}"))?;
+    let output = Command::new("ip")
+        .args(arguments.split(' '))
+        .output()
+        .map_err(|e| format!("ip: {e}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("ip {arguments}: {said}")) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(format!("ip {arguments}: {said}"))
+    }
 }
 
 /// Forwards each notice to the host that waits for a change.
@@ -106,7 +118,10 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
                     status_port: 9994,
                     name: MachineName::default(),
                 },
-                state: OwnState { jobs: 1, ..OwnState::default() },
+                state: OwnState {
+                    jobs: 1,
+                    ..OwnState::default()
+                },
                 network: Network::default(),
                 static_peers: Vec::new(),
                 capacity: 64,
@@ -123,7 +138,10 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
                         return census;
                     }
                     let notice = timeout_at(end, notices.recv()).await;
-                    assert!(notice.is_ok(), "host {n} does not see {count} peers: {census:?}");
+                    assert!(
+                        notice.is_ok(),
+                        "host {n} does not see {count} peers: {census:?}"
+                    );
                 }
             };
             let census = until(usize::from(HOSTS) - 1).await;
@@ -153,15 +171,22 @@ fn three_hosts_on_a_bridge_without_a_default_route_find_each_other() {
         }
     };
     let all_are_seen = Arc::new(Barrier::new(HOSTS.into()));
-    let hosts: Vec<_> = (1..=HOSTS).map(|n| host(bridge.host(n), n, all_are_seen.clone())).collect();
+    let hosts: Vec<_> = (1..=HOSTS)
+        .map(|n| host(bridge.host(n), n, all_are_seen.clone()))
+        .collect();
     for (n, host) in (1_u8..).zip(hosts) {
         let census = host.join().unwrap();
-        let mut seen: Vec<SocketAddr> = census.peers.iter().flat_map(Peer::status_addresses).collect();
+        let mut seen: Vec<SocketAddr> = census
+            .peers
+            .iter()
+            .flat_map(Peer::status_addresses)
+            .collect();
         seen.retain(SocketAddr::is_ipv4);
         seen.sort();
         let others = (1..=HOSTS).filter(|other| *other != n);
-        let expected: Vec<SocketAddr> =
-            others.map(|other| (Ipv4Addr::new(10, 77, 0, other), 9994).into()).collect();
+        let expected: Vec<SocketAddr> = others
+            .map(|other| (Ipv4Addr::new(10, 77, 0, other), 9994).into())
+            .collect();
         assert_eq!(seen, expected, "host {n}");
         assert!(census.heard.good > 0 && census.heard.forged == 0);
     }

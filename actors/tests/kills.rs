@@ -1,6 +1,10 @@
 //! Checks that nothing is left when a run is ended from outside, with the real program and real signals.
 #![cfg(target_os = "linux")]
-#![expect(clippy::unwrap_used, clippy::panic, reason = "helpers of tests fail the test")]
+#![expect(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "helpers of tests fail the test"
+)]
 
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -23,7 +27,11 @@ struct Run {
 impl Run {
     /// Starts commands, one per line. `$DIR` stands for a directory of this run.
     fn start(commands: &str, jobs: usize) -> Self {
-        Self::start_by(Command::new(env!("CARGO_BIN_EXE_run-commands")), commands, jobs)
+        Self::start_by(
+            Command::new(env!("CARGO_BIN_EXE_run-commands")),
+            commands,
+            jobs,
+        )
     }
 
     fn start_by(mut command: Command, commands: &str, jobs: usize) -> Self {
@@ -58,8 +66,12 @@ impl Run {
     /// Waits until this many files called `begun*` exist.
     fn await_begun(&self, count: usize) {
         let begun = || {
-            let names = fs::read_dir(self.dir.path()).unwrap().map(|entry| entry.unwrap().file_name());
-            names.filter(|name| name.to_string_lossy().starts_with("begun")).count()
+            let names = fs::read_dir(self.dir.path())
+                .unwrap()
+                .map(|entry| entry.unwrap().file_name());
+            names
+                .filter(|name| name.to_string_lossy().starts_with("begun"))
+                .count()
         };
         poll_until("the commands begin", || begun() >= count);
     }
@@ -75,7 +87,10 @@ impl Run {
             let command = String::from_utf8_lossy(&words).replace('\0', " ");
             (marked && pid != self.pid()).then_some((pid, command))
         };
-        fs::read_dir("/proc").unwrap().filter_map(|entry| found(entry.ok()?)).collect()
+        fs::read_dir("/proc")
+            .unwrap()
+            .filter_map(|entry| found(entry.ok()?))
+            .collect()
     }
 
     fn assert_nothing_left(&self) {
@@ -122,9 +137,18 @@ fn stubborn() -> (tempfile::TempDir, String) {
     let dir = tempfile::tempdir().unwrap();
     let scripts = [
         ("plain", ": > $1/begun1; sleep 600"),
-        ("session", "setsid sh -c 'sleep 600; :' & : > $1/begun2; wait"),
-        ("daemon", "(setsid sh -c ': > '$1'/begun3; sleep 600; :' >/dev/null 2>&1 &) ; sleep 600"),
-        ("deaf", "trap '' INT TERM HUP; : > $1/begun4; while :; do sleep 1; done"),
+        (
+            "session",
+            "setsid sh -c 'sleep 600; :' & : > $1/begun2; wait",
+        ),
+        (
+            "daemon",
+            "(setsid sh -c ': > '$1'/begun3; sleep 600; :' >/dev/null 2>&1 &) ; sleep 600",
+        ),
+        (
+            "deaf",
+            "trap '' INT TERM HUP; : > $1/begun4; while :; do sleep 1; done",
+        ),
     ];
     let line = |(name, text)| format!("{} $DIR\n", Run::script(dir.path(), name, text));
     let commands = scripts.map(line).concat();
@@ -158,14 +182,21 @@ fn signals_to_the_whole_group_do_not_disarm_the_reaper() {
     run.await_begun(4);
     // It ends the runner, which does not catch it.
     kill_process_group(run.pid(), Signal::USR1).unwrap();
-    assert_eq!(run.child.wait().unwrap().signal(), Some(Signal::USR1.as_raw()));
+    assert_eq!(
+        run.child.wait().unwrap().signal(),
+        Some(Signal::USR1.as_raw())
+    );
     run.assert_nothing_left();
 }
 
 #[test]
 fn killing_a_runner_at_any_moment_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let script = Run::script(dir.path(), "brief", &format!("{LEAVES} exec sleep 600' &); {AWAITS}"));
+    let script = Run::script(
+        dir.path(),
+        "brief",
+        &format!("{LEAVES} exec sleep 600' &); {AWAITS}"),
+    );
     let commands = format!("{script} $DIR\n").repeat(400);
     for round in 1..=8 {
         let mut run = Run::start(&commands, 3);
@@ -223,7 +254,11 @@ fn a_second_interrupt_kills_at_once() {
         // since a process that gets them faster than it handles them does nothing else.
         while run.child.try_wait().unwrap().is_none() {
             kill_process(run.pid(), Signal::INT).ok();
-            assert!(begun.elapsed() < PATIENCE, "still there: {:#?}", run.processes());
+            assert!(
+                begun.elapsed() < PATIENCE,
+                "still there: {:#?}",
+                run.processes()
+            );
             std::thread::park_timeout(Duration::from_millis(30));
         }
         let took = begun.elapsed();
@@ -241,7 +276,11 @@ fn a_parent_that_ignores_the_end_of_its_children_does_no_harm() {
         return skipped("perl");
     }
     let mut command = Command::new("perl");
-    command.args(["-e", "$SIG{CHLD} = 'IGNORE'; exec @ARGV", env!("CARGO_BIN_EXE_run-commands")]);
+    command.args([
+        "-e",
+        "$SIG{CHLD} = 'IGNORE'; exec @ARGV",
+        env!("CARGO_BIN_EXE_run-commands"),
+    ]);
     let mut run = Run::start_by(command, "/bin/true\n/bin/sleep 0.2\n", 2);
     assert_eq!(run.child.wait().unwrap().code(), Some(0));
 }
@@ -262,10 +301,16 @@ fn a_panic_leaves_the_terminal_as_it_was() {
     );
     // It opens a terminal for the shell.
     let mut script = Command::new("script");
-    let script = script.args(["-qec", &shell, "/dev/null"]).env("SHELL", "/bin/sh").stdin(Stdio::piped());
+    let script = script
+        .args(["-qec", &shell, "/dev/null"])
+        .env("SHELL", "/bin/sh")
+        .stdin(Stdio::piped());
     let mut child = script.stdout(Stdio::piped()).spawn().unwrap();
     let _keyboard = child.stdin.take();
     let output = child.wait_with_output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
-    assert!(text.contains("code 101") && text.contains("restored"), "{text}");
+    assert!(
+        text.contains("code 101") && text.contains("restored"),
+        "{text}"
+    );
 }

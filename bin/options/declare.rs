@@ -185,11 +185,22 @@ mod tests {
 
     #[test]
     fn an_option_is_known_by_what_was_declared() {
-        let whole = Whole { these: true, some_words: Vec::new(), part: Part { place: None } };
+        let whole = Whole {
+            these: true,
+            some_words: Vec::new(),
+            part: Part { place: None },
+        };
         assert!(whole.these && whole.some_words.is_empty() && whole.part.place.is_none());
         let options = all(Whole::OPTIONS);
-        let known: Vec<_> = options.iter().map(|option| (option.key(), option.class)).collect();
-        let expected = [("these", Class::Harmless), ("some-words", Class::Program), ("place", Class::Path)];
+        let known: Vec<_> = options
+            .iter()
+            .map(|option| (option.key(), option.class))
+            .collect();
+        let expected = [
+            ("these", Class::Harmless),
+            ("some-words", Class::Program),
+            ("place", Class::Path),
+        ];
         assert_eq!(known, expected.map(|(key, class)| (key.to_owned(), class)));
         assert_eq!(options[0].help, " Which.\n\n More about it.\n");
         assert_eq!(options[0].rule.clears, ["not-these", "all"]);

@@ -1,6 +1,9 @@
 //! A configuration file.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::io;
 use std::path::Path;
@@ -17,10 +20,20 @@ use super::ConfigError;
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, ConfigError> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
             return Ok(None);
         }
-        Err(source) => return Err(ConfigError::Read { path: path.to_owned(), source }),
+        Err(source) => {
+            return Err(ConfigError::Read {
+                path: path.to_owned(),
+                source,
+            });
+        }
     };
     parse(path, &text).map(Some)
 }

@@ -20,7 +20,10 @@ pub type Layer = Table;
 ///
 /// # Errors
 /// [`ConfigError::Layers`], which should not happen if `T` accepts each layer.
-pub fn lay<T: DeserializeOwned>(sections: &[Section], mut layers: Vec<Layer>) -> Result<T, ConfigError> {
+pub fn lay<T: DeserializeOwned>(
+    sections: &[Section],
+    mut layers: Vec<Layer>,
+) -> Result<T, ConfigError> {
     // Most runs have the command line alone. `config` reads each layer's text again, which takes 6 % of an empty run.
     if layers.len() == 1 {
         let only = layers.remove(0).try_into();
@@ -37,7 +40,10 @@ pub fn lay<T: DeserializeOwned>(sections: &[Section], mut layers: Vec<Layer>) ->
     }
     let mut builder = config::Config::builder();
     for layer in lower {
-        builder = builder.add_source(config::File::from_str(&layer.to_string(), config::FileFormat::Toml));
+        builder = builder.add_source(config::File::from_str(
+            &layer.to_string(),
+            config::FileFormat::Toml,
+        ));
     }
     Ok(builder.build()?.try_deserialize()?)
 }
@@ -47,12 +53,16 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
     for option in all(options) {
         let key = option.key();
         let Rule { append, clears, .. } = option.rule;
-        let below = lower.iter_mut().filter_map(|layer| layer.get_mut(section)?.as_table_mut());
+        let below = lower
+            .iter_mut()
+            .filter_map(|layer| layer.get_mut(section)?.as_table_mut());
         match upper.get_mut(&key) {
             None | Some(Value::Boolean(false)) => {}
             Some(Value::Array(values)) if append => {
                 // The layer just below already includes the lists of those below it.
-                let before = below.filter_map(|layer| layer.get(&key)?.as_array().cloned()).last();
+                let before = below
+                    .filter_map(|layer| layer.get(&key)?.as_array().cloned())
+                    .last();
                 values.splice(..0, before.unwrap_or_default());
             }
             Some(_) => {
@@ -80,7 +90,9 @@ pub fn environment(
     let mut warnings = Vec::new();
     // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__TRUST overrides FLOTILLA_LOG__LEVELS.
     for (name, value) in BTreeMap::from_iter(environment) {
-        let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
+        let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else {
+            continue;
+        };
         if value.is_empty() || foreign(name) {
             continue;
         }
@@ -92,13 +104,15 @@ pub fn environment(
             continue;
         };
         let table = value.to_str().ok_or_else(|| "not UTF-8".to_owned());
-        layers.push(table.and_then(|value| key.table(value, &check)).map_err(|detail| {
-            ConfigError::Variable {
-                name: name.to_owned(),
-                value: with_bytes_shown(value.as_encoded_bytes()).into_owned(),
-                detail,
-            }
-        })?);
+        layers.push(
+            table
+                .and_then(|value| key.table(value, &check))
+                .map_err(|detail| ConfigError::Variable {
+                    name: name.to_owned(),
+                    value: with_bytes_shown(value.as_encoded_bytes()).into_owned(),
+                    detail,
+                })?,
+        );
     }
     Ok((layers, warnings))
 }

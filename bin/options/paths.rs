@@ -71,16 +71,30 @@ pub fn text(path: &Path) -> String {
     match path.to_str() {
         Some(text) => text.to_owned(),
         None => {
-            let digits = path.as_os_str().as_bytes().iter().map(|byte| format!("{byte:02x}"));
-            HEX_PREFIX.chars().chain(digits.collect::<String>().chars()).collect()
+            let digits = path
+                .as_os_str()
+                .as_bytes()
+                .iter()
+                .map(|byte| format!("{byte:02x}"));
+            HEX_PREFIX
+                .chars()
+                .chain(digits.collect::<String>().chars())
+                .collect()
         }
     }
 }
 
 fn path(text: String) -> Option<PathBuf> {
-    let Some(digits) = text.strip_prefix(HEX_PREFIX) else { return Some(text.into()) };
-    let pairs = digits.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).ok());
-    let bytes = pairs.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect::<Option<Vec<u8>>>()?;
+    let Some(digits) = text.strip_prefix(HEX_PREFIX) else {
+        return Some(text.into());
+    };
+    let pairs = digits
+        .as_bytes()
+        .chunks(2)
+        .map(|pair| std::str::from_utf8(pair).ok());
+    let bytes = pairs
+        .map(|pair| u8::from_str_radix(pair?, 16).ok())
+        .collect::<Option<Vec<u8>>>()?;
     Some(OsString::from_vec(bytes).into())
 }
 

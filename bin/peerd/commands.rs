@@ -29,9 +29,9 @@ pub fn run(cli: PeerdCli) -> u8 {
         Command::Man(args) => {
             manual::write_pages(PeerdCli::command(), &args.dir).map_err(CommandError::Pages)
         }
-        of_home => {
-            Home::find(cli.home).ok_or(CommandError::Homeless).and_then(|home| command(&home, of_home))
-        }
+        of_home => Home::find(cli.home)
+            .ok_or(CommandError::Homeless)
+            .and_then(|home| command(&home, of_home)),
     };
     match result {
         Ok(()) => 0,
@@ -71,13 +71,24 @@ fn command(home: &Home, command: Command) -> Result<(), CommandError> {
 }
 
 fn print_completions(shell: Shell) -> Result<(), CommandError> {
-    print(&String::from_utf8_lossy(&manual::completions(PeerdCli::command(), shell)))
+    print(&String::from_utf8_lossy(&manual::completions(
+        PeerdCli::command(),
+        shell,
+    )))
 }
 
 fn setup(home: &Home) -> Result<(), CommandError> {
     let (identity, created) = set_up(home)?;
-    let what = if created { "created a new identity in" } else { "there is already an identity in" };
-    print(&format!("{what} {}: {}\n", home.path().display(), identity.fingerprint()))
+    let what = if created {
+        "created a new identity in"
+    } else {
+        "there is already an identity in"
+    };
+    print(&format!(
+        "{what} {}: {}\n",
+        home.path().display(),
+        identity.fingerprint()
+    ))
 }
 
 /// Creates the home, the identity and the configuration, as far as they are missing. The second value is true if the
@@ -121,7 +132,10 @@ fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     user::check(args.allow_root)?;
     if !home.key_file().exists() {
         set_up(home)?;
-        print(&format!("created a new identity in {}\n", home.path().display()))?;
+        print(&format!(
+            "created a new identity in {}\n",
+            home.path().display()
+        ))?;
     }
     control::start(home, args)
 }
@@ -129,5 +143,9 @@ fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
 fn log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError> {
     home.identity()?;
     let settings = config::load(home, std::env::vars_os(), &[])?.settings;
-    Ok(tail::tail(&home.path().join(settings.log.file), lines, follow)?)
+    Ok(tail::tail(
+        &home.path().join(settings.log.file),
+        lines,
+        follow,
+    )?)
 }

@@ -26,7 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
     user::check(args.allow_root)?;
     let Launched { pid, fingerprint } = launch::launch(home, args)?;
-    print(&format!("peerd is running (pid {pid}), fingerprint {fingerprint}\n"))
+    print(&format!(
+        "peerd is running (pid {pid}), fingerprint {fingerprint}\n"
+    ))
 }
 
 /// Stops the daemon of this home; if `now` is set, without draining.
@@ -41,7 +43,8 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
     // With a bad configuration, the old daemon keeps running. Warnings are left to the new one.
     let settings = config::load(home, std::env::vars_os(), &args.set)?.settings;
     if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon(), home.ports()) {
-        check_start(home, &settings, held).map_err(|error| CommandError::NotRestarted(error.into()))?;
+        check_start(home, &settings, held)
+            .map_err(|error| CommandError::NotRestarted(error.into()))?;
     }
     match end(home, now) {
         Ok(pid) => print(&format!("peerd has stopped (pid {pid})\n"))?,
@@ -66,7 +69,12 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
             // Without IPv6, `[::]` fails in other ways, and the daemon falls back to IPv4.
             && (!address.ip().is_unspecified() || matches!(source.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
         {
-            return Err(ServeError::Listen { section, address, source }.into());
+            return Err(ServeError::Listen {
+                section,
+                address,
+                source,
+            }
+            .into());
         }
     }
     if settings.web.enabled {
@@ -78,7 +86,12 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 /// Begins or ends draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
     let daemon = Online::of(home)?.ok_or(StopError::NotRunning)?;
-    daemon.ask(async |client| client.ask(Question::Drain { on }).await.map_err(OnlineError::from))?;
+    daemon.ask(async |client| {
+        client
+            .ask(Question::Drain { on })
+            .await
+            .map_err(OnlineError::from)
+    })?;
     print(match on {
         true => "peerd is draining: it starts no more tests until `peerd drain off`\n",
         false => "peerd takes tests\n",
@@ -92,11 +105,20 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
         return Err(StopError::NotRunning);
     };
     let mut patience = END_TIMEOUT;
-    match request_shutdown(home, identity, if now { Question::Shutdown } else { Question::DrainAndShutdown })
-    {
+    match request_shutdown(
+        home,
+        identity,
+        if now {
+            Question::Shutdown
+        } else {
+            Question::DrainAndShutdown
+        },
+    ) {
         Ok(Answer::Draining { seconds }) => {
             // A restart must go on even if nobody reads this.
-            let _ = print(&format!("waiting up to {seconds} s for running tests (--now does not wait)\n"));
+            let _ = print(&format!(
+                "waiting up to {seconds} s for running tests (--now does not wait)\n"
+            ));
             patience += Duration::from_secs(seconds.into());
         }
         Ok(_) => {}
@@ -108,7 +130,10 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
     let limit = Instant::now() + patience;
     while home.daemon()? == Some(pid) {
         if Instant::now() > limit {
-            return Err(StopError::StillRuns { pid, waited: patience });
+            return Err(StopError::StillRuns {
+                pid,
+                waited: patience,
+            });
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -118,27 +143,36 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
 /// Sends the request to shut down to the Local port. The error is the reason why that failed.
 fn request_shutdown(home: &Home, identity: Identity, question: Question) -> Result<Answer, String> {
     let ports = home.ports().map_err(|error| error.to_string())?;
-    let Some(ports) = ports else { return Err("the daemon is still starting".to_owned()) };
+    let Some(ports) = ports else {
+        return Err("the daemon is still starting".to_owned());
+    };
     let local = home.local_port(Some(ports));
     let asked = async {
-        let mut client =
-            Client::connect(local.clone(), &identity).await.map_err(|error| error.to_string())?;
+        let mut client = Client::connect(local.clone(), &identity)
+            .await
+            .map_err(|error| error.to_string())?;
         let answer = client.ask(question).await;
         client.close().await;
         answer.map_err(|error| error.to_string())
     };
-    let answer =
-        actix::System::new().block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asked).await });
+    let answer = actix::System::new()
+        .block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asked).await });
     match answer {
         Ok(asked) => asked,
-        Err(_) => Err(format!("{local} did not answer within {} s", ANSWER_TIMEOUT.as_secs())),
+        Err(_) => Err(format!(
+            "{local} did not answer within {} s",
+            ANSWER_TIMEOUT.as_secs()
+        )),
     }
 }
 
 /// Sends SIGTERM to the daemon, but never to another process that got the same pid later.
 fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     let failed = |why| StopError::Signal { pid, why };
-    let named = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or(failed(rustix::io::Errno::SRCH))?;
+    let named = i32::try_from(pid)
+        .ok()
+        .and_then(Pid::from_raw)
+        .ok_or(failed(rustix::io::Errno::SRCH))?;
     let process = match pidfd_open(named, PidfdFlags::empty()) {
         Err(rustix::io::Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
         Err(rustix::io::Errno::SRCH) => return Err(StopError::Elsewhere { pid }),

@@ -103,7 +103,9 @@ pub enum CommandError {
     #[error(transparent)]
     Serve(#[from] ServeError),
     /// A daemon runs already, with other settings than those given.
-    #[error("peerd is already running (pid {0}); --set needs a new start: `peerd restart --set ...`")]
+    #[error(
+        "peerd is already running (pid {0}); --set needs a new start: `peerd restart --set ...`"
+    )]
     AlreadySet(u32),
     /// The daemon cannot be started in the background.
     #[error(transparent)]
@@ -177,7 +179,9 @@ pub enum ServeError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// A port cannot be opened.
-    #[error("cannot listen on {address}: {source}; set {section}.address to another address or port")]
+    #[error(
+        "cannot listen on {address}: {source}; set {section}.address to another address or port"
+    )]
     Listen {
         /// The port's section in the configuration.
         section: &'static str,

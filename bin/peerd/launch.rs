@@ -4,7 +4,10 @@
 //! standard error is copied to that of the command. Then it closes both. If its output ends without that line, it has
 //! failed, and its standard error has the reason.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -53,7 +56,10 @@ pub struct Launched {
 pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     let mut command = Command::new(std::env::current_exe()?);
     // Absolute, as the daemon leaves the current directory.
-    command.arg("--home").arg(std::path::absolute(home.path())?).args(["run", "--background"]);
+    command
+        .arg("--home")
+        .arg(std::path::absolute(home.path())?)
+        .args(["run", "--background"]);
     if args.allow_root {
         command.arg("--allow-root");
     }
@@ -62,7 +68,11 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     }
     // A service manager that started this command waits for it, not for the daemon.
     command.env_remove("NOTIFY_SOCKET");
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
     let (lines, line) = mpsc::channel();
     if let Some(output) = child.stdout.take() {
         std::thread::spawn(move || {
@@ -88,7 +98,10 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     };
     let has_messages = copy_result.recv_timeout(STDERR_TIMEOUT).unwrap_or(false);
     match fingerprint_of_ready(&line, child.id()) {
-        Some(fingerprint) => Ok(Launched { pid: child.id(), fingerprint: fingerprint.to_owned() }),
+        Some(fingerprint) => Ok(Launched {
+            pid: child.id(),
+            fingerprint: fingerprint.to_owned(),
+        }),
         None => {
             let status = child.wait()?;
             // Any other end, such as a signal, has no message of its own.
@@ -130,12 +143,16 @@ pub fn leave_session() {
 pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
     logs.detach();
     let reported = (|| -> io::Result<()> {
-        let nothing = OpenOptions::new().read(true).write(true).open("/dev/null")?;
+        let nothing = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open("/dev/null")?;
         std::env::set_current_dir("/")?;
         // Standard error is closed first, so that the command has all messages when it reads the line.
         rustix::stdio::dup2_stderr(&nothing)?;
         let mut out = io::stdout().lock();
-        let written = writeln!(out, "ready {} {fingerprint}", std::process::id()).and_then(|()| out.flush());
+        let written =
+            writeln!(out, "ready {} {fingerprint}", std::process::id()).and_then(|()| out.flush());
         rustix::stdio::dup2_stdout(&nothing)?;
         written
     })();
@@ -151,14 +168,22 @@ mod tests {
     #[test]
     fn a_daemon_is_ready_when_it_names_itself_and_its_key() {
         assert_eq!(fingerprint_of_ready("ready 17 ab12\n", 17), Some("ab12"));
-        for line in ["", "ready 18 ab12\n", "ready 17\n", "ready 17 ab12 more\n", "steady 17 ab12\n"] {
+        for line in [
+            "",
+            "ready 18 ab12\n",
+            "ready 17\n",
+            "ready 17 ab12 more\n",
+            "steady 17 ab12\n",
+        ] {
             assert_eq!(fingerprint_of_ready(line, 17), None, "{line:?}");
         }
     }
 
     #[test]
     fn a_daemon_with_error_messages_is_distinguished_from_a_silent_one() {
-        assert!(copy_to_stderr(&b"(a complaint of a daemon, made by a test)\n"[..]));
+        assert!(copy_to_stderr(
+            &b"(a complaint of a daemon, made by a test)\n"[..]
+        ));
         assert!(!copy_to_stderr(&b""[..]));
     }
 }

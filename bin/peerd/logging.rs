@@ -4,7 +4,10 @@
 //! text comes from other machines. The daemon survives lines that cannot be written: they are counted, and the next
 //! line that can be written reports how many were lost. A full file is renamed to `FILE.1`.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::fmt::Write as _;
 use std::fs::{File, Metadata, OpenOptions};
@@ -86,7 +89,11 @@ impl Logs {
     ///
     /// # Errors
     /// [`LogError`].
-    pub fn start(path: PathBuf, settings: &config::Log, terminal: Terminal) -> Result<Self, LogError> {
+    pub fn start(
+        path: PathBuf,
+        settings: &config::Log,
+        terminal: Terminal,
+    ) -> Result<Self, LogError> {
         let file = Arc::new(LogFile::open(path, u64::from(settings.limit.get()) << 20)?);
         let on = Arc::new(AtomicBool::new(true));
         let mut to_file = dispatch(settings);
@@ -94,8 +101,10 @@ impl Logs {
             Terminal::All => level_from_environment(),
             Terminal::Warnings => Some(LevelFilter::Warn),
         };
-        let mut to_terminal =
-            fixed_level.map_or_else(|| dispatch(settings), |level| fern::Dispatch::new().level(level));
+        let mut to_terminal = fixed_level.map_or_else(
+            || dispatch(settings),
+            |level| fern::Dispatch::new().level(level),
+        );
         to_file = to_file.chain({
             let file = Arc::clone(&file);
             fern::Output::call(move |record| file.write(&record.args().to_string()))
@@ -151,7 +160,15 @@ struct State {
 impl LogFile {
     fn open(path: PathBuf, limit: u64) -> Result<Self, LogError> {
         let file = append(&path)?;
-        Ok(Self { path, limit, state: Mutex::new(State { file, lost: 0, torn: false }) })
+        Ok(Self {
+            path,
+            limit,
+            state: Mutex::new(State {
+                file,
+                lost: 0,
+                torn: false,
+            }),
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -184,7 +201,9 @@ impl LogFile {
     fn rotate(&self, state: &mut State, more: u64) -> io::Result<()> {
         // The size is not counted here, since others may truncate the file.
         let is_full = |open: &Metadata| open.is_file() && open.len() + more > self.limit;
-        let Some(open) = state.file.metadata().ok().filter(is_full) else { return Ok(()) };
+        let Some(open) = state.file.metadata().ok().filter(is_full) else {
+            return Ok(());
+        };
         match std::fs::symlink_metadata(&self.path) {
             // Such as /dev/stdout: the file behind it is somebody else's.
             Ok(named) if named.is_symlink() => return Ok(()),
@@ -212,7 +231,12 @@ impl State {
             text.push('\n');
         }
         if self.lost > 0 {
-            let _ = writeln!(text, "{} error peerd: {} lines before this one were lost", now(), self.lost);
+            let _ = writeln!(
+                text,
+                "{} error peerd: {} lines before this one were lost",
+                now(),
+                self.lost
+            );
         }
         text.push_str(line);
         let mut rest = text.as_bytes();
@@ -239,15 +263,26 @@ fn append(path: &Path) -> Result<File, LogError> {
     let opened = path
         .parent()
         .map_or(Ok(()), std::fs::create_dir_all)
-        .and_then(|()| OpenOptions::new().append(true).create(true).mode(MODE).open(path));
-    opened.map_err(|source| LogError::File { path: path.to_owned(), source })
+        .and_then(|()| {
+            OpenOptions::new()
+                .append(true)
+                .create(true)
+                .mode(MODE)
+                .open(path)
+        });
+    opened.map_err(|source| LogError::File {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 /// The level in FLOTILLA_LOG, as for `runner`; warns of an invalid one.
 fn level_from_environment() -> Option<LevelFilter> {
     let level = std::env::var("FLOTILLA_LOG").ok()?.parse();
     if level.is_err() {
-        notice!("peerd: warning: FLOTILLA_LOG is ignored; expected off, error, warn, info, debug or trace");
+        notice!(
+            "peerd: warning: FLOTILLA_LOG is ignored; expected off, error, warn, info, debug or trace"
+        );
     }
     level.ok()
 }
@@ -256,9 +291,14 @@ fn level_from_environment() -> Option<LevelFilter> {
 fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
     let (level, outputs) = outputs.into_log();
     let outputs = Mutex::new(outputs);
-    fern::Dispatch::new().level(level).chain(fern::Output::call(move |record| {
-        outputs.lock().unwrap_or_else(PoisonError::into_inner).log(record);
-    }))
+    fern::Dispatch::new()
+        .level(level)
+        .chain(fern::Output::call(move |record| {
+            outputs
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .log(record);
+        }))
 }
 
 /// A dispatch that filters by the configured levels.
@@ -266,11 +306,17 @@ fn dispatch(settings: &config::Log) -> fern::Dispatch {
     let all = fern::Dispatch::new().level(settings.level.filter());
     // Any local user could fill the log with malformed requests for the page.
     let all = all.level_for("actix_http", LevelFilter::Off);
-    let all = all.level_for("actix_server", settings.level.filter().min(LevelFilter::Warn));
+    let all = all.level_for(
+        "actix_server",
+        settings.level.filter().min(LevelFilter::Warn),
+    );
     // The level of a wing does not apply to the separate parts in it.
-    let others = PARTS.iter().filter(|path| !settings.levels.contains_key(last(path)));
-    let all = others
-        .fold(all, |dispatch, path| dispatch.level_for(format!("{ACTORS}::{path}"), settings.level.filter()));
+    let others = PARTS
+        .iter()
+        .filter(|path| !settings.levels.contains_key(last(path)));
+    let all = others.fold(all, |dispatch, path| {
+        dispatch.level_for(format!("{ACTORS}::{path}"), settings.level.filter())
+    });
     settings.levels.iter().fold(all, |dispatch, (name, level)| {
         let level = level.filter();
         let module = match PARTS.iter().find(|path| last(path) == name.as_str()) {
@@ -279,7 +325,9 @@ fn dispatch(settings: &config::Log) -> fern::Dispatch {
             None => format!("{ACTORS}::{name}"),
         };
         // A library's target begins with its own name.
-        dispatch.level_for(name.clone(), level).level_for(module, level)
+        dispatch
+            .level_for(name.clone(), level)
+            .level_for(module, level)
     })
 }
 
@@ -290,12 +338,16 @@ fn last(path: &str) -> &str {
 /// The name of the part of the daemon, or of the library, that logs with this target.
 fn part(target: &str) -> &str {
     let below = |path: &str, module: &str| {
-        path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+        path.strip_prefix(module)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
     };
     if below(target, PEERD) {
         return last(PEERD);
     }
-    let path = target.strip_prefix(ACTORS).and_then(|rest| rest.strip_prefix("::")).unwrap_or(target);
+    let path = target
+        .strip_prefix(ACTORS)
+        .and_then(|rest| rest.strip_prefix("::"))
+        .unwrap_or(target);
     match PARTS.iter().find(|part| below(path, part)) {
         Some(part) => last(part),
         None => path.split("::").next().unwrap_or(path),
@@ -304,7 +356,9 @@ fn part(target: &str) -> &str {
 
 /// The time in UTC, with milliseconds.
 fn now() -> String {
-    chrono::Utc::now().format("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
+    chrono::Utc::now()
+        .format("%Y-%m-%dT%H:%M:%S%.3fZ")
+        .to_string()
 }
 
 fn line(record: &Record<'_>) -> String {
@@ -321,14 +375,23 @@ mod tests {
     use super::*;
 
     fn line_of(target: &str, text: &str) -> String {
-        line(&Record::builder().level(log::Level::Warn).target(target).args(format_args!("{text}")).build())
+        line(
+            &Record::builder()
+                .level(log::Level::Warn)
+                .target(target)
+                .args(format_args!("{text}"))
+                .build(),
+        )
     }
 
     #[test]
     fn a_line_has_time_level_and_part_and_is_one_line() {
         let line = line_of("flotilla_actors::net::link::gate", "a\nb\u{1b}[31mc é");
         let (time, rest) = line.split_once(' ').unwrap();
-        assert!(time.ends_with('Z') && time.len() == "2026-11-22T21:03:35.123Z".len(), "{time}");
+        assert!(
+            time.ends_with('Z') && time.len() == "2026-11-22T21:03:35.123Z".len(),
+            "{time}"
+        );
         assert_eq!(rest, "warn  link: a\\nb\\x1b[31mc é\n");
         assert!(line_of("rustls::server", "x").contains(" rustls: x"));
         for (target, part) in [
@@ -338,19 +401,25 @@ mod tests {
             ("flotilla_actors::trust::store", "trust"),
             ("flotilla_actors::trust::identity", "identity"),
         ] {
-            assert!(line_of(target, "x").contains(&format!(" {part}: x")), "{target}");
+            assert!(
+                line_of(target, "x").contains(&format!(" {part}: x")),
+                "{target}"
+            );
         }
     }
 
     #[test]
     fn lines_of_two_threads_do_not_swap_places_between_outputs() {
         let seen = [(); 2].map(|()| Arc::new(Mutex::new(Vec::new())));
-        let outputs = seen.clone().into_iter().fold(fern::Dispatch::new(), |outputs, seen| {
-            outputs.chain(fern::Output::call(move |record| {
-                seen.lock().unwrap().push(record.args().to_string());
-                std::thread::yield_now();
-            }))
-        });
+        let outputs = seen
+            .clone()
+            .into_iter()
+            .fold(fern::Dispatch::new(), |outputs, seen| {
+                outputs.chain(fern::Output::call(move |record| {
+                    seen.lock().unwrap().push(record.args().to_string());
+                    std::thread::yield_now();
+                }))
+            });
         let (_, logger) = in_one_order(outputs).into_log();
         std::thread::scope(|scope| {
             for thread in 0..4 {
@@ -372,7 +441,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
-        let mut state = State { file: full, lost: 0, torn: false };
+        let mut state = State {
+            file: full,
+            lost: 0,
+            torn: false,
+        };
         state.write("one\n");
         state.write("two\n");
         state.file = append(&path).unwrap();
@@ -380,7 +453,10 @@ mod tests {
         state.write("four\n");
         let text = std::fs::read_to_string(&path).unwrap();
         let lines: Vec<&str> = text.lines().collect();
-        assert!(lines[0].ends_with("error peerd: 2 lines before this one were lost"), "{text}");
+        assert!(
+            lines[0].ends_with("error peerd: 2 lines before this one were lost"),
+            "{text}"
+        );
         assert_eq!(lines[1..], ["three", "four"]);
     }
 
@@ -412,7 +488,10 @@ mod tests {
         std::fs::create_dir(&old).unwrap();
         file.write("7\n");
         let text = read(&path);
-        assert!(text.lines().next().unwrap().contains("emptied") && text.ends_with("\n7\n"), "{text}");
+        assert!(
+            text.lines().next().unwrap().contains("emptied") && text.ends_with("\n7\n"),
+            "{text}"
+        );
     }
 
     proptest::proptest! {

@@ -35,13 +35,22 @@ impl Offline {
         for warning in warnings {
             notice!("peerd: warning: {warning}");
         }
-        Ok(Self { ledger, now, _lock: lock })
+        Ok(Self {
+            ledger,
+            now,
+            _lock: lock,
+        })
     }
 
     /// All known keys, as peers.
     pub fn peers(&self) -> Vec<PeerView> {
         let own = self.ledger.identity().fingerprint();
-        let here = Viewpoint { now: Instant::now(), versions: SUPPORTED_VERSIONS, own, others: None };
+        let here = Viewpoint {
+            now: Instant::now(),
+            versions: SUPPORTED_VERSIONS,
+            own,
+            others: None,
+        };
         let standings = self.ledger.core().standings(self.now);
         let peers = standings.iter().map(|standing| {
             let mut peer = view(standing.key, None, Some(standing), here);
@@ -56,7 +65,11 @@ impl Offline {
 
     /// The fingerprints of all known keys.
     pub fn known(&self) -> impl Iterator<Item = Fingerprint> {
-        self.ledger.core().standings(self.now).into_iter().map(|standing| standing.key)
+        self.ledger
+            .core()
+            .standings(self.now)
+            .into_iter()
+            .map(|standing| standing.key)
     }
 
     /// The key of this fingerprint, if it is known.
@@ -77,6 +90,11 @@ impl Offline {
         }
         let follows = follows(&handled.effects, &key);
         // Only a daemon hears names.
-        Ok(Changed { changed: handled.changed, key, follows, names: BTreeMap::new() })
+        Ok(Changed {
+            changed: handled.changed,
+            key,
+            follows,
+            names: BTreeMap::new(),
+        })
     }
 }

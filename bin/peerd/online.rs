@@ -30,7 +30,9 @@ pub enum OnlineError {
     #[error(transparent)]
     Name(#[from] FingerprintError),
     /// Several trusted machines have the given name.
-    #[error("several trusted machines are called {name}: give the fingerprint, {first} or {second}")]
+    #[error(
+        "several trusted machines are called {name}: give the fingerprint, {first} or {second}"
+    )]
     SharedName {
         /// The name.
         name: String,
@@ -57,9 +59,14 @@ impl Online {
     /// [`OnlineError`] if the home cannot be read, or the daemon is still starting.
     pub fn of(home: &Home) -> Result<Option<Self>, OnlineError> {
         let identity = home.identity()?;
-        let Some(pid) = home.daemon()? else { return Ok(None) };
+        let Some(pid) = home.daemon()? else {
+            return Ok(None);
+        };
         let ports = home.ports()?.ok_or(OnlineError::Starting(pid))?;
-        Ok(Some(Self { local: home.local_port(Some(ports)), identity }))
+        Ok(Some(Self {
+            local: home.local_port(Some(ports)),
+            identity,
+        }))
     }
 
     /// Connects to the daemon for as long as `asking` takes.
@@ -68,8 +75,9 @@ impl Online {
         asking: impl AsyncFnOnce(&mut Client) -> Result<T, E>,
     ) -> Result<T, E> {
         actix::System::new().block_on(async {
-            let mut client =
-                Client::connect(self.local.clone(), &self.identity).await.map_err(OnlineError::from)?;
+            let mut client = Client::connect(self.local.clone(), &self.identity)
+                .await
+                .map_err(OnlineError::from)?;
             let answer = asking(&mut client).await;
             client.close().await;
             answer
@@ -116,31 +124,53 @@ impl Online {
 /// Returns the key of the trusted machine with this host name. Others do not count: a stranger that takes the name of a
 /// trusted machine must not be revoked in its place.
 fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>, OnlineError> {
-    let called = peers.iter().filter(|peer| !peer.chain.is_empty() && peer.name.as_deref() == Some(name));
+    let called = peers
+        .iter()
+        .filter(|peer| !peer.chain.is_empty() && peer.name.as_deref() == Some(name));
     match called.map(|peer| peer.fingerprint).collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [key] => Ok(Some(key)),
-        [first, second, ..] => Err(OnlineError::SharedName { name: name.to_owned(), first, second }),
+        [first, second, ..] => Err(OnlineError::SharedName {
+            name: name.to_owned(),
+            first,
+            second,
+        }),
     }
 }
 
 /// Returns the key among the daemon's peers that these digits stand for in an approval.
 pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
-    match Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, peers.iter().map(|peer| peer.fingerprint)) {
+    match Fingerprint::resolve(
+        digits,
+        MIN_DIGITS_TO_APPROVE,
+        peers.iter().map(|peer| peer.fingerprint),
+    ) {
         Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotHeard),
         key => Ok(key?),
     }
 }
 
 async fn change(client: &mut Client, question: Question) -> Result<Changed, OnlineError> {
-    let Answer::Trust { changed, key, follows } = client.ask(question).await? else {
+    let Answer::Trust {
+        changed,
+        key,
+        follows,
+    } = client.ask(question).await?
+    else {
         return Err(AskError::Other.into());
     };
     let peers = client.peers().await?;
     let names = PeerNames::of(&peers);
     let named = peers.iter().filter(|peer| peer.name.is_some());
-    let names = named.map(|peer| (peer.fingerprint, names.name(peer))).collect();
-    Ok(Changed { changed, key, follows, names })
+    let names = named
+        .map(|peer| (peer.fingerprint, names.name(peer)))
+        .collect();
+    Ok(Changed {
+        changed,
+        key,
+        follows,
+        names,
+    })
 }
 
 #[cfg(test)]
@@ -158,7 +188,11 @@ mod tests {
             platform: None,
             software: None,
             load: None,
-            chain: if trusted { vec![fingerprint] } else { Vec::new() },
+            chain: if trusted {
+                vec![fingerprint]
+            } else {
+                Vec::new()
+            },
             trusts_me: Vec::new(),
             barred: false,
             heard: None,
@@ -178,9 +212,24 @@ mod tests {
     /// Regression: `peerd revoke beta` said that the name shown by `peerd status` is no fingerprint.
     #[test]
     fn a_name_stands_for_the_one_trusted_machine_that_has_it() {
-        let peers = [peer(1, "beta", true), peer(2, "beta", false), peer(3, "ci", true), peer(4, "ci", true)];
-        assert_eq!(trusted_by_name("beta", &peers).unwrap(), Some(peers[0].fingerprint));
-        assert_eq!(trusted_by_name("beta", &peers[1..]).unwrap(), None, "a stranger with that name");
-        assert!(matches!(trusted_by_name("ci", &peers), Err(OnlineError::SharedName { .. })));
+        let peers = [
+            peer(1, "beta", true),
+            peer(2, "beta", false),
+            peer(3, "ci", true),
+            peer(4, "ci", true),
+        ];
+        assert_eq!(
+            trusted_by_name("beta", &peers).unwrap(),
+            Some(peers[0].fingerprint)
+        );
+        assert_eq!(
+            trusted_by_name("beta", &peers[1..]).unwrap(),
+            None,
+            "a stranger with that name"
+        );
+        assert!(matches!(
+            trusted_by_name("ci", &peers),
+            Err(OnlineError::SharedName { .. })
+        ));
     }
 }

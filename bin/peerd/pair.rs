@@ -8,7 +8,9 @@ use flotilla_actors::run::daemon_client::{AskError, Client};
 use flotilla_actors::trust::identity::Home;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::MIN_DIGITS;
-use flotilla_messages::port::local::{Answer, PairWith, PairedMachine, PairingEvent, PeerView, Question};
+use flotilla_messages::port::local::{
+    Answer, PairWith, PairedMachine, PairingEvent, PeerView, Question,
+};
 use flotilla_messages::port::status::STATUS_PORT;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
@@ -38,20 +40,38 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             Some(host) => Some(find(client, host).await?),
             None => None,
         };
-        let before =
-            peers(client).await?.into_iter().filter(is_trusted).map(|peer| peer.fingerprint).collect();
+        let before = peers(client)
+            .await?
+            .into_iter()
+            .filter(is_trusted)
+            .map(|peer| peer.fingerprint)
+            .collect();
         ask(client, Question::Pair { with }).await?;
         let there = host.unwrap_or("the other machine");
-        print(&format!("Run `peerd pair` on {there} too. Press Ctrl-C to stop.\n"))?;
-        let mut conversation =
-            Conversation { lines: lines(), with, asked: None, paired: Vec::new(), idle_reported: false };
+        print(&format!(
+            "Run `peerd pair` on {there} too. Press Ctrl-C to stop.\n"
+        ))?;
+        let mut conversation = Conversation {
+            lines: lines(),
+            with,
+            asked: None,
+            paired: Vec::new(),
+            idle_reported: false,
+        };
         conversation.run(client).await?;
-        print(&summary(&conversation.paired, &before, &peers(client).await?))?;
+        print(&summary(
+            &conversation.paired,
+            &before,
+            &peers(client).await?,
+        ))?;
         Ok::<_, CommandError>(with)
     })?;
     if let (Some(PairWith::Address(_)), Some(host)) = (paired, host) {
         // Discovery does not hear that machine by itself.
-        let port = config::load(home, std::env::vars_os(), &[])?.settings.discovery.port;
+        let port = config::load(home, std::env::vars_os(), &[])?
+            .settings
+            .discovery
+            .port;
         home.remember_host(host::split(host).map_err(CommandError::Host)?.0, port.get())?;
     }
     Ok(())
@@ -76,9 +96,17 @@ async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError>
         let digits = host.len() >= MIN_DIGITS;
         peer.name.as_deref() == Some(host)
             || ip(peer) == Some(host)
-            || (digits && peer.fingerprint.to_string().starts_with(&host.to_ascii_lowercase()))
+            || (digits
+                && peer
+                    .fingerprint
+                    .to_string()
+                    .starts_with(&host.to_ascii_lowercase()))
     };
-    let meant: Vec<&PeerView> = peers.iter().filter(|peer| peer.present).filter(is_meant).collect();
+    let meant: Vec<&PeerView> = peers
+        .iter()
+        .filter(|peer| peer.present)
+        .filter(is_meant)
+        .collect();
     match meant[..] {
         [peer] => Ok(PairWith::Key(peer.fingerprint)),
         [] => {
@@ -130,14 +158,17 @@ impl Conversation {
             if poll.is_multiple_of(POLLS_PER_LOOK) {
                 self.report_idle(client).await?;
             }
-            let Answer::Pairing(events) = ask(client, Question::PairingNews { after }).await? else {
+            let Answer::Pairing(events) = ask(client, Question::PairingNews { after }).await?
+            else {
                 return Err(OnlineError::from(AskError::Other).into());
             };
             for event in events {
                 after += 1;
                 if let PairingEvent::Over { reason } = event {
                     return match reason {
-                        Some(reason) if self.paired.is_empty() => Err(CommandError::NotPaired(reason)),
+                        Some(reason) if self.paired.is_empty() => {
+                            Err(CommandError::NotPaired(reason))
+                        }
                         Some(reason) => print(&format!("Pairing has ended: {reason}.\n")),
                         None => Ok(()),
                     };
@@ -146,7 +177,11 @@ impl Conversation {
             }
             match timeout(POLL, self.lines.recv()).await {
                 Ok(Some(line)) => self.answer(client, &line).await?,
-                Ok(None) => return Err(CommandError::NotPaired("standard input was closed".to_owned())),
+                Ok(None) => {
+                    return Err(CommandError::NotPaired(
+                        "standard input was closed".to_owned(),
+                    ));
+                }
                 Err(_) => {}
             }
         }
@@ -173,22 +208,40 @@ impl Conversation {
             PairingEvent::Waiting(_) if self.asked.is_some() => Ok(()),
             PairingEvent::Waiting(machines) => {
                 let names = listed(machines.iter().map(shown));
-                print(&format!("Pairing with several machines, one after the other: {names}.\n"))
+                print(&format!(
+                    "Pairing with several machines, one after the other: {names}.\n"
+                ))
             }
-            PairingEvent::Compare { attempt, machine, code } => {
+            PairingEvent::Compare {
+                attempt,
+                machine,
+                code,
+            } => {
                 let machine = shown(&machine);
                 // What was typed before is no answer to this.
                 while self.lines.try_recv().is_ok() {}
-                print(&format!("\nCode: {code}\nDoes {machine} show the same code? [y/n] "))?;
+                print(&format!(
+                    "\nCode: {code}\nDoes {machine} show the same code? [y/n] "
+                ))?;
                 self.asked = Some((attempt, machine));
                 // Soon that machine is trusted, a moment before this command learns that they are paired.
                 self.idle_reported = true;
                 Ok(())
             }
-            PairingEvent::Failed { attempt, machine, reason } => {
-                let is_asked = self.asked.take_if(|(number, _)| Some(*number) == attempt).is_some();
+            PairingEvent::Failed {
+                attempt,
+                machine,
+                reason,
+            } => {
+                let is_asked = self
+                    .asked
+                    .take_if(|(number, _)| Some(*number) == attempt)
+                    .is_some();
                 let start = if is_asked { "\n" } else { "" };
-                print(&format!("{start}Not paired with {}: {reason}\n", shown(&machine)))
+                print(&format!(
+                    "{start}Not paired with {}: {reason}\n",
+                    shown(&machine)
+                ))
             }
             PairingEvent::Paired { machine } => {
                 print(&format!("Paired with {}.\n", shown(&machine)))?;
@@ -200,7 +253,9 @@ impl Conversation {
     }
 
     async fn answer(&mut self, client: &mut Client, line: &str) -> Result<(), CommandError> {
-        let Some((attempt, machine)) = self.asked.take() else { return Ok(()) };
+        let Some((attempt, machine)) = self.asked.take() else {
+            return Ok(());
+        };
         let same = match line.trim().to_ascii_lowercase().as_str() {
             "y" | "yes" => true,
             "n" | "no" => false,
@@ -210,21 +265,32 @@ impl Conversation {
             }
         };
         ask(client, Question::CodesCompared { attempt, same }).await?;
-        if same { print(&format!("Waiting for {machine} to confirm.\n")) } else { Ok(()) }
+        if same {
+            print(&format!("Waiting for {machine} to confirm.\n"))
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// What this machine waits for if it is paired with every machine in sight; `None` if it is not, or if nobody is there.
 fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
-    let in_sight =
-        |peer: &&PeerView| peer.present && with.is_none_or(|with| with == PairWith::Key(peer.fingerprint));
+    let in_sight = |peer: &&PeerView| {
+        peer.present && with.is_none_or(|with| with == PairWith::Key(peer.fingerprint))
+    };
     let there: Vec<&PeerView> = peers.iter().filter(in_sight).collect();
-    let one_sided: Vec<&PeerView> =
-        there.iter().copied().filter(|peer| is_trusted(peer) && refuses(peer)).collect();
+    let one_sided: Vec<&PeerView> = there
+        .iter()
+        .copied()
+        .filter(|peer| is_trusted(peer) && refuses(peer))
+        .collect();
     if !one_sided.is_empty() {
         let names = one_sided.iter().map(|peer| shown_peer(peer));
         let do_not = if one_sided.len() == 1 { "does" } else { "do" };
-        return Some(format!("Trusted here, but {do_not} not trust this machine: {}.\n", listed(names)));
+        return Some(format!(
+            "Trusted here, but {do_not} not trust this machine: {}.\n",
+            listed(names)
+        ));
     }
     if there.is_empty() || !there.iter().all(|peer| is_trusted(peer) && trusts_me(peer)) {
         return None;
@@ -233,21 +299,36 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
         None => "Waiting for a new machine: run `peerd start` and `peerd pair` on it",
         Some(_) => "To pair again, run `peerd pair` there",
     };
-    Some(format!("Already paired: {}. {next}.\n", listed(there.into_iter().map(shown_peer))))
+    Some(format!(
+        "Already paired: {}. {next}.\n",
+        listed(there.into_iter().map(shown_peer))
+    ))
 }
 
 /// The machines that were paired in all, and those that are trusted through them. `before` are the keys that were trusted
 /// when pairing began.
 fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[PeerView]) -> String {
-    let count = if paired.len() == 1 { "1 machine" } else { &format!("{} machines", paired.len()) };
-    let mut text = format!("\nPaired with {count}: {}.\n", listed(paired.iter().map(shown)));
+    let count = if paired.len() == 1 {
+        "1 machine"
+    } else {
+        &format!("{} machines", paired.len())
+    };
+    let mut text = format!(
+        "\nPaired with {count}: {}.\n",
+        listed(paired.iter().map(shown))
+    );
     let is_new = |peer: &&PeerView| {
-        let is_paired = paired.iter().any(|machine| machine.key == Some(peer.fingerprint));
+        let is_paired = paired
+            .iter()
+            .any(|machine| machine.key == Some(peer.fingerprint));
         is_trusted(peer) && !is_paired && !before.contains(&peer.fingerprint)
     };
     let through: Vec<String> = peers.iter().filter(is_new).map(shown_peer).collect();
     if !through.is_empty() {
-        text.push_str(&format!("Also trusted now, through them: {}.\n", listed(through.into_iter())));
+        text.push_str(&format!(
+            "Also trusted now, through them: {}.\n",
+            listed(through.into_iter())
+        ));
     }
     text
 }
@@ -256,7 +337,11 @@ fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[Pe
 fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
     let more = names.len().saturating_sub(MAX_LISTED);
     let text = names.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
-    if more > 0 { format!("{text} and {more} more") } else { text }
+    if more > 0 {
+        format!("{text} and {more} more")
+    } else {
+        text
+    }
 }
 
 /// The IP address of a peer.
@@ -268,7 +353,11 @@ fn ip(peer: &PeerView) -> Option<&str> {
 /// `beta (10.0.0.2)`, as far as that is known.
 fn shown_peer(peer: &PeerView) -> String {
     let address = ip(peer).map_or_else(|| peer.fingerprint.to_string(), ToOwned::to_owned);
-    shown(&PairedMachine { key: None, name: peer.name.clone(), address })
+    shown(&PairedMachine {
+        key: None,
+        name: peer.name.clone(),
+        address,
+    })
 }
 
 /// `beta (10.0.0.2)`.
@@ -332,7 +421,10 @@ mod tests {
             "\nPaired with 1 machine: beta (10.0.0.3).\nAlso trusted now, through them: gamma (10.0.0.4).\n"
         );
         let all = summary(&vec![beta; 20], &before, &peers[..2]);
-        assert!(all.starts_with("\nPaired with 20 machines: ") && all.ends_with(" and 4 more.\n"), "{all}");
+        assert!(
+            all.starts_with("\nPaired with 20 machines: ") && all.ends_with(" and 4 more.\n"),
+            "{all}"
+        );
     }
 
     #[test]
@@ -358,8 +450,14 @@ mod tests {
     #[test]
     fn a_machine_that_does_not_trust_this_one_is_not_paired() {
         let mut alpha = peer("alpha", &[3], false);
-        alpha.link = LinkView::Down { reason: "revoked".to_owned(), cause: LinkFailure::Distrust };
+        alpha.link = LinkView::Down {
+            reason: "revoked".to_owned(),
+            cause: LinkFailure::Distrust,
+        };
         let text = "Trusted here, but does not trust this machine: alpha (10.0.0.3).\n";
-        assert_eq!(idle(&[alpha, peer("beta", &[4], true)], None).as_deref(), Some(text));
+        assert_eq!(
+            idle(&[alpha, peer("beta", &[4], true)], None).as_deref(),
+            Some(text)
+        );
     }
 }

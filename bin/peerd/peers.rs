@@ -61,7 +61,15 @@ pub struct LoadLine {
 }
 
 impl From<Load> for LoadLine {
-    fn from(Load { running, claimed, waiting, average, draining }: Load) -> Self {
+    fn from(
+        Load {
+            running,
+            claimed,
+            waiting,
+            average,
+            draining,
+        }: Load,
+    ) -> Self {
         Self {
             running,
             claimed,
@@ -130,14 +138,21 @@ pub fn is_on_demand(peer: &PeerView) -> bool {
 
 /// Whether the peer has refused a link because it does not trust this machine.
 pub fn refuses(peer: &PeerView) -> bool {
-    matches!(peer.link, LinkView::Down { cause: LinkFailure::Distrust, .. })
+    matches!(
+        peer.link,
+        LinkView::Down {
+            cause: LinkFailure::Distrust,
+            ..
+        }
+    )
 }
 
 /// All peers as JSON, one object per line.
 pub fn json(peers: &[PeerView]) -> String {
     // Serialization cannot fail for these types, so no peer is left out.
-    let lines =
-        ranked(peers).into_iter().filter_map(|peer| serde_json::to_string(&PeerJson::from(peer)).ok());
+    let lines = ranked(peers)
+        .into_iter()
+        .filter_map(|peer| serde_json::to_string(&PeerJson::from(peer)).ok());
     lines.map(|line| line + "\n").collect()
 }
 
@@ -149,7 +164,11 @@ pub fn text(peers: &[PeerView], all: bool) -> String {
     if peers.is_empty() {
         return NOBODY.to_owned();
     }
-    let (shown, rest) = if all { (ranked(peers), String::new()) } else { foremost(peers) };
+    let (shown, rest) = if all {
+        (ranked(peers), String::new())
+    } else {
+        foremost(peers)
+    };
     shown.into_iter().map(paragraph).chain([rest]).collect()
 }
 
@@ -160,7 +179,12 @@ pub const MAX_STRANGERS: usize = 20;
 fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     let mut sorted: Vec<&PeerView> = peers.iter().collect();
     sorted.sort_by_key(|peer| {
-        (peer.chain.is_empty(), is_unknown(peer), peer.obstacle.is_some(), !peer.present)
+        (
+            peer.chain.is_empty(),
+            is_unknown(peer),
+            peer.obstacle.is_some(),
+            !peer.present,
+        )
     });
     sorted
 }
@@ -181,7 +205,12 @@ fn foremost(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
 pub fn table(peers: &[PeerView]) -> String {
     let (shown, rest) = foremost(peers);
     let rows: Vec<[String; 4]> = shown.into_iter().map(row).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .max()
+            .unwrap_or_default()
+    };
     let widths = [width(0), width(1), width(2)];
     let line = |[name, address, jobs, state]: &[String; 4]| {
         let [first, second, third] = widths;
@@ -200,7 +229,9 @@ fn row(peer: &PeerView) -> [String; 4] {
     let jobs = peer.jobs.map(jobs).unwrap_or_default();
     let state = trouble(peer).unwrap_or_else(ready);
     [
-        peer.name.clone().unwrap_or_else(|| peer.fingerprint.short()),
+        peer.name
+            .clone()
+            .unwrap_or_else(|| peer.fingerprint.short()),
         address(peer).unwrap_or_default(),
         jobs,
         state,
@@ -210,18 +241,30 @@ fn row(peer: &PeerView) -> [String; 4] {
 /// The address of a peer as users know it.
 pub fn address(peer: &PeerView) -> Option<String> {
     let text = peer.address.as_deref()?;
-    Some(text.parse().map_or_else(|_| text.to_owned(), |address| shown_address(&address)))
+    Some(
+        text.parse()
+            .map_or_else(|_| text.to_owned(), |address| shown_address(&address)),
+    )
 }
 
 /// Why a peer runs no tests of this machine.
 pub fn trouble(peer: &PeerView) -> Option<String> {
-    unusable(peer).or_else(|| Some(format!("refuses every run: {}", constant_refusal(peer)?.reason)))
+    unusable(peer).or_else(|| {
+        Some(format!(
+            "refuses every run: {}",
+            constant_refusal(peer)?.reason
+        ))
+    })
 }
 
 /// Why a peer cannot be used, and what can be done about that.
 fn unusable(peer: &PeerView) -> Option<String> {
     let obstacle = peer.obstacle.as_deref()?;
-    let remedy = peer.remedy.as_ref().map(|remedy| format!("; {remedy}")).unwrap_or_default();
+    let remedy = peer
+        .remedy
+        .as_ref()
+        .map(|remedy| format!("; {remedy}"))
+        .unwrap_or_default();
     Some(format!("{obstacle}{remedy}"))
 }
 
@@ -231,7 +274,11 @@ fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
 }
 
 fn jobs(jobs: u16) -> String {
-    if jobs == 1 { "1 job".to_owned() } else { format!("{jobs} jobs") }
+    if jobs == 1 {
+        "1 job".to_owned()
+    } else {
+        format!("{jobs} jobs")
+    }
 }
 
 fn paragraph(peer: &PeerView) -> String {
@@ -249,7 +296,9 @@ fn paragraph(peer: &PeerView) -> String {
     line(&match (unusable(peer), constant_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
         (None, Some(last)) => format!("refuses every run ({} in a row)", last.in_a_row),
-        (None, None) if is_on_demand(peer) => "usable, as far as is known without a link".to_owned(),
+        (None, None) if is_on_demand(peer) => {
+            "usable, as far as is known without a link".to_owned()
+        }
         (None, None) => "usable".to_owned(),
     });
     if let Some(RunRefusal { time, reason, .. }) = &peer.refusal {
@@ -272,7 +321,15 @@ fn whereabouts(peer: &PeerView) -> Option<String> {
 }
 
 /// How busy a machine is, in words.
-pub fn busy(Load { running, claimed, waiting, average, draining }: Load) -> String {
+pub fn busy(
+    Load {
+        running,
+        claimed,
+        waiting,
+        average,
+        draining,
+    }: Load,
+) -> String {
     let mut text = format!("{running} running");
     if draining {
         text.push_str(", draining");
@@ -304,7 +361,10 @@ fn trust(peer: &PeerView) -> String {
     match peer.chain.as_slice() {
         [] => "not trusted".to_owned(),
         [_] => match peer.inherits {
-            Some(old) => format!("trusted in place of {}, which was approved here", old.short()),
+            Some(old) => format!(
+                "trusted in place of {}, which was approved here",
+                old.short()
+            ),
             None => "trusted: approved here".to_owned(),
         },
         [through @ .., _] => format!("trusted through {}", joined(through, ToString::to_string)),

@@ -32,8 +32,16 @@ pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), Comman
     home.identity()?;
     // Before the log is opened: if another daemon runs, the log is in use by it.
     let claim = home.claim().map_err(ServeError::from)?;
-    let terminal = if background { Terminal::Warnings } else { Terminal::All };
-    let logs = Logs::start(home.path().join(&settings.log.file), &settings.log, terminal)?;
+    let terminal = if background {
+        Terminal::Warnings
+    } else {
+        Terminal::All
+    };
+    let logs = Logs::start(
+        home.path().join(&settings.log.file),
+        &settings.log,
+        terminal,
+    )?;
     for warning in warnings {
         log::warn!("{warning}");
     }
@@ -56,7 +64,11 @@ fn serve(
     logs: &Logs,
     background: bool,
 ) -> Result<(), CommandError> {
-    log::info!("starting peerd {} (pid {})", env!("CARGO_PKG_VERSION"), std::process::id());
+    log::info!(
+        "starting peerd {} (pid {})",
+        env!("CARGO_PKG_VERSION"),
+        std::process::id()
+    );
     if let Some(pid) = claim.stale() {
         log::warn!("the previous daemon (pid {pid}) did not shut down cleanly");
     }
@@ -81,13 +93,21 @@ enum Shutdown {
 /// Converts the configuration to the settings of the actors.
 async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
     let discovery = if settings.discovery.enabled {
-        let configured = settings.discovery.peers.iter().map(|peer| peer.as_str().to_owned());
+        let configured = settings
+            .discovery
+            .peers
+            .iter()
+            .map(|peer| peer.as_str().to_owned());
         let (static_peers, warnings) = config::resolve(configured.chain(home.hosts())).await;
         for warning in warnings {
             log::warn!("{warning}");
         }
         let capacity = settings.discovery.capacity.get();
-        Some(UdpSettings { network: config::udp(&settings.discovery), static_peers, capacity })
+        Some(UdpSettings {
+            network: config::udp(&settings.discovery),
+            static_peers,
+            capacity,
+        })
     } else {
         None
     };
@@ -114,7 +134,10 @@ fn work_settings(work: &config::Work) -> WorkSettings {
         job_host: helper_process::job_host_command(),
         confine: work.confine.into(),
         network: work.network.into(),
-        limits: JobLimits { cgroups: cgroups.ok(), ..work.limits() },
+        limits: JobLimits {
+            cgroups: cgroups.ok(),
+            ..work.limits()
+        },
         store_limit: work.store_bytes(),
         store_age: work.store_age(),
         workspace_limit: work.workspace_bytes(),
@@ -125,11 +148,18 @@ fn work_settings(work: &config::Work) -> WorkSettings {
             ..Patience::default()
         },
         drain: Duration::from_secs(work.drain.into()),
-        env: work.env.iter().map(|(name, value)| (name.into(), value.into())).collect(),
+        env: work
+            .env
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect(),
         ..WorkSettings::default()
     };
     match std::env::current_exe() {
-        Ok(program) => WorkSettings { builtin: helper_process::shell_command(&program), ..own },
+        Ok(program) => WorkSettings {
+            builtin: helper_process::shell_command(&program),
+            ..own
+        },
         Err(error) => {
             log::warn!("cannot find this program's path, so there is no built-in shell: {error}");
             own

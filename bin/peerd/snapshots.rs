@@ -39,10 +39,20 @@ pub fn overview() -> Overview {
         platform: "linux x86_64".into(),
         since: NOW - 90_000,
         jobs: 8,
-        load: Load { running: 3, claimed: 2, waiting: 1, average: Some(250), draining: false },
+        load: Load {
+            running: 3,
+            claimed: 2,
+            waiting: 1,
+            average: Some(250),
+            draining: false,
+        },
         ports: vec![
             port("Local", "127.0.0.1:4000", 1),
-            PortView { refused: 1, refusals: vec![refusal], ..port("Work", "0.0.0.0:4001", 2) },
+            PortView {
+                refused: 1,
+                refusals: vec![refusal],
+                ..port("Work", "0.0.0.0:4001", 2)
+            },
             port("Status", "0.0.0.0:4002", 0),
         ],
         discovery: Some(HeardView {
@@ -70,7 +80,13 @@ fn usable() -> PeerView {
         jobs: Some(4),
         platform: Some("linux aarch64".into()),
         software: Some("0.1.0".into()),
-        load: Some(Load { running: 0, claimed: 0, waiting: 0, average: None, draining: false }),
+        load: Some(Load {
+            running: 0,
+            claimed: 0,
+            waiting: 0,
+            average: None,
+            draining: false,
+        }),
         chain: vec![key(2)],
         trusts_me: vec![key(3), key(1)],
         barred: false,
@@ -122,7 +138,10 @@ pub fn known() -> Vec<PeerView> {
             fingerprint: key(5),
             barred: true,
             heard: Some(61_000),
-            link: LinkView::Down { reason: "connection refused".into(), cause: LinkFailure::Other },
+            link: LinkView::Down {
+                reason: "connection refused".into(),
+                cause: LinkFailure::Other,
+            },
             revocation: Some("revoked here".into()),
             obstacle: Some("revoked here".into()),
             remedy: None,
@@ -140,24 +159,44 @@ fn status_for_people() {
 #[test]
 fn status_with_all_details() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
-    assert_snapshot!(status::text(&overview(), "127.0.0.1:9995".parse().ok(), &known(), now, true));
+    assert_snapshot!(status::text(
+        &overview(),
+        "127.0.0.1:9995".parse().ok(),
+        &known(),
+        now,
+        true
+    ));
 }
 
 #[test]
 fn strangers_do_not_hide_trusted_peers() {
-    let stranger = |number| PeerView { fingerprint: key(number), ..known()[2].clone() };
+    let stranger = |number| PeerView {
+        fingerprint: key(number),
+        ..known()[2].clone()
+    };
     let crowd: Vec<PeerView> = (10..60).map(stranger).chain([usable()]).collect();
     let table = peers::table(&crowd);
     let lines: Vec<&str> = table.lines().collect();
     assert!(lines[0].starts_with("beta"), "{table}");
-    assert_eq!((lines.len(), lines[21]), (22, "and 30 more that are not trusted (see `peerd peers --all`)"));
+    assert_eq!(
+        (lines.len(), lines[21]),
+        (
+            22,
+            "and 30 more that are not trusted (see `peerd peers --all`)"
+        )
+    );
 }
 
 #[test]
 fn status_of_a_daemon_without_peers() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
-    let quiet =
-        Overview { discovery: None, statement: None, warnings: Vec::new(), ports: Vec::new(), ..overview() };
+    let quiet = Overview {
+        discovery: None,
+        statement: None,
+        warnings: Vec::new(),
+        ports: Vec::new(),
+        ..overview()
+    };
     assert_snapshot!(status::text(&quiet, None, &[], now, false));
 }
 
@@ -178,8 +217,15 @@ fn peers_for_programs() {
 
 #[test]
 fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
-    let refusal = Some(RunRefusal { time: 0, reason: "no space".into(), in_a_row: 3 });
-    let known = [PeerView { refusal, ..usable() }];
+    let refusal = Some(RunRefusal {
+        time: 0,
+        reason: "no space".into(),
+        in_a_row: 3,
+    });
+    let known = [PeerView {
+        refusal,
+        ..usable()
+    }];
     let end = "  refuses every run (3 in a row)\n  last refused a run on 1970-01-01 00:00 UTC: no space\n";
     assert!(peers::text(&known, false).ends_with(end));
     assert!(peers::table(&known).ends_with("  refuses every run: no space\n"));
@@ -187,9 +233,23 @@ fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
 
 #[test]
 fn a_spare_peer_is_usable_but_not_shown_as_ready() {
-    let known = [usable(), PeerView { link: LinkView::Spare, load: None, heard: Some(40_000), ..usable() }];
+    let known = [
+        usable(),
+        PeerView {
+            link: LinkView::Spare,
+            load: None,
+            heard: Some(40_000),
+            ..usable()
+        },
+    ];
     let status = status::text(&overview(), None, &known, SystemTime::UNIX_EPOCH, false);
-    assert!(status.contains("1 of 2 peers ready, 1 more on demand\n"), "{status}");
-    assert!(status.ends_with("  not connected until it is needed; last seen 40 s ago\n"), "{status}");
+    assert!(
+        status.contains("1 of 2 peers ready, 1 more on demand\n"),
+        "{status}"
+    );
+    assert!(
+        status.ends_with("  not connected until it is needed; last seen 40 s ago\n"),
+        "{status}"
+    );
     assert!(peers::text(&known, false).ends_with("  usable, as far as is known without a link\n"));
 }

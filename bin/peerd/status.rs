@@ -105,8 +105,24 @@ impl<'a> From<&'a RefusalView> for Refusal<'a> {
 
 impl From<HeardView> for DiscoveryJson {
     fn from(heard: HeardView) -> Self {
-        let HeardView { port, shared_port, good, forged, malformed, dropped, replayed } = heard;
-        Self { port: shared_port, own_port: port, good, forged, malformed, dropped, replayed }
+        let HeardView {
+            port,
+            shared_port,
+            good,
+            forged,
+            malformed,
+            dropped,
+            replayed,
+        } = heard;
+        Self {
+            port: shared_port,
+            own_port: port,
+            good,
+            forged,
+            malformed,
+            dropped,
+            replayed,
+        }
     }
 }
 
@@ -122,7 +138,9 @@ pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) ->
         jobs: overview.jobs,
         load: overview.load.into(),
         trusted: overview.trusted,
-        statement: overview.statement.map(|(serial, expires)| Statement { serial, expires }),
+        statement: overview
+            .statement
+            .map(|(serial, expires)| Statement { serial, expires }),
         ports: overview.ports.iter().map(Port::from).collect(),
         discovery: overview.discovery.map(DiscoveryJson::from),
         web,
@@ -143,43 +161,76 @@ pub fn text(
     now: SystemTime,
     verbose: bool,
 ) -> String {
-    let now = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let now = now
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs());
     let up = span(now.saturating_sub(overview.since));
-    let name = overview.name.as_ref().map(|name| format!(" on {name}")).unwrap_or_default();
-    let Overview { software, pid, platform, .. } = overview;
+    let name = overview
+        .name
+        .as_ref()
+        .map(|name| format!(" on {name}"))
+        .unwrap_or_default();
+    let Overview {
+        software,
+        pid,
+        platform,
+        ..
+    } = overview;
     let mut text = format!("peerd {software}{name}, pid {pid}, up {up}, {platform}\n");
     let mut line = |name: &str, words: &str| text.push_str(&format!("  {name:<10} {words}\n"));
     line("key", &overview.fingerprint.to_string());
-    line("jobs", &format!("{}: {}", overview.jobs, peers::busy(overview.load)));
+    line(
+        "jobs",
+        &format!("{}: {}", overview.jobs, peers::busy(overview.load)),
+    );
     if let Some(extent) = overview.confinement {
         line("confine", &extent.to_string());
     }
     if verbose {
         for port in &overview.ports {
-            let links = if port.links == 1 { "1 link" } else { &format!("{} links", port.links) };
-            let refused =
-                if port.refused > 0 { format!(", {} refused", port.refused) } else { String::new() };
+            let links = if port.links == 1 {
+                "1 link"
+            } else {
+                &format!("{} links", port.links)
+            };
+            let refused = if port.refused > 0 {
+                format!(", {} refused", port.refused)
+            } else {
+                String::new()
+            };
             line(&port.name, &format!("{}, {links}{refused}", port.address));
         }
-        line("Discovery", &overview.discovery.map_or_else(|| "off".to_owned(), heard));
+        line(
+            "Discovery",
+            &overview.discovery.map_or_else(|| "off".to_owned(), heard),
+        );
         line("trust", &trust(overview));
     } else {
         line("ports", &open_ports(overview));
     }
     if let Some(web) = web {
-        line("web", &format!("http://{web} (cluster page and /metrics; log in with `peerd web`)"));
+        line(
+            "web",
+            &format!("http://{web} (cluster page and /metrics; log in with `peerd web`)"),
+        );
     }
     for warning in &overview.warnings {
         line("warning", warning);
     }
-    let mut listed: Vec<PeerView> = peers.iter().filter(|peer| !peer.replaced).cloned().collect();
+    let mut listed: Vec<PeerView> = peers
+        .iter()
+        .filter(|peer| !peer.replaced)
+        .cloned()
+        .collect();
     let unknown = listed.iter().filter(|peer| peers::is_unknown(peer)).count();
     if listed.is_empty() {
         text.push_str(&format!("\n{}", peers::NOBODY));
     } else if unknown > MAX_UNKNOWN {
         listed.retain(|peer| !peers::is_unknown(peer));
         text.push_str(&peer_list(&listed, verbose));
-        text.push_str(&format!("{unknown} unknown machines are not listed (see `peerd peers --all`)\n"));
+        text.push_str(&format!(
+            "{unknown} unknown machines are not listed (see `peerd peers --all`)\n"
+        ));
     } else {
         text.push_str(&peer_list(&listed, verbose));
     }
@@ -191,24 +242,47 @@ pub fn text(
 
 /// How many of these peers are ready, and a line or a paragraph for each.
 fn peer_list(peers: &[PeerView], verbose: bool) -> String {
-    let spare = peers.iter().filter(|peer| peers::is_on_demand(peer)).count();
+    let spare = peers
+        .iter()
+        .filter(|peer| peers::is_on_demand(peer))
+        .count();
     let ready = peers.iter().filter(|peer| peer.obstacle.is_none()).count() - spare;
-    let more = if spare > 0 { format!(", {spare} more on demand") } else { String::new() };
-    let list = if verbose && !peers.is_empty() { peers::text(peers, false) } else { peers::table(peers) };
+    let more = if spare > 0 {
+        format!(", {spare} more on demand")
+    } else {
+        String::new()
+    };
+    let list = if verbose && !peers.is_empty() {
+        peers::text(peers, false)
+    } else {
+        peers::table(peers)
+    };
     format!("\n{ready} of {} peers ready{more}\n\n{list}", peers.len())
 }
 
 /// The ports that other machines must reach.
 fn open_ports(overview: &Overview) -> String {
     let number = |port: &PortView| Some(port.address.rsplit_once(':')?.1.to_owned());
-    let tcp: Vec<String> =
-        overview.ports.iter().filter(|port| !port.name.starts_with("Local")).filter_map(number).collect();
-    let udp = overview.discovery.map_or(String::new(), |heard| format!(", UDP {}", heard.shared_port));
-    format!("TCP {}{udp} (must be reachable from other machines)", tcp.join(" and "))
+    let tcp: Vec<String> = overview
+        .ports
+        .iter()
+        .filter(|port| !port.name.starts_with("Local"))
+        .filter_map(number)
+        .collect();
+    let udp = overview.discovery.map_or(String::new(), |heard| {
+        format!(", UDP {}", heard.shared_port)
+    });
+    format!(
+        "TCP {}{udp} (must be reachable from other machines)",
+        tcp.join(" and ")
+    )
 }
 
 fn heard(heard: HeardView) -> String {
-    let mut text = format!("UDP {}, {} datagrams received", heard.shared_port, heard.good);
+    let mut text = format!(
+        "UDP {}, {} datagrams received",
+        heard.shared_port, heard.good
+    );
     let others = [
         (heard.forged, "forged"),
         (heard.malformed, "malformed"),
@@ -222,10 +296,17 @@ fn heard(heard: HeardView) -> String {
 }
 
 fn trust(overview: &Overview) -> String {
-    let keys = if overview.trusted == 1 { "1 key" } else { &format!("{} keys", overview.trusted) };
+    let keys = if overview.trusted == 1 {
+        "1 key"
+    } else {
+        &format!("{} keys", overview.trusted)
+    };
     match overview.statement {
         Some((serial, expires)) => {
-            format!("{keys} trusted; own statement {serial} valid until {}", date(expires))
+            format!(
+                "{keys} trusted; own statement {serial} valid until {}",
+                date(expires)
+            )
         }
         None => format!("{keys} trusted; no own statement yet"),
     }
@@ -236,10 +317,17 @@ fn refusals(overview: &Overview, now: u64) -> String {
     let of = |port: &'_ PortView| {
         let name = port.name.clone();
         let line = move |refusal: &RefusalView| {
-            let key = refusal.key.map_or(String::new(), |key| format!(" (key {key})"));
+            let key = refusal
+                .key
+                .map_or(String::new(), |key| format!(" (key {key})"));
             let ago = span(now.saturating_sub(refusal.time));
-            let RefusalView { address, reason, .. } = refusal;
-            (refusal.time, format!("  {ago} ago, {name}, {address}{key}: {reason}\n"))
+            let RefusalView {
+                address, reason, ..
+            } = refusal;
+            (
+                refusal.time,
+                format!("  {ago} ago, {name}, {address}{key}: {reason}\n"),
+            )
         };
         port.refusals.iter().map(line).collect::<Vec<_>>()
     };
@@ -248,7 +336,11 @@ fn refusals(overview: &Overview, now: u64) -> String {
         return String::new();
     }
     all.sort_by_key(|(time, _)| std::cmp::Reverse(*time));
-    let shown: String = all.into_iter().take(MAX_REFUSALS).map(|(_, line)| line).collect();
+    let shown: String = all
+        .into_iter()
+        .take(MAX_REFUSALS)
+        .map(|(_, line)| line)
+        .collect();
     format!("\nrecently refused\n{shown}")
 }
 

@@ -1,6 +1,9 @@
 //! `peerd log`: prints the end of the log file, and lines that are added to it.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -33,7 +36,10 @@ pub enum TailError {
 
 /// Prints the last `lines` lines. With `follow`, also prints new lines, until SIGINT or SIGTERM.
 pub fn tail(path: &Path, lines: usize, follow: bool) -> Result<(), TailError> {
-    let failed = |source| TailError::Read { path: path.to_owned(), source };
+    let failed = |source| TailError::Read {
+        path: path.to_owned(),
+        source,
+    };
     let ended = Arc::new(AtomicBool::new(false));
     if follow {
         for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
@@ -97,7 +103,10 @@ impl Tail {
 
     /// Prints everything after the file position.
     fn print(&mut self, out: &mut impl Write) -> Result<(), TailError> {
-        let read = |source| TailError::Read { path: PathBuf::from("the log"), source };
+        let read = |source| TailError::Read {
+            path: PathBuf::from("the log"),
+            source,
+        };
         let length = self.file.metadata().map_err(read)?.len();
         if length < self.file.stream_position().map_err(read)? {
             // The file was truncated.
@@ -109,7 +118,8 @@ impl Tail {
             if count == 0 {
                 return out.flush().map_err(TailError::Print);
             }
-            out.write_all(block.get(..count).unwrap_or_default()).map_err(TailError::Print)?;
+            out.write_all(block.get(..count).unwrap_or_default())
+                .map_err(TailError::Print)?;
         }
     }
 }
@@ -127,7 +137,12 @@ fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
         // Fits, as `count` is at most BLOCK_BYTES.
         let block = &mut block[..count as usize];
         file.read_exact(block)?;
-        for (place, _) in block.iter().enumerate().rev().filter(|(_, byte)| **byte == b'\n') {
+        for (place, _) in block
+            .iter()
+            .enumerate()
+            .rev()
+            .filter(|(_, byte)| **byte == b'\n')
+        {
             let after = begin + place as u64 + 1;
             // No line begins after the newline at the end of the file.
             if after == length {
@@ -160,7 +175,11 @@ mod tests {
         assert_eq!(last("", 3), "");
         assert_eq!(last("a\n", 0), "");
         assert_eq!(last("a\nb\nc\n", 2), "b\nc\n");
-        assert_eq!(last("a\nb\nc", 2), "b\nc", "a line that is not whole yet counts");
+        assert_eq!(
+            last("a\nb\nc", 2),
+            "b\nc",
+            "a line that is not whole yet counts"
+        );
         assert_eq!(last("a\nb\n", 9), "a\nb\n");
         assert_eq!(last("\n\n\n", 2), "\n\n");
     }

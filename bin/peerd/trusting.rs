@@ -24,7 +24,9 @@ use crate::peerd::{config, peers, status};
 /// a confirmation.
 pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandError> {
     // Never a file: somebody else could have put one of that name into this directory.
-    let digits = named.to_str().filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    let digits = named
+        .to_str()
+        .filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let changed = match (Online::of(home)?, digits) {
         (Some(daemon), Some(digits)) => {
             let peers = daemon.peers()?;
@@ -43,7 +45,8 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             let mut offline = Offline::open(home, policy(home)?)?;
             let key = match digits {
                 Some(digits) => {
-                    let name = Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
+                    let name =
+                        Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
                     offline.key(&name).ok_or(CommandError::NoKey(name))?
                 }
                 None => key_in(named)?,
@@ -56,17 +59,32 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
 }
 
 /// Asks whether a key is to be approved although it was revoked. Without a terminal, the answer is no.
-fn confirm_if_revoked(key: Fingerprint, peers: &[PeerView], force: bool) -> Result<(), CommandError> {
-    let Some(peer) = peers.iter().find(|peer| peer.fingerprint == key) else { return Ok(()) };
-    let Some(revocation) = &peer.revocation else { return Ok(()) };
+fn confirm_if_revoked(
+    key: Fingerprint,
+    peers: &[PeerView],
+    force: bool,
+) -> Result<(), CommandError> {
+    let Some(peer) = peers.iter().find(|peer| peer.fingerprint == key) else {
+        return Ok(());
+    };
+    let Some(revocation) = &peer.revocation else {
+        return Ok(());
+    };
     let is_approved = peer.chain == [key] && peer.inherits.is_none();
     // A replaced key is refused whatever the answer is.
     if force || is_approved || peer.replaced {
         return Ok(());
     }
     if io::stdin().is_terminal() {
-        print(&format!("{} was {revocation}. Approve it all the same? [y/N] ", key.short()))?;
-        let answer = io::stdin().lines().next().and_then(Result::ok).unwrap_or_default();
+        print(&format!(
+            "{} was {revocation}. Approve it all the same? [y/N] ",
+            key.short()
+        ))?;
+        let answer = io::stdin()
+            .lines()
+            .next()
+            .and_then(Result::ok)
+            .unwrap_or_default();
         if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
             return Ok(());
         }
@@ -76,7 +94,8 @@ fn confirm_if_revoked(key: Fingerprint, peers: &[PeerView], force: bool) -> Resu
 
 /// Whether the user means a file. What is on disk has no say: a planted file could have the name of a machine.
 fn means_file(named: &Path) -> bool {
-    named.as_os_str().as_encoded_bytes().contains(&b'/') || named.extension().is_some_and(|end| end == "pem")
+    named.as_os_str().as_encoded_bytes().contains(&b'/')
+        || named.extension().is_some_and(|end| end == "pem")
 }
 
 fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
@@ -88,11 +107,17 @@ fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
 
 /// Explains why a host name is not enough to approve a machine. The digits of a revoked one are not offered.
 fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
-    let Some(name) = named.to_str().filter(|_| !means_file(named)) else { return Ok(()) };
-    match peers.iter().find(|peer| peer.name.as_deref() == Some(name) && peer.revocation.is_none()) {
-        Some(peer) => {
-            Err(CommandError::OnlyNamed { name: name.to_owned(), digits: peer.fingerprint.short() })
-        }
+    let Some(name) = named.to_str().filter(|_| !means_file(named)) else {
+        return Ok(());
+    };
+    match peers
+        .iter()
+        .find(|peer| peer.name.as_deref() == Some(name) && peer.revocation.is_none())
+    {
+        Some(peer) => Err(CommandError::OnlyNamed {
+            name: name.to_owned(),
+            digits: peer.fingerprint.short(),
+        }),
         None => Ok(()),
     }
 }
@@ -117,12 +142,20 @@ pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
         Some(daemon) => daemon.peers()?,
         None => Offline::open(home, policy(home)?)?.peers(),
     };
-    print(&if args.json { peers::json(&known) } else { peers::text(&known, args.all) })
+    print(&if args.json {
+        peers::json(&known)
+    } else {
+        peers::text(&known, args.all)
+    })
 }
 
 /// Shows the daemon and its peers, once or until Ctrl-C.
 pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
-    let StatusArgs { json, watch, verbose } = *args;
+    let StatusArgs {
+        json,
+        watch,
+        verbose,
+    } = *args;
     loop {
         let daemon = Online::of(home)?.ok_or(CommandError::NotRunning)?;
         let (overview, peers) = daemon.status()?;
@@ -145,7 +178,10 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
 
 /// The configured rules of transitive trust.
 fn policy(home: &Home) -> Result<Policy, CommandError> {
-    Ok(config::load(home, std::env::vars_os(), &[])?.settings.trust.policy())
+    Ok(config::load(home, std::env::vars_os(), &[])?
+        .settings
+        .trust
+        .policy())
 }
 
 /// Prints what was done, and the consequences for other keys.
@@ -153,7 +189,15 @@ fn print_change(done: &str, changed: &Changed) -> Result<(), CommandError> {
     print(&change_text(done, changed))
 }
 
-fn change_text(done: &str, Changed { changed, key, follows, names }: &Changed) -> String {
+fn change_text(
+    done: &str,
+    Changed {
+        changed,
+        key,
+        follows,
+        names,
+    }: &Changed,
+) -> String {
     let already = if *changed { "" } else { "already " };
     let name = match names.get(key) {
         // A name that several machines share has the address in parentheses.
@@ -191,7 +235,11 @@ mod tests {
         let changed = Changed {
             changed: true,
             key: beta,
-            follows: vec![Consequence { key: gamma, lost, suspect: false }],
+            follows: vec![Consequence {
+                key: gamma,
+                lost,
+                suspect: false,
+            }],
             names,
         };
         assert_eq!(

@@ -7,5 +7,9 @@ use crate::peerd::error::ServeError;
 /// # Errors
 /// [`ServeError::Root`].
 pub fn check(allow_root: bool) -> Result<(), ServeError> {
-    if rustix::process::geteuid().is_root() && !allow_root { Err(ServeError::Root) } else { Ok(()) }
+    if rustix::process::geteuid().is_root() && !allow_root {
+        Err(ServeError::Root)
+    } else {
+        Ok(())
+    }
 }

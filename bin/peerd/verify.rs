@@ -25,8 +25,14 @@ pub fn verify(home: &Home) -> Result<(), CommandError> {
 
 fn show(what: &str, Findings { files, damaged }: &Findings) -> Result<(), CommandError> {
     let noun = if *files == 1 { "file" } else { "files" };
-    print(&format!("{what}: {files} {noun}, {} damaged\n", damaged.len()))?;
-    damaged
-        .iter()
-        .try_for_each(|path| print(&format!("  {}\n", untrusted_text(path.display().to_string(), LONG))))
+    print(&format!(
+        "{what}: {files} {noun}, {} damaged\n",
+        damaged.len()
+    ))?;
+    damaged.iter().try_for_each(|path| {
+        print(&format!(
+            "  {}\n",
+            untrusted_text(path.display().to_string(), LONG)
+        ))
+    })
 }

@@ -22,8 +22,11 @@ pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
     let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
         let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
-        let (mut entry, config) =
-            archive.new_file(ENTRY).last_modified(modified).unix_permissions(0o100_600).start()?;
+        let (mut entry, config) = archive
+            .new_file(ENTRY)
+            .last_modified(modified)
+            .unix_permissions(0o100_600)
+            .start()?;
         let mut writer = config.wrap(&mut entry);
         // The padding comes first, because the record of a killed run ends within a frame.
         writer.write_all(&padding(&record, least_size)?)?;
@@ -45,15 +48,20 @@ pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
             if entry.file_path().as_bytes() == ENTRY.as_bytes()
                 && entry.compression_method() == CompressionMethod::STORE
             {
-                return Ok(Some(archive.get_entry(entry.wayfinder())?.compressed_data_range()));
+                return Ok(Some(
+                    archive
+                        .get_entry(entry.wayfinder())?
+                        .compressed_data_range(),
+                ));
             }
         }
         Ok(None)
     };
-    let found =
-        find().map_err(|error| io::Error::other(format!("the zip file is truncated or damaged: {error}")))?;
-    let (start, end) =
-        found.ok_or_else(|| io::Error::other("this zip file was not written by 'runner runs export'"))?;
+    let found = find().map_err(|error| {
+        io::Error::other(format!("the zip file is truncated or damaged: {error}"))
+    })?;
+    let (start, end) = found
+        .ok_or_else(|| io::Error::other("this zip file was not written by 'runner runs export'"))?;
     file.seek(SeekFrom::Start(start))?;
     Ok(file.take(end.saturating_sub(start)))
 }

@@ -35,9 +35,18 @@ impl RecordedCases {
             LineBody::TestPlaced(form) => (form.key, &form.test),
             LineBody::TestStarted(form) => (form.key, &form.test),
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
-                known.labels.extend(form.labels.clone().map(|labels| (form.key.into(), labels.into())));
-                let file = form.case.as_ref().and_then(|case| case.compiled_file.as_deref());
-                known.compiled_files.extend(file.map(|file| (form.id.clone(), os_string(file).into())));
+                known.labels.extend(
+                    form.labels
+                        .clone()
+                        .map(|labels| (form.key.into(), labels.into())),
+                );
+                let file = form
+                    .case
+                    .as_ref()
+                    .and_then(|case| case.compiled_file.as_deref());
+                known
+                    .compiled_files
+                    .extend(file.map(|file| (form.id.clone(), os_string(file).into())));
                 (form.key, &form.test)
             }
             LineBody::TestNotRun(form) => {
@@ -47,7 +56,10 @@ impl RecordedCases {
             LineBody::TestSkipped(form) => return known.skipped.push(form.clone().into()),
             _ => return,
         };
-        known.names.entry(key.into()).or_insert_with(|| test.clone().into());
+        known
+            .names
+            .entry(key.into())
+            .or_insert_with(|| test.clone().into());
     }
 
     /// Adds a case for [`Cases::case`], which has no others: a log has them only in results.
@@ -80,7 +92,10 @@ impl Cases for RecordedCases {
         let known = self.known();
         known.cases.get(&id).cloned().ok_or_else(|| {
             let unknown = Unrunnable::no_such_test(id);
-            Box::new(Unrunnable { name: known.names.get(&id).cloned().unwrap_or(unknown.name), ..unknown })
+            Box::new(Unrunnable {
+                name: known.names.get(&id).cloned().unwrap_or(unknown.name),
+                ..unknown
+            })
         })
     }
 

@@ -60,7 +60,9 @@ impl LogCost {
             LineBody::TestNotRun(form) => self.mention(form.key, line_cost(line)),
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => self.add_attempts(form),
             LineBody::RunFinished(end) => {
-                end.infrastructure_errors.iter().for_each(|error| self.mention(error.key, 0));
+                end.infrastructure_errors
+                    .iter()
+                    .for_each(|error| self.mention(error.key, 0));
             }
             _ => {}
         }
@@ -68,7 +70,9 @@ impl LogCost {
 
     /// Returns the size in bytes that a file with these lines must have.
     pub fn least_size(&self) -> u64 {
-        let size = |amount: u64, (free, per_byte): (u64, u64)| amount.saturating_sub(free).div_ceil(per_byte);
+        let size = |amount: u64, (free, per_byte): (u64, u64)| {
+            amount.saturating_sub(free).div_ceil(per_byte)
+        };
         size(self.total, COST).max(size(self.length, LENGTH))
     }
 
@@ -99,13 +103,18 @@ impl LogCost {
             self.note_path(&result.test.name);
             self.note_path(result.test.detail.as_deref().unwrap_or_default());
             self.note_path(case.compiled_file.as_deref().unwrap_or_default());
-            let compiled = case.argv.iter().filter(|word| word.starts_with("%{")).count();
+            let compiled = case
+                .argv
+                .iter()
+                .filter(|word| word.starts_with("%{"))
+                .count();
             // A command also changes to the root.
             let paths = 1 + case.paths.len() + case.embedded_paths.len() + compiled;
             command = self.command + self.heaviest_path * paths as u64;
         }
         self.charge(command);
-        let looked_up = serde_json::to_vec(&(&result.test, &result.labels, &result.case)).unwrap_or_default();
+        let looked_up =
+            serde_json::to_vec(&(&result.test, &result.labels, &result.case)).unwrap_or_default();
         self.mention(result.key, line_cost(&looked_up) + command);
         for attempt in result.earlier.iter().chain(result.refuted.as_deref()) {
             self.add_attempts(attempt);
@@ -115,9 +124,12 @@ impl LogCost {
 
 /// Returns the weight of a text. Commas separate values, and the other bytes grow manifold when they are quoted.
 fn weight(text: &[u8]) -> u64 {
-    let heavy = text
-        .iter()
-        .filter(|byte| matches!(byte, b',' | b'\'' | b'&' | b'<' | b'>' | b'\\' | ..b' ' | 0x7f..));
+    let heavy = text.iter().filter(|byte| {
+        matches!(
+            byte,
+            b',' | b'\'' | b'&' | b'<' | b'>' | b'\\' | ..b' ' | 0x7f..
+        )
+    });
     text.len() as u64 + PER_VALUE * heavy.count() as u64
 }
 

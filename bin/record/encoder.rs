@@ -56,7 +56,12 @@ impl Encoder {
     /// Appends the lines of an event to `out`. The end of a run has many, so `between` may take them away one by one,
     /// all but the last.
     pub fn encode(&self, event: Event, out: &mut Vec<u8>, between: &mut dyn FnMut(&mut Vec<u8>)) {
-        let Event { at, elapsed, stats, kind } = event;
+        let Event {
+            at,
+            elapsed,
+            stats,
+            kind,
+        } = event;
         let line_end = LineEnd::new(stats.into(), micros(at), nanos(elapsed));
         let mut write = |body| {
             between(out);
@@ -69,12 +74,20 @@ impl Encoder {
             EventKind::RunStarted(header) => {
                 LineBody::RunStarted(Box::new(StartForm::new(self.info.clone(), *header)))
             }
-            EventKind::Listed { tests: _, complete: _ } => LineBody::TestsListed(EmptyForm {}),
+            EventKind::Listed {
+                tests: _,
+                complete: _,
+            } => LineBody::TestsListed(EmptyForm {}),
             EventKind::Placed(placement) => {
                 let name = cases.name(placement.test);
                 LineBody::TestPlaced(PlacedForm::new(*placement, name))
             }
-            EventKind::Started { test, name, place, timeout } => LineBody::TestStarted(StartedForm {
+            EventKind::Started {
+                test,
+                name,
+                place,
+                timeout,
+            } => LineBody::TestStarted(StartedForm {
                 key: test.into(),
                 test: name.into(),
                 timeout_ns: nanos(timeout),
@@ -84,16 +97,20 @@ impl Encoder {
             EventKind::Rerun(report) => LineBody::TestRerun(self.result(*report)),
             EventKind::Finished(report) => LineBody::TestFinished(self.result(*report)),
             EventKind::Peer(news) => LineBody::PeerChanged(news.into()),
-            EventKind::Sending { peer, sent, total } => {
-                LineBody::InputsSent(SendingForm { peer, sent_bytes: sent, total_bytes: total })
-            }
+            EventKind::Sending { peer, sent, total } => LineBody::InputsSent(SendingForm {
+                peer,
+                sent_bytes: sent,
+                total_bytes: total,
+            }),
             EventKind::Notice(text) => LineBody::Notice(NoticeForm { text }),
             EventKind::Pausing => LineBody::RunPaused(EmptyForm {}),
             EventKind::Stopping(reason) => LineBody::RunStopping(reason.into()),
             // It is about the terminal, not about the run.
             EventKind::Asked(_) => return,
             EventKind::RunFinished(end) => {
-                cases.skipped_tests().for_each(|test| write(LineBody::TestSkipped(test.into())));
+                cases
+                    .skipped_tests()
+                    .for_each(|test| write(LineBody::TestSkipped(test.into())));
                 for &test in &end.not_run {
                     let id = self.facts.stable_id(test).unwrap_or_default();
                     write(LineBody::TestNotRun(NotRunForm {
@@ -114,8 +131,15 @@ impl Encoder {
     fn result(&self, mut report: TestReport) -> Box<ResultForm> {
         cut_outputs(&mut report);
         let labels = self.facts.labels(report.test).map(Into::into);
-        let mut form = Box::new(ResultForm { labels, ..report.into() });
-        if let Some(case) = form.case.as_mut().filter(|case| case.compiled_from.is_some()) {
+        let mut form = Box::new(ResultForm {
+            labels,
+            ..report.into()
+        });
+        if let Some(case) = form
+            .case
+            .as_mut()
+            .filter(|case| case.compiled_from.is_some())
+        {
             case.compiled_file = self.facts.compiled_file(&form.id).map(text_of);
         }
         form
@@ -124,11 +148,18 @@ impl Encoder {
 
 /// Cuts the outputs of all attempts if they would make a line too long.
 fn cut_outputs(report: &mut TestReport) {
-    let others = report.earlier.iter_mut().chain(report.refuted.as_deref_mut());
-    let outputs: Vec<_> =
-        others.filter_map(|attempt| attempt.output.as_mut()).chain(&mut report.output).collect();
-    let size: usize =
-        outputs.iter().map(|output| output.stdout.bytes.len() + output.stderr.bytes.len()).sum();
+    let others = report
+        .earlier
+        .iter_mut()
+        .chain(report.refuted.as_deref_mut());
+    let outputs: Vec<_> = others
+        .filter_map(|attempt| attempt.output.as_mut())
+        .chain(&mut report.output)
+        .collect();
+    let size: usize = outputs
+        .iter()
+        .map(|output| output.stdout.bytes.len() + output.stderr.bytes.len())
+        .sum();
     if size <= MAX_OUTPUT {
         return;
     }

@@ -34,25 +34,40 @@ impl RecordFile {
     pub(super) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
         // On a file system without locks, a run that goes on looks like a killed one.
         let _ = file.lock();
-        let mark = if is_own { mark(&file.metadata()?) } else { Vec::new() };
+        let mark = if is_own {
+            mark(&file.metadata()?)
+        } else {
+            Vec::new()
+        };
         // To exceed `ulimit -f` would kill the runner.
         let limit = rustix::process::getrlimit(rustix::process::Resource::Fsize).current;
-        let mut file = LimitedFile { file, room: limit.unwrap_or(u64::MAX).min(MAX_BYTES) };
+        let mut file = LimitedFile {
+            file,
+            room: limit.unwrap_or(u64::MAX).min(MAX_BYTES),
+        };
         file.write_all(&mark)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
         // Lines resemble their neighbours: a larger window or table would only take memory.
         encoder.set_parameter(CParameter::WindowLog(15))?;
         encoder.set_parameter(CParameter::HashLog(12))?;
-        Ok(Self { number, path, encoder })
+        Ok(Self {
+            number,
+            path,
+            encoder,
+        })
     }
 
     pub(super) fn write(&mut self, lines: &[u8]) -> Result<(), RecordError> {
-        self.encoder.write_all(lines).map_err(RecordError::writing(&self.path))
+        self.encoder
+            .write_all(lines)
+            .map_err(RecordError::writing(&self.path))
     }
 
     pub(super) fn flush(&mut self) -> Result<(), RecordError> {
-        self.encoder.flush().map_err(RecordError::writing(&self.path))
+        self.encoder
+            .flush()
+            .map_err(RecordError::writing(&self.path))
     }
 
     /// Ends the record, whose last line is given once more. It is padded to at least `least_size` bytes.
@@ -73,7 +88,10 @@ struct LimitedFile {
 
 impl Write for LimitedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.room = self.room.checked_sub(bytes.len() as u64).ok_or(io::ErrorKind::FileTooLarge)?;
+        self.room = self
+            .room
+            .checked_sub(bytes.len() as u64)
+            .ok_or(io::ErrorKind::FileTooLarge)?;
         self.file.write_all(bytes).map(|()| bytes.len())
     }
 
@@ -88,7 +106,10 @@ fn skippable(content: &[u8]) -> Vec<u8> {
 
 /// Returns a frame that makes a record at least this large; nothing if it is so already.
 pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
-    match least_size.min(MAX_BYTES).saturating_sub(record.metadata()?.len()) {
+    match least_size
+        .min(MAX_BYTES)
+        .saturating_sub(record.metadata()?.len())
+    {
         0 => Ok(Vec::new()),
         missing => Ok(skippable(&vec![0; missing as usize])),
     }
@@ -96,12 +117,18 @@ pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
 
 /// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.
 fn mark(file: &Metadata) -> Vec<u8> {
-    skippable([file.ino(), file.created().map_or(0, micros)].map(u64::to_le_bytes).as_flattened())
+    skippable(
+        [file.ino(), file.created().map_or(0, micros)]
+            .map(u64::to_le_bytes)
+            .as_flattened(),
+    )
 }
 
 /// Whether a runner wrote this very file during its run.
 pub fn is_original(file: &File) -> bool {
-    let Ok(wanted) = file.metadata().map(|file| mark(&file)) else { return false };
+    let Ok(wanted) = file.metadata().map(|file| mark(&file)) else {
+        return false;
+    };
     let mut found = vec![0; wanted.len()];
     file.read_exact_at(&mut found, 0).is_ok() && found == wanted
 }
@@ -111,7 +138,8 @@ pub fn last_line(file: &File) -> Option<Vec<u8>> {
     let end = file.metadata().ok()?.len().checked_sub(4)?;
     let mut length = [0; 4];
     file.read_exact_at(&mut length, end).ok()?;
-    let length = Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= LONGEST_LINE)?;
+    let length =
+        Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= LONGEST_LINE)?;
     let start = end.checked_sub(length as u64)?;
     let mut line = vec![0; length];
     file.read_exact_at(&mut line, start).ok().map(|()| line)

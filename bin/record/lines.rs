@@ -58,7 +58,11 @@ impl LogLines {
 
     /// Reads a record, a zip file with one, or plain lines.
     pub fn of_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
-        let size = if is_own { u64::MAX } else { file.metadata()?.len() };
+        let size = if is_own {
+            u64::MAX
+        } else {
+            file.metadata()?.len()
+        };
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         let whole = |file| Box::new(io::Cursor::new(start.clone()).chain(GrowingFile(file)));
@@ -69,7 +73,10 @@ impl LogLines {
         };
         let mut decoder = zstd::Decoder::new(packed)?;
         decoder.window_log_max(WINDOW_LOG)?;
-        Ok(Self { size: Some(size), ..Self::new(path, Box::new(decoder)) })
+        Ok(Self {
+            size: Some(size),
+            ..Self::new(path, Box::new(decoder))
+        })
     }
 
     /// Goes to the next line.
@@ -80,7 +87,11 @@ impl LogLines {
         }
         loop {
             let start = self.line.len();
-            let read = self.input.by_ref().take(PIECE).read_until(b'\n', &mut self.line);
+            let read = self
+                .input
+                .by_ref()
+                .take(PIECE)
+                .read_until(b'\n', &mut self.line);
             self.cost.add_text(&self.line[start..]);
             self.check_cost()?;
             return match read {
@@ -99,7 +110,8 @@ impl LogLines {
 
     /// Parses the current line; `None` if its type is unknown.
     pub fn parse(&mut self) -> Result<Option<EventLine>, RecordError> {
-        let parsed = EventLine::parse(self.line.trim_ascii_end()).map_err(|error| self.invalid(&error))?;
+        let parsed =
+            EventLine::parse(self.line.trim_ascii_end()).map_err(|error| self.invalid(&error))?;
         if let Some(parsed) = &parsed {
             self.cost.add_repeats(&self.line, &parsed.body);
             self.check_cost()?;
@@ -117,7 +129,9 @@ impl LogLines {
     /// Returns the error for a fault in the current line.
     pub fn invalid(&self, fault: &dyn Display) -> RecordError {
         // serde sees one line at a time, and quotes from it.
-        let fault = fault.to_string().replace(" at line 1 column ", " at column ");
+        let fault = fault
+            .to_string()
+            .replace(" at line 1 column ", " at column ");
         RecordError::Invalid(self.path.clone(), self.number, untrusted_text(fault, SHORT))
     }
 }

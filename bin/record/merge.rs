@@ -21,7 +21,11 @@ use super::store::RecordStore;
 pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
     add(store, &mut || {
         let mut line = next_of_ended(reader)?;
-        if let Some(EventLine { body: LineBody::RunStarted(start), .. }) = &mut line {
+        if let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            ..
+        }) = &mut line
+        {
             start.run.imported = true;
         }
         Ok(line)
@@ -36,12 +40,20 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     check_shards(&parts)?;
     check_alike(&parts)?;
     let mut merger = Merger {
-        started_us: parts.iter().map(|part| micros(part.started())).min().unwrap_or_default(),
+        started_us: parts
+            .iter()
+            .map(|part| micros(part.started()))
+            .min()
+            .unwrap_or_default(),
         counts: vec![RunStats::default().into(); parts.len()],
         ..Merger::default()
     };
     for part in &mut parts {
-        if let Some(EventLine { body: LineBody::RunStarted(start), .. }) = part.next_line()? {
+        if let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            ..
+        }) = part.next_line()?
+        {
             merger.add_start(*start);
         }
         merger.heads.push(next_of_whole(part)?);
@@ -49,10 +61,17 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     merger.parts = parts;
     let merged = add(store, &mut || merger.next_line());
     // Only the end of a log shows that its run goes on or was killed, which explains more than any other mismatch.
-    let unfinished =
-        |part: &mut RunReader| part.play(&mut |_| {}).ok().and_then(|()| check_whole(part).err());
+    let unfinished = |part: &mut RunReader| {
+        part.play(&mut |_| {})
+            .ok()
+            .and_then(|()| check_whole(part).err())
+    };
     merged.map_err(|error| match error {
-        RecordError::Merge(_) => merger.parts.iter_mut().find_map(unfinished).unwrap_or(error),
+        RecordError::Merge(_) => merger
+            .parts
+            .iter_mut()
+            .find_map(unfinished)
+            .unwrap_or(error),
         error => error,
     })
 }
@@ -99,7 +118,10 @@ fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordErro
 fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
     reader.check_ended()?;
     if reader.state() == RunState::Cut {
-        return Err(RecordError::Merge(format!("{} was killed, or its log is truncated", reader.name())));
+        return Err(RecordError::Merge(format!(
+            "{} was killed, or its log is truncated",
+            reader.name()
+        )));
     }
     Ok(())
 }
@@ -136,7 +158,11 @@ impl Merger {
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }
-        let known: HashSet<_> = all.builds.iter().map(|build| (&build.product, &build.variants)).collect();
+        let known: HashSet<_> = all
+            .builds
+            .iter()
+            .map(|build| (&build.product, &build.variants))
+            .collect();
         let mut new = start.builds;
         new.retain(|build| !known.contains(&(&build.product, &build.variants)));
         all.builds.extend(new);
@@ -163,7 +189,9 @@ impl Merger {
                 return Ok(Some(body));
             }
         }
-        let Some(mut end) = self.end.take() else { return Ok(None) };
+        let Some(mut end) = self.end.take() else {
+            return Ok(None);
+        };
         let counts = CountsForm::sum(&self.counts).counts;
         end.skipped = self.skipped.len() as u64 + counts.skipped;
         end.conclude(counts);
@@ -172,7 +200,13 @@ impl Merger {
 
     fn take_earliest(&mut self) -> Option<(usize, EventLine)> {
         let order = |line: &EventLine| {
-            (matches!(line.body, LineBody::TestSkipped(_) | LineBody::TestNotRun(_)), line.elapsed_ns)
+            (
+                matches!(
+                    line.body,
+                    LineBody::TestSkipped(_) | LineBody::TestNotRun(_)
+                ),
+                line.elapsed_ns,
+            )
         };
         let (_, part) = self
             .heads
@@ -202,10 +236,15 @@ impl Merger {
             }
             // Several shards may skip a test.
             LineBody::TestSkipped(form) => {
-                return Ok(self.skipped.insert(form.test.clone().into()).then_some(body));
+                return Ok(self
+                    .skipped
+                    .insert(form.test.clone().into())
+                    .then_some(body));
             }
             LineBody::RunFinished(end) => {
-                end.infrastructure_errors.iter_mut().for_each(|error| self.renumber(part, &mut error.key));
+                end.infrastructure_errors
+                    .iter_mut()
+                    .for_each(|error| self.renumber(part, &mut error.key));
                 self.add_end(std::mem::take(end));
                 return Ok(None);
             }
@@ -227,11 +266,18 @@ impl Merger {
     }
 
     fn claim(&mut self, part: usize, test: TestName) -> Result<(), RecordError> {
-        match self.owners.insert(test.clone(), part).filter(|other| *other != part) {
+        match self
+            .owners
+            .insert(test.clone(), part)
+            .filter(|other| *other != part)
+        {
             None => Ok(()),
             Some(other) => {
-                let [one, other] = [part.min(other), part.max(other)].map(|part| self.parts[part].name());
-                Err(RecordError::Merge(format!("{test} is in both {one} and {other}")))
+                let [one, other] =
+                    [part.min(other), part.max(other)].map(|part| self.parts[part].name());
+                Err(RecordError::Merge(format!(
+                    "{test} is in both {one} and {other}"
+                )))
             }
         }
     }
@@ -256,7 +302,8 @@ impl Merger {
         all.omissions.extend(end.omissions);
         // Shards of one tree leave out the same suites.
         let mut seen = HashSet::new();
-        all.omissions.retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
+        all.omissions
+            .retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
         all.not_understood = all.not_understood.max(end.not_understood);
     }
 }
@@ -265,13 +312,20 @@ impl Merger {
 fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
     let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
     let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
-    let mut all = shards.iter().flat_map(|&(count, _)| (1..=count).map(move |number| (count, number)));
-    let Some((count, number)) = all.find(|shard| !shards.contains(shard)) else { return Ok(()) };
+    let mut all = shards
+        .iter()
+        .flat_map(|&(count, _)| (1..=count).map(move |number| (count, number)));
+    let Some((count, number)) = all.find(|shard| !shards.contains(shard)) else {
+        return Ok(());
+    };
     // Such a log does not know its shard.
     let unstarted = parts.iter().find(|part| part.header().builds.is_empty());
-    let hint =
-        unstarted.map(|part| format!("; {} ended before its first test", part.name())).unwrap_or_default();
-    Err(RecordError::Merge(format!("shard {number} of {count} is missing{hint}")))
+    let hint = unstarted
+        .map(|part| format!("; {} ended before its first test", part.name()))
+        .unwrap_or_default();
+    Err(RecordError::Merge(format!(
+        "shard {number} of {count} is missing{hint}"
+    )))
 }
 
 /// Fails unless there are several parts, which tested the same thing: the result is labelled like the first one.
@@ -283,15 +337,24 @@ fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
     }
     let same = |what: &str, of: &dyn Fn(&RunReader) -> Option<String>| {
         // A run that could not begin has neither a configuration nor variants.
-        let mut known =
-            parts.iter().filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
-        let Some((first, wanted)) = known.next() else { return Ok(()) };
-        let Some((other, found)) = known.find(|(_, found)| *found != wanted) else { return Ok(()) };
+        let mut known = parts
+            .iter()
+            .filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
+        let Some((first, wanted)) = known.next() else {
+            return Ok(());
+        };
+        let Some((other, found)) = known.find(|(_, found)| *found != wanted) else {
+            return Ok(());
+        };
         let [wanted, found] = [wanted, found].map(|text| untrusted_text(text, SHORT));
-        Err(RecordError::Merge(format!("the {what} differ: '{wanted}' in {first}, '{found}' in {other}")))
+        Err(RecordError::Merge(format!(
+            "the {what} differ: '{wanted}' in {first}, '{found}' in {other}"
+        )))
     };
     same("commits", &|part| part.info().commit.clone())?;
-    same("configurations", &|part| Some(part.info().configuration.clone()))?;
+    same("configurations", &|part| {
+        Some(part.info().configuration.clone())
+    })?;
     // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
     same("variants", &|part| {
         part.info().shard.as_ref()?;

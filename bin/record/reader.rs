@@ -1,6 +1,9 @@
 //! From lines to events.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -80,20 +83,34 @@ impl RunReader {
     }
 
     /// `number` is that of a file in a store.
-    pub(super) fn of_file(path: &Path, file: File, number: Option<u64>) -> Result<Self, RecordError> {
+    pub(super) fn of_file(
+        path: &Path,
+        file: File,
+        number: Option<u64>,
+    ) -> Result<Self, RecordError> {
         let is_original = is_original(&file);
         let is_running = is_being_written(&file);
-        let mut lines = LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
+        let mut lines =
+            LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
         if lines.advance()? != NextLine::Read && is_running {
             return Err(RecordError::Running(name(number, path)));
         }
-        Ok(Self { number, is_own: is_original && number.is_some(), ..Self::at_first(lines)? })
+        Ok(Self {
+            number,
+            is_own: is_original && number.is_some(),
+            ..Self::at_first(lines)?
+        })
     }
 
     fn at_first(mut lines: LogLines) -> Result<Self, RecordError> {
         EventLine::check_version(&lines.line).map_err(|error| lines.invalid(&error))?;
         let first = lines.parse()?;
-        let Some(EventLine { body: LineBody::RunStarted(start), time_us, .. }) = first.clone() else {
+        let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            time_us,
+            ..
+        }) = first.clone()
+        else {
             return Err(lines.invalid(&"it is not run_started"));
         };
         let begun = Instant::now();
@@ -110,7 +127,10 @@ impl RunReader {
             cases: Arc::default(),
             progress: Progress::new(begun),
             begun,
-            latest: Moment { instant: begun, at: started },
+            latest: Moment {
+                instant: begun,
+                at: started,
+            },
             not_run: Vec::new(),
             end: EndForm::default(),
         })
@@ -121,7 +141,10 @@ impl RunReader {
     #[must_use]
     pub fn only_lines_with(self, text: &str) -> Self {
         let quoted = serde_json::Value::from(text).to_string();
-        Self { wanted: quoted[1..quoted.len() - 1].to_owned(), ..self }
+        Self {
+            wanted: quoted[1..quoted.len() - 1].to_owned(),
+            ..self
+        }
     }
 
     /// How and where the run was started.
@@ -195,7 +218,11 @@ impl RunReader {
     /// # Errors
     /// The run is still running.
     pub fn check_ended(&self) -> Result<(), RecordError> {
-        if self.state == RunState::Running { Err(RecordError::Running(self.name())) } else { Ok(()) }
+        if self.state == RunState::Running {
+            Err(RecordError::Running(self.name()))
+        } else {
+            Ok(())
+        }
     }
 
     /// The state of a run that goes on, at the time `at`.
@@ -224,10 +251,17 @@ impl RunReader {
             RunState::Running => "it was still running when its log was read",
             RunState::Cut => "it was killed, or its log is truncated",
         };
-        let RunStatus { at, elapsed, stats, .. } = self.progress.status(self.latest);
+        let RunStatus {
+            at, elapsed, stats, ..
+        } = self.progress.status(self.latest);
         let end = RunEnd::broken(stats, elapsed, reason.into());
         let body = LineBody::RunFinished(EndForm::new(end));
-        self.event(EventLine { body, counts: stats.into(), time_us: micros(at), elapsed_ns: nanos(elapsed) })
+        self.event(EventLine {
+            body,
+            counts: stats.into(),
+            time_us: micros(at),
+            elapsed_ns: nanos(elapsed),
+        })
     }
 
     /// Returns the next line of a known type.
@@ -253,7 +287,9 @@ impl RunReader {
         };
         self.state = match line.as_ref().map(|line| &line.body) {
             // To look further also verifies the checksum.
-            Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => RunState::Finished,
+            Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => {
+                RunState::Finished
+            }
             Some(LineBody::RunStarted(_) | LineBody::RunFinished(_)) => {
                 return Err(self.lines.invalid(&"the file has more than one run"));
             }
@@ -263,26 +299,51 @@ impl RunReader {
     }
 
     /// Returns the event of a line, if it is one for reporters.
-    fn event(&mut self, EventLine { body, counts, time_us, elapsed_ns }: EventLine) -> Option<Event> {
+    fn event(
+        &mut self,
+        EventLine {
+            body,
+            counts,
+            time_us,
+            elapsed_ns,
+        }: EventLine,
+    ) -> Option<Event> {
         self.cases.note(&body);
         let stats = CountsForm::sum(&[counts]);
         let kind = match body {
             LineBody::RunStarted(form) => EventKind::RunStarted(Box::new((*form).into())),
-            LineBody::TestsListed(_) => {
-                EventKind::Listed { tests: stats.listed, complete: stats.listing_complete }
-            }
+            LineBody::TestsListed(_) => EventKind::Listed {
+                tests: stats.listed,
+                complete: stats.listing_complete,
+            },
             LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement()?)),
-            LineBody::TestStarted(StartedForm { key, test, timeout_ns, peer }) => {
+            LineBody::TestStarted(StartedForm {
+                key,
+                test,
+                timeout_ns,
+                peer,
+            }) => {
                 let timeout = Duration::from_nanos(timeout_ns);
-                EventKind::Started { test: key.into(), name: test.into(), place: place_of(peer), timeout }
+                EventKind::Started {
+                    test: key.into(),
+                    name: test.into(),
+                    place: place_of(peer),
+                    timeout,
+                }
             }
             LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
             LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
             LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
             LineBody::PeerChanged(form) => EventKind::Peer(form.into_news()?),
-            LineBody::InputsSent(SendingForm { peer, sent_bytes, total_bytes }) => {
-                EventKind::Sending { peer, sent: bounded(sent_bytes), total: bounded(total_bytes) }
-            }
+            LineBody::InputsSent(SendingForm {
+                peer,
+                sent_bytes,
+                total_bytes,
+            }) => EventKind::Sending {
+                peer,
+                sent: bounded(sent_bytes),
+                total: bounded(total_bytes),
+            },
             LineBody::Notice(form) => EventKind::Notice(form.text),
             LineBody::RunPaused(_) => EventKind::Pausing,
             LineBody::RunStopping(form) => EventKind::Stopping(form.into()),
@@ -292,7 +353,10 @@ impl RunReader {
                 return None;
             }
             LineBody::RunFinished(form) => {
-                let end = self.progress.end(form.summary(stats.counts), std::mem::take(&mut self.not_run));
+                let end = self.progress.end(
+                    form.summary(stats.counts),
+                    std::mem::take(&mut self.not_run),
+                );
                 self.end = form.clone();
                 let infra_errors = each(form.infrastructure_errors);
                 let omissions = each(form.omissions);
@@ -304,14 +368,26 @@ impl RunReader {
                 }))
             }
         };
-        let instant = self.latest.instant.max(self.begun + Duration::from_nanos(elapsed_ns));
-        self.latest = Moment { instant, at: time_of(time_us) };
-        Some(Event { stats, ..self.progress.event(self.latest, kind) })
+        let instant = self
+            .latest
+            .instant
+            .max(self.begun + Duration::from_nanos(elapsed_ns));
+        self.latest = Moment {
+            instant,
+            at: time_of(time_us),
+        };
+        Some(Event {
+            stats,
+            ..self.progress.event(self.latest, kind)
+        })
     }
 }
 
 fn name(number: Option<u64>, path: &Path) -> String {
-    number.map_or_else(|| path.display().to_string(), |number| format!("run {number}"))
+    number.map_or_else(
+        || path.display().to_string(),
+        |number| format!("run {number}"),
+    )
 }
 
 impl Iterator for RunReader {
@@ -319,7 +395,12 @@ impl Iterator for RunReader {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(event) = self.next_line().transpose()?.map(|line| self.event(line)).transpose() {
+            if let Some(event) = self
+                .next_line()
+                .transpose()?
+                .map(|line| self.event(line))
+                .transpose()
+            {
                 return Some(event);
             }
         }

@@ -80,9 +80,17 @@ impl Secrets {
             self.push(format!("{name}={value}"), format!("{name}={mark}"));
         }
         // A diff has each line for itself; commands and the explanations of judges quote.
-        for part in value.lines().map(str::trim).filter(|part| part.len() >= SHORTEST) {
+        for part in value
+            .lines()
+            .map(str::trim)
+            .filter(|part| part.len() >= SHORTEST)
+        {
             let quoted = format!("{part:?}");
-            for text in [part, &part.replace('\'', r"'\''"), &quoted[1..quoted.len() - 1]] {
+            for text in [
+                part,
+                &part.replace('\'', r"'\''"),
+                &quoted[1..quoted.len() - 1],
+            ] {
                 self.push(text.to_owned(), mark.clone());
             }
         }
@@ -95,22 +103,27 @@ impl Secrets {
     #[must_use]
     pub fn without(mut self, variants: &[String]) -> Self {
         self.0.retain(|secret| {
-            !secret.text.split(',').all(|part| variants.iter().any(|variant| variant == part))
+            !secret
+                .text
+                .split(',')
+                .all(|part| variants.iter().any(|variant| variant == part))
         });
         self
     }
 
     /// Returns a text without the values, even those that were shortened with it.
     pub fn redact(&self, text: &str) -> String {
-        let text = self
-            .0
-            .iter()
-            .fold(text.to_owned(), |text, secret| text.replace(&secret.text, &secret.replacement));
+        let text = self.0.iter().fold(text.to_owned(), |text, secret| {
+            text.replace(&secret.text, &secret.replacement)
+        });
         if !text.contains(ELLIPSIS) {
             return text;
         }
         // What is left of `NAME=value` may lack the name.
-        let values = self.0.iter().filter(|secret| secret.replacement.starts_with('$'));
+        let values = self
+            .0
+            .iter()
+            .filter(|secret| secret.replacement.starts_with('$'));
         values.fold(text, |text, secret| secret.hide_remains(&text))
     }
 
@@ -120,7 +133,11 @@ impl Secrets {
                 let quoted = Value::from(end).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             });
-            self.0.push(Secret { escaped, text, replacement });
+            self.0.push(Secret {
+                escaped,
+                text,
+                replacement,
+            });
         }
     }
 
@@ -130,7 +147,12 @@ impl Secrets {
             return;
         }
         let line = String::from_utf8_lossy(&lines[start..]);
-        if self.0.iter().flat_map(|secret| &secret.escaped).any(|end| line.contains(end)) {
+        if self
+            .0
+            .iter()
+            .flat_map(|secret| &secret.escaped)
+            .any(|end| line.contains(end))
+        {
             let mut value = serde_json::from_str(&line).unwrap_or_default();
             self.hide_in(&mut value);
             lines.truncate(start);
@@ -181,7 +203,11 @@ mod tests {
 
     #[test]
     fn a_value_is_found_in_quotes_and_line_by_line() {
-        let line = json!(["+it's \"one\"\n+second", r#"'it'\''s "one"'"#, r#"is "it's \"one\"""#]);
+        let line = json!([
+            "+it's \"one\"\n+second",
+            r#"'it'\''s "one"'"#,
+            r#"is "it's \"one\"""#
+        ]);
         let wanted = json!(["+${KEY}\n+${KEY}", "'${KEY}'", "is \"${KEY}\""]);
         assert_eq!(hidden("it's \"one\"\nsecond\n", &line), wanted);
     }
@@ -189,12 +215,18 @@ mod tests {
     #[test]
     fn what_is_left_of_a_shortened_value_is_replaced() {
         let line = |start: &str, end: &str| json!([format!("is \"{start}\"..."), format!("{start}\n... 9 bytes cut ...\n{end}!"), {"text": start, "cut_bytes": 9, "tail": end}, "/home/mé/test ..."]);
-        assert_eq!(hidden("/home/mé/secret/lib", &line("/home/mé/se", "ret/lib")), line("${KEY}", "${KEY}"));
+        assert_eq!(
+            hidden("/home/mé/secret/lib", &line("/home/mé/se", "ret/lib")),
+            line("${KEY}", "${KEY}")
+        );
     }
 
     #[test]
     fn a_short_value_is_replaced_only_after_its_name() {
-        assert_eq!(hidden("1", &json!(["regress-1", "KEY=1"])), json!(["regress-1", "KEY=${KEY}"]));
+        assert_eq!(
+            hidden("1", &json!(["regress-1", "KEY=1"])),
+            json!(["regress-1", "KEY=${KEY}"])
+        );
     }
 
     #[test]

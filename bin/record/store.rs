@@ -43,11 +43,13 @@ impl Default for RunRef {
 
 impl From<OsString> for RunRef {
     fn from(word: OsString) -> Self {
-        let named = word.to_str().and_then(|text| match text.strip_prefix("last") {
-            Some("") => Some(Self::Last(0)),
-            Some(rest) => rest.strip_prefix('~')?.parse().ok().map(Self::Last),
-            None => text.parse().ok().map(Self::Number),
-        });
+        let named = word
+            .to_str()
+            .and_then(|text| match text.strip_prefix("last") {
+                Some("") => Some(Self::Last(0)),
+                Some(rest) => rest.strip_prefix('~')?.parse().ok().map(Self::Last),
+                None => text.parse().ok().map(Self::Number),
+            });
         named.unwrap_or_else(|| Self::File(word.into()))
     }
 }
@@ -72,7 +74,9 @@ pub struct RecordStore {
 impl RecordStore {
     /// The store beside this file of a history. Neither need exist.
     pub fn beside(history: &Path) -> Self {
-        Self { dir: history.with_extension("runs") }
+        Self {
+            dir: history.with_extension("runs"),
+        }
     }
 
     /// Returns the file of the history that it is beside.
@@ -95,8 +99,14 @@ impl RecordStore {
             entries => entries.map_err(RecordError::reading(&self.dir))?,
         };
         let number = |entry: fs::DirEntry| {
-            let number: u64 = entry.file_name().to_str()?.strip_suffix(SUFFIX)?.parse().ok()?;
-            (entry.file_type().ok()?.is_file() && entry.path() == self.path(number)).then_some(number)
+            let number: u64 = entry
+                .file_name()
+                .to_str()?
+                .strip_suffix(SUFFIX)?
+                .parse()
+                .ok()?;
+            (entry.file_type().ok()?.is_file() && entry.path() == self.path(number))
+                .then_some(number)
         };
         let mut numbers: Vec<u64> = entries.flatten().filter_map(number).collect();
         numbers.sort_unstable();
@@ -105,7 +115,11 @@ impl RecordStore {
 
     /// Applies the rule of the history to a store in a build.
     fn check(&self) -> io::Result<()> {
-        match self.dir.parent().filter(|parent| parent.ends_with(BUILD_HISTORY_DIR)) {
+        match self
+            .dir
+            .parent()
+            .filter(|parent| parent.ends_with(BUILD_HISTORY_DIR))
+        {
             Some(parent) => check_not_planted(parent).and_then(|()| check_not_planted(&self.dir)),
             None => Ok(()),
         }
@@ -142,7 +156,9 @@ impl RecordStore {
     /// Returns the end of a run that has finished, without reading its log.
     pub fn brief(&self, number: u64) -> Option<RunBrief> {
         let line = EventLine::parse(&last_line(&self.file(number).ok()?)?).ok()??;
-        let LineBody::RunFinished(end) = line.body else { return None };
+        let LineBody::RunFinished(end) = line.body else {
+            return None;
+        };
         Some(end.brief(CountsForm::sum(&[line.counts]).counts))
     }
 
@@ -153,14 +169,24 @@ impl RecordStore {
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
-            self.dir.parent().map_or(Ok(()), flotilla_roots::create_dirs)?;
-            DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
+            self.dir
+                .parent()
+                .map_or(Ok(()), flotilla_roots::create_dirs)?;
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&self.dir)?;
             loop {
                 let exhausted =
                     || io::Error::other(format!("no run number is left: remove {number}{SUFFIX}"));
                 number = number.checked_add(1).ok_or_else(exhausted)?;
                 let path = self.path(number);
-                match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
+                match OpenOptions::new()
+                    .write(true)
+                    .create_new(true)
+                    .mode(0o600)
+                    .open(&path)
+                {
                     // Another run has just taken it.
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                     file => {
@@ -175,7 +201,10 @@ impl RecordStore {
 
     /// Removes a record, if that is possible. Who is reading it can go on.
     pub fn remove(&self, number: u64) {
-        if let Err(error) = self.check().and_then(|()| fs::remove_file(self.path(number))) {
+        if let Err(error) = self
+            .check()
+            .and_then(|()| fs::remove_file(self.path(number)))
+        {
             log::info!("the record of run {number} was not removed: {error}");
         }
     }
@@ -184,10 +213,19 @@ impl RecordStore {
     /// Returns the number of bytes that may still be added, or fewer.
     pub fn prune(&self, kept: u64) -> u64 {
         let mut size = 0_u64;
-        for (newer, number) in self.numbers().unwrap_or_default().into_iter().rev().enumerate() {
+        for (newer, number) in self
+            .numbers()
+            .unwrap_or_default()
+            .into_iter()
+            .rev()
+            .enumerate()
+        {
             size = size.saturating_add(self.size(number));
             let is_beyond = newer >= MAX_RUNS || size > MAX_BYTES;
-            if is_beyond && number != kept && self.file(number).is_ok_and(|file| !is_being_written(&file)) {
+            if is_beyond
+                && number != kept
+                && self.file(number).is_ok_and(|file| !is_being_written(&file))
+            {
                 self.remove(number);
             }
         }
@@ -211,10 +249,16 @@ mod tests {
         let _running = store.create(true).unwrap();
         (2..=25).for_each(|number| fs::write(store.path(number), "").unwrap());
         store.prune(3);
-        assert_eq!(store.numbers().unwrap(), Vec::from_iter([1, 3].into_iter().chain(6..=25)));
+        assert_eq!(
+            store.numbers().unwrap(),
+            Vec::from_iter([1, 3].into_iter().chain(6..=25))
+        );
 
         for number in [22, 24] {
-            File::create(store.path(number)).unwrap().set_len(MAX_BYTES * 2 / 3).unwrap();
+            File::create(store.path(number))
+                .unwrap()
+                .set_len(MAX_BYTES * 2 / 3)
+                .unwrap();
         }
         store.prune(25);
         assert_eq!(store.numbers().unwrap(), [1, 23, 24, 25]);

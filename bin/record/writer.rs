@@ -54,12 +54,27 @@ impl LogWriter {
         record: Option<RecordFile>,
         events: Option<Box<dyn Write + Send>>,
     ) -> io::Result<Self> {
-        let sinks = Sinks { record, events: events.map(Spool::start).transpose()?, end: LogEnd::default() };
+        let sinks = Sinks {
+            record,
+            events: events.map(Spool::start).transpose()?,
+            end: LogEnd::default(),
+        };
         let (sender, receiver) = mpsc::sync_channel(WAITING);
         let (ended, end) = oneshot::channel();
         let write = move || drop(ended.send(sinks.run(&encoder, &receiver)));
-        let thread = thread::Builder::new().name("log".into()).spawn(write)?.thread().clone();
-        Ok(Self { queue: EventQueue { sender, thread, latest: Rc::default() }, end })
+        let thread = thread::Builder::new()
+            .name("log".into())
+            .spawn(write)?
+            .thread()
+            .clone();
+        Ok(Self {
+            queue: EventQueue {
+                sender,
+                thread,
+                latest: Rc::default(),
+            },
+            end,
+        })
     }
 
     /// Returns the reporter that feeds the log.
@@ -72,10 +87,20 @@ impl LogWriter {
         let at = SystemTime::now();
         let (elapsed, stats) = self.queue.latest.get().unwrap_or_default();
         if self.queue.latest.get().is_none() {
-            self.queue.send(Event { at, elapsed, stats, kind: EventKind::RunStarted(Box::default()) });
+            self.queue.send(Event {
+                at,
+                elapsed,
+                stats,
+                kind: EventKind::RunStarted(Box::default()),
+            });
         }
         let kind = EventKind::RunFinished(Box::new(RunEnd::broken(stats, elapsed, cause)));
-        self.queue.send(Event { at, elapsed, stats, kind });
+        self.queue.send(Event {
+            at,
+            elapsed,
+            stats,
+            kind,
+        });
     }
 
     /// Waits until the log is written, which must have its end; `None` if the thread has died.
@@ -152,10 +177,17 @@ impl Sinks {
                 events.recv()
             });
         }
-        let last = lines.split_inclusive(|byte| *byte == b'\n').next_back().unwrap_or_default().to_vec();
+        let last = lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .next_back()
+            .unwrap_or_default()
+            .to_vec();
         self.write(&mut lines);
         LogEnd {
-            record: self.end.record.or_else(|| self.record?.finish(&last, 0).err()),
+            record: self
+                .end
+                .record
+                .or_else(|| self.record?.finish(&last, 0).err()),
             events: self.end.events.or_else(|| self.events?.finish().err()),
         }
     }
@@ -191,28 +223,39 @@ impl Spool {
         let (sender, receiver) = mpsc::channel::<Vec<u8>>();
         let backlog = Arc::new(AtomicUsize::new(0));
         let left = Arc::clone(&backlog);
-        let thread = thread::Builder::new().name("events".into()).spawn(move || {
-            for lines in receiver {
-                file.write_all(&lines)?;
-                left.fetch_sub(lines.len(), Ordering::Relaxed);
-            }
-            Ok(())
-        })?;
-        Ok(Self { sender, backlog, thread })
+        let thread = thread::Builder::new()
+            .name("events".into())
+            .spawn(move || {
+                for lines in receiver {
+                    file.write_all(&lines)?;
+                    left.fetch_sub(lines.len(), Ordering::Relaxed);
+                }
+                Ok(())
+            })?;
+        Ok(Self {
+            sender,
+            backlog,
+            thread,
+        })
     }
 
     /// Fails if the reader is too far behind. An error of the thread comes with [`Self::finish`].
     fn send(&self, lines: &[u8]) -> io::Result<()> {
         let backlog = self.backlog.fetch_add(lines.len(), Ordering::Relaxed);
         if self.sender.send(lines.to_vec()).is_ok() && backlog > BACKLOG {
-            return Err(io::Error::other(format!("its reader was more than {} MiB behind", BACKLOG >> 20)));
+            return Err(io::Error::other(format!(
+                "its reader was more than {} MiB behind",
+                BACKLOG >> 20
+            )));
         }
         Ok(())
     }
 
     fn finish(self) -> io::Result<()> {
         drop(self.sender);
-        self.thread.join().unwrap_or_else(|_| Err(io::Error::other("its thread has died")))
+        self.thread
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("its thread has died")))
     }
 }
 
@@ -225,6 +268,9 @@ mod tests {
         let (_reader, pipe) = io::pipe().unwrap();
         let spool = Spool::start(Box::new(pipe)).unwrap();
         let lines = vec![0; BACKLOG / 8];
-        assert_eq!((0..12).take_while(|_| spool.send(&lines).is_ok()).count(), 9);
+        assert_eq!(
+            (0..12).take_while(|_| spool.send(&lines).is_ok()).count(),
+            9
+        );
     }
 }

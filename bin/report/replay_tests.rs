@@ -8,9 +8,10 @@ use std::time::{Duration, Instant, SystemTime};
 use flotilla_actors::Reporter;
 use flotilla_actors::run::aggregator::{Moment, Progress};
 use flotilla_messages::{
-    Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation, InfraError,
-    LeftBehind, Memory, Outcome, Output, Part, PeerNews, PeerPart, Place, Placement, Program, Recipe, RunEnd,
-    RunningTest, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
+    Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
+    InfraError, LeftBehind, Memory, Outcome, Output, Part, PeerNews, PeerPart, Place, Placement,
+    Program, Recipe, RunEnd, RunningTest, StopReason, Summary, TestCase, TestName, TestReport,
+    Times, Why,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::{of as maybe, weighted};
@@ -31,12 +32,22 @@ impl RunFacts for Known {
 fn log_of(events: &[Event]) -> String {
     let version = "0.1.0".into();
     let machine = "alice".into();
-    let info =
-        RunInfo { version, machine, argv: vec!["runner".into(), "mjsunit".into()], ..RunInfo::default() };
+    let info = RunInfo {
+        version,
+        machine,
+        argv: vec!["runner".into(), "mjsunit".into()],
+        ..RunInfo::default()
+    };
     let info = Context::for_tests().recorded_in(info);
-    let encoder = Encoder { info, facts: Box::new(Known), secrets: Secrets::default() };
+    let encoder = Encoder {
+        info,
+        facts: Box::new(Known),
+        secrets: Secrets::default(),
+    };
     let mut log = Vec::new();
-    events.iter().for_each(|event| encoder.encode(event.clone(), &mut log, &mut |_| ()));
+    events
+        .iter()
+        .for_each(|event| encoder.encode(event.clone(), &mut log, &mut |_| ()));
     String::from_utf8(log).unwrap()
 }
 
@@ -45,7 +56,11 @@ fn reader_of(log: String) -> RunReader {
 }
 
 /// Returns what the reporters print and write.
-fn reports(events: impl Iterator<Item = Event>, context: &Context, cases: &Arc<dyn Cases>) -> Vec<String> {
+fn reports(
+    events: impl Iterator<Item = Event>,
+    context: &Context,
+    cases: &Arc<dyn Cases>,
+) -> Vec<String> {
     let screen = Screen::default();
     let dir = tempfile::tempdir().unwrap();
     let mut files = ReportFiles::default();
@@ -60,19 +75,45 @@ fn reports(events: impl Iterator<Item = Event>, context: &Context, cases: &Arc<d
         Box::new(Plain::new(console(), context())),
         Box::new(Dots::new(console(), context())),
         Box::new(Compact::new(console(), context())),
-        Box::new(Github::new(console(), context(), GithubStep::default(), &files)),
+        Box::new(Github::new(
+            console(),
+            context(),
+            GithubStep::default(),
+            &files,
+        )),
         Box::new(Ending::new(console(), cases(), true, None)),
-        Box::new(Junit::new(files.file(&paths[0]).unwrap(), "all", context(), cases())),
-        Box::new(Json::new(files.file(&paths[1]).unwrap(), context(), cases(), 5)),
+        Box::new(Junit::new(
+            files.file(&paths[0]).unwrap(),
+            "all",
+            context(),
+            cases(),
+        )),
+        Box::new(Json::new(
+            files.file(&paths[1]).unwrap(),
+            context(),
+            cases(),
+            5,
+        )),
         Box::new(Flakiness::new(files.file(&paths[2]).unwrap())),
         Box::new(Schedule::new(files.log(&paths[3], false).unwrap())),
     ];
-    events.for_each(|event| reporters.iter_mut().for_each(|reporter| reporter.event(&event)));
-    paths.iter().map(|path| std::fs::read_to_string(path).unwrap()).chain([screen.text()]).collect()
+    events.for_each(|event| {
+        reporters
+            .iter_mut()
+            .for_each(|reporter| reporter.event(&event))
+    });
+    paths
+        .iter()
+        .map(|path| std::fs::read_to_string(path).unwrap())
+        .chain([screen.text()])
+        .collect()
 }
 
 fn replayed(mut reader: RunReader) -> Vec<String> {
-    let context = Context { reported: Reported::default(), ..Context::of_record(&reader) };
+    let context = Context {
+        reported: Reported::default(),
+        ..Context::of_record(&reader)
+    };
     let cases = reader.cases() as Arc<dyn Cases>;
     reports(reader.by_ref().map_while(Result::ok), &context, &cases)
 }
@@ -112,37 +153,62 @@ fn no_number_in_a_log_makes_a_reporter_panic() {
         inflate(&mut line, false);
         format!("{line}\n")
     };
-    replayed(reader_of(log_of(&recorded()).lines().map(inflated).collect()));
+    replayed(reader_of(
+        log_of(&recorded()).lines().map(inflated).collect(),
+    ));
 }
 
 #[test]
 fn the_longest_output_fits_a_line() {
     let mut events = recorded();
     events.retain(|event| matches!(event.kind, EventKind::RunStarted(_) | EventKind::Rerun(_)));
-    let EventKind::Rerun(report) = &mut events[1].kind else { panic!() };
+    let EventKind::Rerun(report) = &mut events[1].kind else {
+        panic!()
+    };
     report.output.as_mut().unwrap().stdout = Captured::whole(vec![b'a'; 70 << 20]);
     assert_eq!(reader_of(log_of(&events)).map(Result::unwrap).count(), 2);
 }
 
 fn text() -> BoxedStrategy<String> {
-    let pieces =
-        &["a", "b/c", " ", "\n", "\"'\\", "<&>", "\x1b[31m", "\0", "=", "ü", "\u{efff}", "\u{ffff}", "😀"];
-    vec(select(pieces), 0..4).prop_map(|pieces| pieces.concat()).boxed()
+    let pieces = &[
+        "a", "b/c", " ", "\n", "\"'\\", "<&>", "\x1b[31m", "\0", "=", "ü", "\u{efff}", "\u{ffff}",
+        "😀",
+    ];
+    vec(select(pieces), 0..4)
+        .prop_map(|pieces| pieces.concat())
+        .boxed()
 }
 
 fn duration() -> BoxedStrategy<Duration> {
-    prop_oneof![Just(0), 0..100_000_000_000_u64].prop_map(Duration::from_nanos).boxed()
+    prop_oneof![Just(0), 0..100_000_000_000_u64]
+        .prop_map(Duration::from_nanos)
+        .boxed()
 }
 
 fn place() -> BoxedStrategy<Place> {
-    select(vec![Place::Local, Place::Peer("bob".into()), Place::Peer("\x1b".into())]).boxed()
+    select(vec![
+        Place::Local,
+        Place::Peer("bob".into()),
+        Place::Peer("\x1b".into()),
+    ])
+    .boxed()
 }
 
 fn arg() -> BoxedStrategy<Arg> {
     let all = |[before, path, after]: [String; 3]| {
         let text = Arg::Text(before.clone());
         let whole = Arg::Path(path.clone());
-        select(vec![text, whole, Arg::Embedded { before, path, after }, Arg::Compiled, Arg::Harness])
+        select(vec![
+            text,
+            whole,
+            Arg::Embedded {
+                before,
+                path,
+                after,
+            },
+            Arg::Compiled,
+            Arg::Harness,
+        ])
     };
     [text(), text(), text()].prop_flat_map(all).boxed()
 }
@@ -231,16 +297,29 @@ fn other_kinds(
     let place = || place.clone();
     let whys = [
         Why::Next { expected: None },
-        Why::Share { expected: Some(time) },
+        Why::Share {
+            expected: Some(time),
+        },
         Why::Heavy,
         Why::Group,
         Why::Serial,
         Why::Alone,
         Why::TakenOver { from: place() },
-        Why::Late { at: place(), since: time },
-        Why::Lost { at: place(), reason: text() },
-        Why::TakenBack { from: place(), reason: text() },
-        Why::Unable { reasons: vec![text(), text()] },
+        Why::Late {
+            at: place(),
+            since: time,
+        },
+        Why::Lost {
+            at: place(),
+            reason: text(),
+        },
+        Why::TakenBack {
+            from: place(),
+            reason: text(),
+        },
+        Why::Unable {
+            reasons: vec![text(), text()],
+        },
         Why::Rerun,
         Why::Confirmation { peer: text() },
     ];
@@ -251,22 +330,45 @@ fn other_kinds(
         PeerPart::Out { reason: text() },
     ];
     let mut kinds = vec![
-        EventKind::Listed { tests: number, complete: number > 5 },
-        EventKind::Started { test, name: Known.name(test), place: place(), timeout: time },
+        EventKind::Listed {
+            tests: number,
+            complete: number > 5,
+        },
+        EventKind::Started {
+            test,
+            name: Known.name(test),
+            place: place(),
+            timeout: time,
+        },
         EventKind::Slow(Box::new(RunningTest {
             name: Known.name(test),
             place: place(),
             since: time / 3,
             timeout: time,
         })),
-        EventKind::Sending { peer: text(), sent: number << 20, total: 8 << 20 },
+        EventKind::Sending {
+            peer: text(),
+            sent: number << 20,
+            total: 8 << 20,
+        },
         EventKind::Stopping(stop),
         EventKind::Pausing,
         EventKind::Notice(text()),
     ];
-    kinds.extend(parts.map(|part| EventKind::Peer(PeerNews { peer: place().to_string(), part })));
+    kinds.extend(parts.map(|part| {
+        EventKind::Peer(PeerNews {
+            peer: place().to_string(),
+            part,
+        })
+    }));
     kinds.extend(whys.map(|why| {
-        EventKind::Placed(Box::new(Placement { test, position: 7, place: place(), attempt: 2, why }))
+        EventKind::Placed(Box::new(Placement {
+            test,
+            position: 7,
+            place: place(),
+            attempt: 2,
+            why,
+        }))
     }));
     kinds
 }

@@ -90,11 +90,25 @@ impl Cases for Known {
             place: Some(("test/mjsunit/mjsunit.status".into(), 35)),
             ..Skip::default()
         };
-        let by_option = Skip { rule: "--slow-tests=skip".into(), ..Skip::default() };
-        let tests = [("skipped-1", by_rule.clone()), ("skipped-2", by_rule), ("slow", by_option)];
+        let by_option = Skip {
+            rule: "--slow-tests=skip".into(),
+            ..Skip::default()
+        };
+        let tests = [
+            ("skipped-1", by_rule.clone()),
+            ("skipped-2", by_rule),
+            ("slow", by_option),
+        ];
         Box::new(tests.into_iter().map(|(name, skip)| {
-            let name = TestName { variant: String::new(), ..recorded::case(name).name };
-            SkippedTest { id: name.path(), name, skip }
+            let name = TestName {
+                variant: String::new(),
+                ..recorded::case(name).name
+            };
+            SkippedTest {
+                id: name.path(),
+                name,
+                skip,
+            }
         }))
     }
 }
@@ -105,16 +119,27 @@ fn known() -> Arc<dyn Cases> {
 
 #[test]
 fn header() {
-    assert_snapshot!(shown(|console| Header::new(console, false), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Header::new(console, false),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn plain() {
-    assert_snapshot!(shown(|console| Plain::new(console, context()), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Plain::new(console, context()),
+        StopReason::Interrupted
+    ));
 }
 
 fn rerun() -> Rerun {
-    Rerun { command: "runner --rerun-failed".into(), is_exact: true, limit: None, unlimited: String::new() }
+    Rerun {
+        command: "runner --rerun-failed".into(),
+        is_exact: true,
+        limit: None,
+        unlimited: String::new(),
+    }
 }
 
 #[test]
@@ -135,44 +160,68 @@ fn ending_at_the_failure_limit_of_repeated_tests() {
 
 #[test]
 fn bar() {
-    assert_snapshot!(shown(|console| Bar::of_size(console, context(), || (80, 24)), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Bar::of_size(console, context(), || (80, 24)),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn verbose() {
-    assert_snapshot!(shown(|console| Verbose::new(console, context(), false), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Verbose::new(console, context(), false),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn ci() {
-    assert_snapshot!(shown(|console| Verbose::new(console, context(), true), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Verbose::new(console, context(), true),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn mono() {
-    assert_snapshot!(shown(|console| Compact::new(console, context()), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Compact::new(console, context()),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn color() {
     let screen = Screen::default();
-    play(&mut Compact::new(screen.console(true), context()), StopReason::Interrupted);
+    play(
+        &mut Compact::new(screen.console(true), context()),
+        StopReason::Interrupted,
+    );
     assert_snapshot!(screen.text());
 }
 
 #[test]
 fn dots() {
-    assert_snapshot!(shown(|console| Dots::new(console, context()), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Dots::new(console, context()),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn stream() {
-    assert_snapshot!(shown(|console| Stream::new(console, None), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Stream::new(console, None),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn commands() {
-    assert_snapshot!(shown(|console| Commands::new(console, context(), known()), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Commands::new(console, context(), known()),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
@@ -183,7 +232,10 @@ fn why() {
             self.0.event(event, &*known());
         }
     }
-    let test = AskedTest { path: "mjsunit/passes-there".into(), variation: None };
+    let test = AskedTest {
+        path: "mjsunit/passes-there".into(),
+        variation: None,
+    };
     let [(earlier, _), (mut results, machines)] = ["1", "2"].map(|run| {
         let mut search = Search(TestSearch::new(&test, run, None, Default::default()));
         play(&mut search, StopReason::Interrupted);
@@ -193,20 +245,38 @@ fn why() {
     let name = "2".into();
     let machine = "emil".into();
     let command = "runner".into();
-    let run = Some(RunLabel { name, started: 0, machine, commit: None, command, incomplete: None });
-    let answer =
-        TestAnswer { test: test.path, run, results, machines: Some(machines), ..TestAnswer::default() };
+    let run = Some(RunLabel {
+        name,
+        started: 0,
+        machine,
+        commit: None,
+        command,
+        incomplete: None,
+    });
+    let answer = TestAnswer {
+        test: test.path,
+        run,
+        results,
+        machines: Some(machines),
+        ..TestAnswer::default()
+    };
     assert_snapshot!(answer.text() + &serde_json::to_string_pretty(&answer).unwrap());
 }
 
 #[test]
 fn explain() {
-    assert_snapshot!(shown(|console| Explain::new(console, known()), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Explain::new(console, known()),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
 fn slowest() {
-    assert_snapshot!(shown(|console| Times::new(console, context(), 3), StopReason::Interrupted));
+    assert_snapshot!(shown(
+        |console| Times::new(console, context(), 3),
+        StopReason::Interrupted
+    ));
 }
 
 #[test]
@@ -214,25 +284,40 @@ fn github() {
     let mut screen = String::new();
     let summary = written("summary.md", |path| {
         std::fs::write(path, "").unwrap();
-        let step = GithubStep { summary: Some(path.to_owned()), workspace: Some("/root-of-tree".into()) };
+        let step = GithubStep {
+            summary: Some(path.to_owned()),
+            workspace: Some("/root-of-tree".into()),
+        };
         screen = shown(
             |console| Github::new(console, context(), step.clone(), &ReportFiles::default()),
             StopReason::Interrupted,
         );
         std::fs::write(path, "").unwrap();
-        Github::new(Console::over(io::sink(), false), context(), step, &ReportFiles::default())
+        Github::new(
+            Console::over(io::sink(), false),
+            context(),
+            step,
+            &ReportFiles::default(),
+        )
     });
     assert_snapshot!(format!("{screen}\n{summary}"));
 }
 
 #[test]
 fn junit() {
-    assert_snapshot!(written("r.xml", |path| Junit::new(file(path), "v8tests", context(), known())));
+    assert_snapshot!(written("r.xml", |path| Junit::new(
+        file(path),
+        "v8tests",
+        context(),
+        known()
+    )));
 }
 
 #[test]
 fn json() {
-    let text = written("r.json", |path| Json::new(file(path), context(), known(), 2));
+    let text = written("r.json", |path| {
+        Json::new(file(path), context(), known(), 2)
+    });
     // One key per line; the order of keys is that of the file.
     assert_snapshot!(text.replace(",\"", ",\n\"").replace("},{", "},\n{"));
 }
@@ -247,7 +332,10 @@ fn flakiness() {
 fn expectations() {
     assert_snapshot!(written("r.txt", |path| Expectations::new(
         file(path),
-        OldList::Replaced { text: String::new(), is_narrowed: false },
+        OldList::Replaced {
+            text: String::new(),
+            is_narrowed: false
+        },
         Box::new(|_| Default::default()),
         known()
     )));

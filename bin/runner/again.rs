@@ -52,12 +52,20 @@ impl Cases for SelectedCases {
 
 /// Returns those of these tests that failed, were flaky or did not run the last time, and says how many there are; `None`
 /// if there are none. If the cases are all tests of a tree (`whole`), failed tests that are not among them are named.
-pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, whole: Option<&Products>) -> Option<Arc<dyn Cases>> {
+pub fn only_last(
+    cases: Arc<dyn Cases>,
+    last: &LastRun,
+    whole: Option<&Products>,
+) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
     if let Some(tree) = whole {
         warn_of_missing(
-            last.failed.iter().filter(|id| !is_present(id)).map(|id| Name::of(id)).collect(),
+            last.failed
+                .iter()
+                .filter(|id| !is_present(id))
+                .map(|id| Name::of(id))
+                .collect(),
             tree,
         );
     }
@@ -65,7 +73,10 @@ pub fn only_last(cases: Arc<dyn Cases>, last: &LastRun, whole: Option<&Products>
     Console::monochrome().line(&rerunning(count(&last.failed), count(&last.unrun))?);
     let keys = last.keys();
     let runs = move |entry: &Entry| keys.contains(&entry.history_key);
-    Some(Arc::new(SelectedCases { cases, runs: Box::new(runs) }))
+    Some(Arc::new(SelectedCases {
+        cases,
+        runs: Box::new(runs),
+    }))
 }
 
 /// Says why these failed tests do not run again.
@@ -73,16 +84,30 @@ fn warn_of_missing(missing: Vec<Name<'_>>, tree: &Products) {
     if missing.is_empty() {
         return;
     }
-    let paths: HashSet<String> = tree.trees().flat_map(|tree| tree.selected_names()).collect();
-    let selected = tree.descriptions().into_iter().next().map(|one| one.variants).unwrap_or_default();
+    let paths: HashSet<String> = tree
+        .trees()
+        .flat_map(|tree| tree.selected_names())
+        .collect();
+    let selected = tree
+        .descriptions()
+        .into_iter()
+        .next()
+        .map(|one| one.variants)
+        .unwrap_or_default();
     let (unselected, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|name| {
-        paths.contains(name.path) && !name.variant.is_empty() && !selected.contains(&name.plain_variant())
+        paths.contains(name.path)
+            && !name.variant.is_empty()
+            && !selected.contains(&name.plain_variant())
     });
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
         notice!("runner: warning: {path} failed last time, but is no longer among the tests");
     }
     let needed: BTreeSet<String> = unselected.iter().map(Name::plain_variant).collect();
-    let all = selected.into_iter().chain(needed).collect::<Vec<_>>().join(",");
+    let all = selected
+        .into_iter()
+        .chain(needed)
+        .collect::<Vec<_>>()
+        .join(",");
     for name in unselected {
         notice!(
             "runner: warning: {} ({}) failed last time, but its variant is not selected: add --variants {all}",
@@ -98,20 +123,35 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
     if !last.is_recorded {
         return last.clone();
     }
-    let ids: Vec<String> = tree.listing().filter_map(|listed| tree.stable_id(listed.id)).collect();
+    let ids: Vec<String> = tree
+        .listing()
+        .filter_map(|listed| tree.stable_id(listed.id))
+        .collect();
     let exact: HashSet<&String> = ids.iter().collect();
     let by_name: BTreeMap<Name<'_>, &String> = ids.iter().map(|id| (Name::of(id), id)).collect();
     let current = |id: &String| {
-        exact.get(id).or_else(|| by_name.get(&Name::of(id))).map_or_else(|| id.clone(), |id| (*id).clone())
+        exact
+            .get(id)
+            .or_else(|| by_name.get(&Name::of(id)))
+            .map_or_else(|| id.clone(), |id| (*id).clone())
     };
     let was_under_way = |id: &&String| {
         let name = Name::of(id);
-        last.unfinished.contains(&(name.path.to_owned(), name.plain_variant()))
+        last.unfinished
+            .contains(&(name.path.to_owned(), name.plain_variant()))
     };
     let failed: BTreeSet<String> = last.failed.iter().map(current).collect();
-    let unrun: BTreeSet<String> =
-        last.unrun.iter().chain(ids.iter().filter(was_under_way)).map(current).collect();
-    LastRun { unrun: Vec::from_iter(&unrun - &failed), failed: Vec::from_iter(failed), ..LastRun::default() }
+    let unrun: BTreeSet<String> = last
+        .unrun
+        .iter()
+        .chain(ids.iter().filter(was_under_way))
+        .map(current)
+        .collect();
+    LastRun {
+        unrun: Vec::from_iter(&unrun - &failed),
+        failed: Vec::from_iter(failed),
+        ..LastRun::default()
+    }
 }
 
 /// Returns the tests that failed, were flaky or did not run in a recorded run.
@@ -138,14 +178,17 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
             EventKind::RunFinished(end) => {
                 under_way.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
-                names_all = end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
+                names_all =
+                    end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
             }
             _ => {}
         }
     }
     reader.check_ended()?;
-    let unfinished =
-        under_way.into_iter().map(|test| cases.name(test)).map(|name| (name.path(), name.variant));
+    let unfinished = under_way
+        .into_iter()
+        .map(|test| cases.name(test))
+        .map(|name| (name.path(), name.variant));
     let last = LastRun {
         unrun: Vec::from_iter(unrun),
         failed: Vec::from_iter(failed),
@@ -169,7 +212,9 @@ fn rerunning(failed: usize, unrun: usize) -> Option<String> {
     let again = match failed {
         0 => None,
         1 => Some("Rerunning 1 test that failed or was flaky last time".to_owned()),
-        _ => Some(format!("Rerunning {failed} tests that failed or were flaky last time")),
+        _ => Some(format!(
+            "Rerunning {failed} tests that failed or were flaky last time"
+        )),
     };
     match (again, unrun) {
         (None, 0) => None,
@@ -188,15 +233,16 @@ impl Deadline {
     /// That many seconds from now; 0, as in V8, and `None` mean no limit.
     pub fn after(seconds: Option<u32>) -> Self {
         Self(
-            seconds
-                .filter(|&seconds| seconds > 0)
-                .and_then(|seconds| Instant::now().checked_add(Duration::from_secs(seconds.into()))),
+            seconds.filter(|&seconds| seconds > 0).and_then(|seconds| {
+                Instant::now().checked_add(Duration::from_secs(seconds.into()))
+            }),
         )
     }
 
     /// The time left, if it is limited.
     pub fn left(self) -> Option<Duration> {
-        self.0.map(|deadline| deadline.saturating_duration_since(Instant::now()))
+        self.0
+            .map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
     /// The end, if the time is limited.
@@ -222,7 +268,10 @@ pub struct Round {
 impl Round {
     /// Creates the only round.
     pub fn only(deadline: Deadline) -> Self {
-        Self { number: 1, deadline }
+        Self {
+            number: 1,
+            deadline,
+        }
     }
 }
 
@@ -242,9 +291,17 @@ pub fn until_fail<E>(
         let code = round(Round { number, deadline })?;
         // Code 2 means that no test ran: the last round may have been too short for one.
         let too_late = deadline.is_over() && code == 2 && number > 1;
-        let code = if code == 0 || too_late { interrupted().unwrap_or(0) } else { code };
+        let code = if code == 0 || too_late {
+            interrupted().unwrap_or(0)
+        } else {
+            code
+        };
         if code != 0 || deadline.is_over() {
-            let rounds = if number == 1 { "1 round".to_owned() } else { format!("{number} rounds") };
+            let rounds = if number == 1 {
+                "1 round".to_owned()
+            } else {
+                format!("{number} rounds")
+            };
             let end = match code {
                 0 => "no unexpected outcome before --total-timeout-sec was over",
                 1 if deadline.is_over() => {
@@ -269,9 +326,21 @@ mod tests {
     fn the_message_of_a_rerun_has_the_counts() {
         for (failed, unrun, expected) in [
             (1, 0, "Rerunning 1 test that failed or was flaky last time."),
-            (3, 0, "Rerunning 3 tests that failed or were flaky last time."),
-            (1, 1, "Rerunning 1 test that failed or was flaky last time, and 1 that did not run."),
-            (2, 9, "Rerunning 2 tests that failed or were flaky last time, and 9 that did not run."),
+            (
+                3,
+                0,
+                "Rerunning 3 tests that failed or were flaky last time.",
+            ),
+            (
+                1,
+                1,
+                "Rerunning 1 test that failed or was flaky last time, and 1 that did not run.",
+            ),
+            (
+                2,
+                9,
+                "Rerunning 2 tests that failed or were flaky last time, and 9 that did not run.",
+            ),
             (0, 1, "Running 1 test that did not run last time."),
             (0, 9, "Running 9 tests that did not run last time."),
         ] {
@@ -296,14 +365,18 @@ mod tests {
 
     #[test]
     fn a_signal_between_two_rounds_ends_them() {
-        assert_eq!(until_fail::<()>(Deadline::after(None), || Some(3), |_| Ok(0)), Ok(3));
+        assert_eq!(
+            until_fail::<()>(Deadline::after(None), || Some(3), |_| Ok(0)),
+            Ok(3)
+        );
     }
 
     #[test]
     fn rounds_end_with_the_time_and_a_last_round_without_a_test_is_not_a_failure() {
         assert_eq!(Deadline::after(Some(0)).left(), None);
         for (code, all) in [(0, 0), (2, 2), (1, 1)] {
-            let ended = until_fail::<()>(Deadline(Some(Instant::now())), || None, |_| Ok(code)).unwrap();
+            let ended =
+                until_fail::<()>(Deadline(Some(Instant::now())), || None, |_| Ok(code)).unwrap();
             assert_eq!(ended, all);
         }
         let until = |last: u8| {

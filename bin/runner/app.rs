@@ -55,7 +55,10 @@ pub fn main(mut cli: Cli) -> u8 {
         Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
         Err(error) => {
             let code = fail(&error);
-            for place in list.iter().flat_map(|list| list.places(error.unknown_names())) {
+            for place in list
+                .iter()
+                .flat_map(|list| list.places(error.unknown_names()))
+            {
                 notice!("    --test-list: {place}");
             }
             if runs_tests {
@@ -68,7 +71,11 @@ pub fn main(mut cli: Cli) -> u8 {
 
 /// Prints an error, and returns its exit code.
 fn fail(error: &AppError) -> u8 {
-    let hint = if is_about_thread_limit(&error.to_string()) { THREAD_LIMIT } else { "" };
+    let hint = if is_about_thread_limit(&error.to_string()) {
+        THREAD_LIMIT
+    } else {
+        ""
+    };
     notice!("runner: {error}{hint}");
     error.exit_code()
 }
@@ -85,8 +92,11 @@ fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Sett
     if has_two_orders {
         return Err(AppError::TwoOrders);
     }
-    for note in
-        cli.legacy.notes(cli.framework == Some(settings::Framework::NumFuzzer)).into_iter().chain(notes?)
+    for note in cli
+        .legacy
+        .notes(cli.framework == Some(settings::Framework::NumFuzzer))
+        .into_iter()
+        .chain(notes?)
     {
         notice!("runner: {note}");
     }
@@ -115,8 +125,14 @@ fn execute(
             );
         }
     }
-    if let Some(option) = cli.test262.warming().and(opening::needs_cold_verdicts(cli, &settings)) {
-        notice!("runner: --warm has no effect with {option}: each test runs in a process of its own");
+    if let Some(option) = cli
+        .test262
+        .warming()
+        .and(opening::needs_cold_verdicts(cli, &settings))
+    {
+        notice!(
+            "runner: --warm has no effect with {option}: each test runs in a process of its own"
+        );
     }
     if cli.legacy.download_data || cli.legacy.download_data_only {
         left_out::report_missing_data(root, &settings);
@@ -137,13 +153,24 @@ fn execute(
         }
         let debugger = debugger::words(value)?;
         let signals = SignalWatch::start(signals::exit_code)?;
-        return once(cli, &settings, root, &chosen, only, &Purpose::Debug(debugger, signals));
+        return once(
+            cli,
+            &settings,
+            root,
+            &chosen,
+            only,
+            &Purpose::Debug(debugger, signals),
+        );
     }
     if cli.lists() || cli.shows_peers {
         SignalWatch::start(signals::exit_code)?.arm();
         return once(cli, &settings, root, &chosen, only, &Purpose::Look);
     }
-    if let Some(path) = settings.write_expectations.as_ref().filter(|path| !may_be_plain_list(path)) {
+    if let Some(path) = settings
+        .write_expectations
+        .as_ref()
+        .filter(|path| !may_be_plain_list(path))
+    {
         return Err(AppError::NoListName(path.clone()));
     }
     if let Some(path) = &cli.control.events {
@@ -185,7 +212,11 @@ pub fn settings(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
 }
 
 /// The same, with a function for what the user should be told.
-pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Result<Settings, AppError> {
+pub fn settings_with(
+    cli: &mut Cli,
+    root: &Path,
+    tell: &dyn Fn(String),
+) -> Result<Settings, AppError> {
     let sources = Sources {
         root,
         root_given: cli.root.is_some(),
@@ -196,10 +227,18 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
         variables: std::env::vars_os().collect(),
         options: std::mem::take(&mut cli.settings),
     };
-    let RunnerConfig { mut settings, warnings, from_tree, asks_for_sandbox } = config::load(sources)?;
+    let RunnerConfig {
+        mut settings,
+        warnings,
+        from_tree,
+        asks_for_sandbox,
+    } = config::load(sources)?;
     cli.asks_for_sandbox = asks_for_sandbox;
     if !from_tree.is_empty() {
-        tell(format!("the tree's runner.toml sets {}", from_tree.join(", ")));
+        tell(format!(
+            "the tree's runner.toml sets {}",
+            from_tree.join(", ")
+        ));
     }
     for warning in warnings {
         tell(format!("warning: {warning}"));
@@ -224,10 +263,15 @@ pub fn settings_with(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Resul
     let launch = settings.launch.get_or_insert_default();
     let remote = settings.remote.get_or_insert_default();
     cli.elsewhere.apply(launch, remote);
-    cli.elsewhere.warnings(launch, remote).into_iter().for_each(tell);
+    cli.elsewhere
+        .warnings(launch, remote)
+        .into_iter()
+        .for_each(tell);
     settings.no_network &= !cli.elsewhere.names_any();
-    if let Some(remote) =
-        settings.remote.as_mut().filter(|_| cli.control.until_fail || cli.special.is_stress())
+    if let Some(remote) = settings
+        .remote
+        .as_mut()
+        .filter(|_| cli.control.until_fail || cli.special.is_stress())
     {
         // These tests are meant to run again.
         remote.cache = Some(CacheMode::Off);
@@ -253,17 +297,28 @@ fn all_match(
     let mut unmatched = tree.unmatched();
     names.retain_unmatched(&mut unmatched, |one| &one.selector);
     // In a tree that is one suite, such a word is taken for a test.
-    if let Some(one) =
-        unmatched.iter().find(|one| subcommand::NAMES.contains(&one.selector.as_str()) && tree.has_labels())
+    if let Some(one) = unmatched
+        .iter()
+        .find(|one| subcommand::NAMES.contains(&one.selector.as_str()) && tree.has_labels())
     {
         return Err(AppError::LateSubcommand(one.selector.clone()));
     }
     let (not_excluded, idle) = tree.idle_exclusions();
-    let excluded = not_excluded.iter().map(|one| format!("--exclude: {}", left_out::no_test(one)));
-    let lines: Vec<String> = unmatched.iter().map(left_out::no_test).chain(excluded).collect();
+    let excluded = not_excluded
+        .iter()
+        .map(|one| format!("--exclude: {}", left_out::no_test(one)));
+    let lines: Vec<String> = unmatched
+        .iter()
+        .map(left_out::no_test)
+        .chain(excluded)
+        .collect();
     if !lines.is_empty() {
         let why = lacking.iter().map(|data| data.line.clone());
-        let message = lines.into_iter().chain(why).collect::<Vec<_>>().join("\nrunner: ");
+        let message = lines
+            .into_iter()
+            .chain(why)
+            .collect::<Vec<_>>()
+            .join("\nrunner: ");
         let names = unmatched.into_iter().map(|one| one.selector).collect();
         return Err(AppError::UnknownTests { message, names });
     }
@@ -271,12 +326,15 @@ fn all_match(
         notice!("runner: warning: --exclude '{text}' has no effect: none of its tests is selected");
     }
     let without_variant = names.resolve(tree);
-    let is_selected = |id| tree.name_of(id).is_none_or(|name| names.allow(&name.path(), &name.variation()));
+    let is_selected = |id| {
+        tree.name_of(id)
+            .is_none_or(|name| names.allow(&name.path(), &name.variation()))
+    };
     tree.check_any_left(&is_selected)?;
     match without_variant {
-        Some(name) => {
-            Err(AppError::Unmatched(format!("no test matches '{name}': it does not run in this variant")))
-        }
+        Some(name) => Err(AppError::Unmatched(format!(
+            "no test matches '{name}': it does not run in this variant"
+        ))),
         None => Ok(()),
     }
 }
@@ -289,9 +347,13 @@ fn in_named_variants(tree: &Arc<Products>, names: PrintedNames) -> Arc<dyn Cases
     }
     let tree = Arc::clone(tree);
     let runs = move |entry: &Entry| {
-        tree.name_of(entry.id).is_none_or(|name| names.allow(&name.path(), &name.variation()))
+        tree.name_of(entry.id)
+            .is_none_or(|name| names.allow(&name.path(), &name.variation()))
     };
-    Arc::new(SelectedCases { cases, runs: Box::new(runs) })
+    Arc::new(SelectedCases {
+        cases,
+        runs: Box::new(runs),
+    })
 }
 
 /// What was chosen by facts that a run changes. It is the same in all rounds of `--until-fail`.
@@ -321,13 +383,15 @@ impl Chosen {
         }
         let last_run = || last_run(&describe(&choices, &options)?, root, settings);
         let tests = left_out::test_root(root, settings);
-        let (filters, facts) = cli.choosing.filters(&Git::new(root, settings), &tests, last_run)?;
+        let (filters, facts) = cli
+            .choosing
+            .filters(&Git::new(root, settings), &tests, last_run)?;
         let rerun = match &cli.control.rerun_failed {
             None => None,
             Some(None) => Some(last_run()?),
             Some(Some(run)) => {
-                let history =
-                    history::place(&describe(&choices, &options)?, root).ok_or(AppError::NoRecords)?;
+                let history = history::place(&describe(&choices, &options)?, root)
+                    .ok_or(AppError::NoRecords)?;
                 Some(again::failed_in(RecordStore::beside(&history).open(run)?)?)
             }
         };
@@ -336,7 +400,12 @@ impl Chosen {
             true => history::flaky_names(&describe(&choices, &options)?, root, settings)?,
             false => Vec::new(),
         };
-        Ok(Self { filters, facts, rerun, flaky })
+        Ok(Self {
+            filters,
+            facts,
+            rerun,
+            flaky,
+        })
     }
 }
 
@@ -368,22 +437,37 @@ fn once(
         facts: Arc::clone(&chosen.facts),
         // The names of an earlier run's tests are known, so that no other suite is read.
         recalled: rerun.map(LastRun::names).unwrap_or_default(),
-        listings: Listings { end: round.deadline.end(), ..options.listings.clone() },
-        node: NodeOptions { known_flaky: chosen.flaky.clone(), ..options.node.clone() },
+        listings: Listings {
+            end: round.deadline.end(),
+            ..options.listings.clone()
+        },
+        node: NodeOptions {
+            known_flaky: chosen.flaky.clone(),
+            ..options.node.clone()
+        },
         ..options
     };
-    let tree = open(&choices, &options, cli.special.repeats(settings.random_seed))?;
-    let tree = Arc::new(match choosing::seed(cli.shuffle, opening::random_seed().unsigned_abs()) {
-        Some(seed) => tree.shuffled(seed),
-        None => tree,
-    });
+    let tree = open(
+        &choices,
+        &options,
+        cli.special.repeats(settings.random_seed),
+    )?;
+    let tree = Arc::new(
+        match choosing::seed(cli.shuffle, opening::random_seed().unsigned_abs()) {
+            Some(seed) => tree.shuffled(seed),
+            None => tree,
+        },
+    );
     if first {
         left_out::before_run(&tree, &cli.tests);
     }
     // The history is read while the suites are listed.
     let keeps_history = matches!(purpose, Purpose::Run(..)) && !settings.no_history;
-    let history = keeps_history.then(|| History::open(&tree, root, settings)).flatten();
-    tree.find_tests().map_err(|error| AppError::Unreadable(error.to_string()))?;
+    let history = keeps_history
+        .then(|| History::open(&tree, root, settings))
+        .flatten();
+    tree.find_tests()
+        .map_err(|error| AppError::Unreadable(error.to_string()))?;
     let lacking = left_out::lacking_data(&tree, root, settings);
     all_match(&tree, &mut printed_names, &lacking, first)?;
     if first {
@@ -396,12 +480,21 @@ fn once(
     }
     if matches!(purpose, Purpose::Look) {
         let keys = rerun.as_ref().map(LastRun::keys);
-        return look(cli, &tree, &options, list::Selected { keys: keys.as_ref(), names: &printed_names });
+        return look(
+            cli,
+            &tree,
+            &options,
+            list::Selected {
+                keys: keys.as_ref(),
+                names: &printed_names,
+            },
+        );
     }
     let mut cases = in_named_variants(&tree, printed_names);
     if let Some(last) = &rerun {
         let is_whole = cli.tests.is_empty() && options.shard.is_none() && !cli.choosing.narrows();
-        cases = again::only_last(cases, last, is_whole.then_some(&*tree)).ok_or(OpenError::NothingFailed)?;
+        cases = again::only_last(cases, last, is_whole.then_some(&*tree))
+            .ok_or(OpenError::NothingFailed)?;
     }
     check_runnable(cli, &tree)?;
     let (signals, logs) = match purpose {
@@ -436,7 +529,10 @@ fn once(
         shard: options.shard,
         warm: options.warm,
         framework: options.framework,
-        left_out: Some(Box::new(LeftOut { tree: Arc::clone(&tree), coverage_dir: options.coverage_dir })),
+        left_out: Some(Box::new(LeftOut {
+            tree: Arc::clone(&tree),
+            coverage_dir: options.coverage_dir,
+        })),
         rerun: cli.rerun.clone(),
     })?)
 }
@@ -486,15 +582,26 @@ fn absolute(path: &Path) -> PathBuf {
 }
 
 /// Verifies or lists the tests. Returns the exit code.
-fn look(cli: &Cli, tree: &Products, options: &Options, selected: list::Selected<'_>) -> Result<u8, AppError> {
+fn look(
+    cli: &Cli,
+    tree: &Products,
+    options: &Options,
+    selected: list::Selected<'_>,
+) -> Result<u8, AppError> {
     if cli.verifies {
         if selected.names.any() {
-            return Err(AppError::NotVerifiable("a variant after the name of a test"));
+            return Err(AppError::NotVerifiable(
+                "a variant after the name of a test",
+            ));
         }
         return Ok(verify::verify(tree, options)?);
     }
     print(cli, tree, selected).map_err(AppError::List)?;
-    Ok(if tree.refused().is_empty() { 0 } else { left_out::REFUSED })
+    Ok(if tree.refused().is_empty() {
+        0
+    } else {
+        left_out::REFUSED
+    })
 }
 
 /// Prints what the options for looking without running ask for.
@@ -503,7 +610,11 @@ fn print(cli: &Cli, tree: &Products, selected: list::Selected<'_>) -> io::Result
     if cli.cat && !cli.list && cli.list_format.is_none() {
         list::sources(tree)
     } else if cli.report || cli.warn_unused {
-        let asked = Asked { rules: false, forecast: cli.report, unused: cli.warn_unused };
+        let asked = Asked {
+            rules: false,
+            forecast: cli.report,
+            unused: cli.warn_unused,
+        };
         list::overview(&overview::header(tree, asked), format)
     } else {
         list::tests(tree, format, selected)
@@ -516,16 +627,26 @@ const NOTHING_FAILED: &str = "No tests to rerun: none failed when they last ran.
 
 /// The tests that failed, were flaky or did not run the last time; an error if no earlier run of this configuration is
 /// known, or the history must not be used.
-fn last_run(descriptions: &[Description], root: &TreeRoot, settings: &Settings) -> Result<LastRun, AppError> {
+fn last_run(
+    descriptions: &[Description],
+    root: &TreeRoot,
+    settings: &Settings,
+) -> Result<LastRun, AppError> {
     if settings.no_history {
         return Err(AppError::NoHistory);
     }
     let configuration = history::configuration(descriptions, settings);
     let Some(path) = history::place(descriptions, root) else {
-        return Err(AppError::NoRuns { configuration, others: Vec::new() });
+        return Err(AppError::NoRuns {
+            configuration,
+            others: Vec::new(),
+        });
     };
     match history::last_run(&path, &configuration)? {
         Some(last) => Ok(last),
-        None => Err(AppError::NoRuns { configuration, others: history::configurations(&path)? }),
+        None => Err(AppError::NoRuns {
+            configuration,
+            others: history::configurations(&path)?,
+        }),
     }
 }

@@ -61,6 +61,10 @@ impl BuildFlags {
             ("predictable", self.predictable),
             ("gcov_coverage", self.gcov_coverage),
         ];
-        flags.into_iter().filter(|(_, given)| *given).map(|(variable, _)| variable.to_owned()).collect()
+        flags
+            .into_iter()
+            .filter(|(_, given)| *given)
+            .map(|(variable, _)| variable.to_owned())
+            .collect()
     }
 }

@@ -76,7 +76,10 @@ impl Choice {
         Options {
             arch: self.arch.clone(),
             mode: self.mode.clone(),
-            outdir: self.outdir.clone().unwrap_or_else(|| options.outdir.clone()),
+            outdir: self
+                .outdir
+                .clone()
+                .unwrap_or_else(|| options.outdir.clone()),
             shell_dir: self.shell_dir.clone().or_else(|| options.shell_dir.clone()),
             ..options.clone()
         }
@@ -121,7 +124,10 @@ impl Builds {
             None => {
                 let archs = list("--arch", settings.arch.as_deref())?;
                 let modes = list("--mode", settings.mode.as_deref())?;
-                archs.iter().flat_map(|arch| modes.iter().map(|mode| (arch.clone(), mode.clone()))).collect()
+                archs
+                    .iter()
+                    .flat_map(|arch| modes.iter().map(|mode| (arch.clone(), mode.clone())))
+                    .collect()
             }
         };
         if self.buildbot && pairs.iter().any(|(_, mode)| mode.is_none()) {
@@ -159,26 +165,42 @@ pub fn check(choice: &Choice, tree: &Tree, options: &Options) -> Result<(), Buil
     if anywhere || tree.description().build_dir.is_some() {
         return Ok(());
     }
-    Err(BuildsError::Missing { product: choice.label(), outdir: options.root.join(&options.outdir) })
+    Err(BuildsError::Missing {
+        product: choice.label(),
+        outdir: options.root.join(&options.outdir),
+    })
 }
 
 /// The names of a comma-separated list; one `None` if there is no list.
 fn list(option: &'static str, value: Option<&str>) -> Result<Vec<Option<String>>, BuildsError> {
-    let Some(value) = value else { return Ok(vec![None]) };
+    let Some(value) = value else {
+        return Ok(vec![None]);
+    };
     let names: Vec<&str> = value.split(',').map(str::trim).collect();
     if names.iter().any(|name| name.is_empty()) {
-        return Err(BuildsError::Empty { option, value: value.to_owned() });
+        return Err(BuildsError::Empty {
+            option,
+            value: value.to_owned(),
+        });
     }
-    Ok(names.into_iter().map(|name| Some(name.to_owned())).collect())
+    Ok(names
+        .into_iter()
+        .map(|name| Some(name.to_owned()))
+        .collect())
 }
 
 /// The directories of a comma-separated list; a directory whose own name has commas counts as one.
 fn outdirs(value: Option<&Path>, root: &Path) -> Result<Vec<Option<PathBuf>>, BuildsError> {
-    let Some(value) = value else { return Ok(vec![None]) };
+    let Some(value) = value else {
+        return Ok(vec![None]);
+    };
     match value.to_str() {
         Some(text) if text.contains(',') && !root.join(value).is_dir() => {
             let names = list("--outdir", Some(text))?;
-            Ok(names.into_iter().map(|name| name.map(PathBuf::from)).collect())
+            Ok(names
+                .into_iter()
+                .map(|name| name.map(PathBuf::from))
+                .collect())
         }
         _ => Ok(vec![Some(value.to_owned())]),
     }
@@ -186,7 +208,11 @@ fn outdirs(value: Option<&Path>, root: &Path) -> Result<Vec<Option<PathBuf>>, Bu
 
 /// `auto` and `native` mean this host's architecture (V8 5.4 `run-tests.py`).
 fn resolved_arch(arch: String) -> String {
-    if matches!(arch.as_str(), "auto" | "native") { host_arch().to_owned() } else { arch }
+    if matches!(arch.as_str(), "auto" | "native") {
+        host_arch().to_owned()
+    } else {
+        arch
+    }
 }
 
 /// Maps the modes of bots, Release_x64 and Debug, to release and debug (V8 5.4 `BuildbotToV8Mode`).
@@ -198,10 +224,14 @@ fn plain_mode(mode: &str) -> String {
 fn latest(dir: &Path) -> Result<PathBuf, BuildsError> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let built = entries.filter_map(|entry| {
-        let found = std::fs::metadata(entry.path()).ok().filter(std::fs::Metadata::is_dir)?;
+        let found = std::fs::metadata(entry.path())
+            .ok()
+            .filter(std::fs::Metadata::is_dir)?;
         Some((found.modified().ok()?, entry.file_name()))
     });
-    let (_, name) = built.max().ok_or_else(|| BuildsError::NoGn(dir.to_owned()))?;
+    let (_, name) = built
+        .max()
+        .ok_or_else(|| BuildsError::NoGn(dir.to_owned()))?;
     Ok(Path::new(OUT_GN).join(name))
 }
 
@@ -210,8 +240,11 @@ mod tests {
     use super::*;
 
     fn labels(builds: &Builds, arch: Option<&str>, mode: Option<&str>) -> Vec<String> {
-        let settings =
-            Settings { arch: arch.map(Into::into), mode: mode.map(Into::into), ..Settings::default() };
+        let settings = Settings {
+            arch: arch.map(Into::into),
+            mode: mode.map(Into::into),
+            ..Settings::default()
+        };
         let chosen = builds.choose(&settings, Path::new("/v8")).unwrap();
         chosen.iter().map(Choice::label).collect()
     }
@@ -225,23 +258,44 @@ mod tests {
             labels(&plain, Some("ia32,x64"), Some("release,debug")),
             ["ia32.release", "ia32.debug", "x64.release", "x64.debug"]
         );
-        assert_eq!(labels(&plain, Some("native"), Some("Debug_x64")), [format!("{}.debug", host_arch())]);
-        let pairs = Builds { arch_and_mode: Some("ia32.release,x64.debug".into()), ..Builds::default() };
-        assert_eq!(labels(&pairs, Some("arm"), None), ["ia32.release", "x64.debug"]);
+        assert_eq!(
+            labels(&plain, Some("native"), Some("Debug_x64")),
+            [format!("{}.debug", host_arch())]
+        );
+        let pairs = Builds {
+            arch_and_mode: Some("ia32.release,x64.debug".into()),
+            ..Builds::default()
+        };
+        assert_eq!(
+            labels(&pairs, Some("arm"), None),
+            ["ia32.release", "x64.debug"]
+        );
     }
 
     #[test]
     fn an_invalid_list_is_refused() {
         let refused = |builds: Builds, arch: &str| {
-            let settings = Settings { arch: Some(arch.into()), ..Settings::default() };
-            builds.choose(&settings, Path::new("/v8")).unwrap_err().to_string()
+            let settings = Settings {
+                arch: Some(arch.into()),
+                ..Settings::default()
+            };
+            builds
+                .choose(&settings, Path::new("/v8"))
+                .unwrap_err()
+                .to_string()
         };
         assert!(refused(Builds::default(), "x64,,arm").contains("'x64,,arm' for --arch"));
         for odd in ["x64", "x64.release,", ".debug"] {
-            let builds = Builds { arch_and_mode: Some(odd.into()), ..Builds::default() };
+            let builds = Builds {
+                arch_and_mode: Some(odd.into()),
+                ..Builds::default()
+            };
             assert!(refused(builds, "x64").contains("--arch-and-mode"), "{odd}");
         }
-        let gn = Builds { gn: true, ..Builds::default() };
+        let gn = Builds {
+            gn: true,
+            ..Builds::default()
+        };
         assert_eq!(refused(gn, "x64"), "no build in /v8/out.gn (--gn)");
     }
 
@@ -249,7 +303,10 @@ mod tests {
     fn each_directory_is_a_separate_build() {
         let root = tempfile::tempdir().unwrap();
         let chosen = |value: &str| -> Vec<String> {
-            let settings = Settings { outdir: Some(value.into()), ..Settings::default() };
+            let settings = Settings {
+                outdir: Some(value.into()),
+                ..Settings::default()
+            };
             let chosen = Builds::default().choose(&settings, root.path()).unwrap();
             chosen.iter().map(Choice::label).collect()
         };
@@ -265,10 +322,16 @@ mod tests {
             let dir = root.path().join(OUT_GN).join(build);
             std::fs::create_dir_all(&dir).unwrap();
             let then = std::time::SystemTime::now() - std::time::Duration::from_secs(age);
-            std::fs::File::open(&dir).unwrap().set_modified(then).unwrap();
+            std::fs::File::open(&dir)
+                .unwrap()
+                .set_modified(then)
+                .unwrap();
         }
         std::fs::write(root.path().join(OUT_GN).join("file"), "").unwrap();
-        let builds = Builds { gn: true, ..Builds::default() };
+        let builds = Builds {
+            gn: true,
+            ..Builds::default()
+        };
         let chosen = builds.choose(&Settings::default(), root.path()).unwrap();
         assert_eq!(chosen[0].outdir.as_deref(), Some(Path::new("out.gn/new")));
     }
@@ -279,14 +342,29 @@ mod tests {
         let configured = root.path().join("out/Debug");
         std::fs::create_dir_all(&configured).unwrap();
         std::fs::write(configured.join(CONFIG), "{}").unwrap();
-        let builds = Builds { buildbot: true, ..Builds::default() };
-        let settings = Settings { mode: Some("Release,Debug".into()), ..Settings::default() };
+        let builds = Builds {
+            buildbot: true,
+            ..Builds::default()
+        };
+        let settings = Settings {
+            mode: Some("Release,Debug".into()),
+            ..Settings::default()
+        };
         let chosen = builds.choose(&settings, root.path()).unwrap();
-        assert_eq!(chosen[0].shell_dir.as_deref(), Some(Path::new("out/Release")));
-        assert_eq!((chosen[0].mode.as_deref(), chosen[0].outdir.as_deref()), (Some("release"), None));
+        assert_eq!(
+            chosen[0].shell_dir.as_deref(),
+            Some(Path::new("out/Release"))
+        );
+        assert_eq!(
+            (chosen[0].mode.as_deref(), chosen[0].outdir.as_deref()),
+            (Some("release"), None)
+        );
         assert_eq!(chosen[1].outdir.as_deref(), Some(Path::new("out/Debug")));
         let plain = Builds::default().choose(&settings, root.path()).unwrap();
-        assert_eq!((plain[0].shell_dir.as_deref(), plain[0].outdir.as_deref()), (None, None));
+        assert_eq!(
+            (plain[0].shell_dir.as_deref(), plain[0].outdir.as_deref()),
+            (None, None)
+        );
         assert_eq!(plain[1].outdir.as_deref(), Some(Path::new("out/Debug")));
         let without = builds.choose(&Settings::default(), root.path());
         assert_eq!(without, Err(BuildsError::NoMode));

@@ -49,9 +49,10 @@ pub fn selection(options: &Options, filters: &[String], reruns: bool) -> String 
     for (option, values) in lists {
         words.extend(values.iter().map(|value| format!("{option}={value}")));
     }
-    for (option, filter) in
-        [("--slow-tests", options.slow_tests), ("--pass-fail-tests", options.pass_fail_tests)]
-    {
+    for (option, filter) in [
+        ("--slow-tests", options.slow_tests),
+        ("--pass-fail-tests", options.pass_fail_tests),
+    ] {
         if filter != Filter::DontCare {
             words.insert(format!("{option}={filter:?}").to_lowercase());
         }
@@ -59,9 +60,17 @@ pub fn selection(options: &Options, filters: &[String], reruns: bool) -> String 
     let switches = [
         ("--rerun-failed", reruns),
         ("--run-skipped", options.run_skipped),
-        ("--flaky-tests=skip", options.node.flaky_tests == FlakyTests::Skip),
+        (
+            "--flaky-tests=skip",
+            options.node.flaky_tests == FlakyTests::Skip,
+        ),
     ];
-    words.extend(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(option, _)| option.to_owned()));
+    words.extend(
+        switches
+            .into_iter()
+            .filter(|(_, is_on)| *is_on)
+            .map(|(option, _)| option.to_owned()),
+    );
 
     let mut tests = BTreeSet::from_iter(options.tests.iter().cloned());
     if tests.is_empty() {
@@ -95,8 +104,11 @@ impl Choosing {
         tests: &Path,
         last: impl FnOnce() -> Result<LastRun, AppError>,
     ) -> Result<(Vec<TestFilter>, Arc<FilterFacts>), AppError> {
-        let filters: Vec<TestFilter> =
-            self.filter.iter().map(|text| text.parse()).collect::<Result<_, FilterError>>()?;
+        let filters: Vec<TestFilter> = self
+            .filter
+            .iter()
+            .map(|text| text.parse())
+            .collect::<Result<_, FilterError>>()?;
         let mut changed = HashMap::new();
         let mut asks_history = false;
         for filter in &filters {
@@ -113,7 +125,11 @@ impl Choosing {
                 }
             }
         }
-        let last = if asks_history { last()? } else { LastRun::default() };
+        let last = if asks_history {
+            last()?
+        } else {
+            LastRun::default()
+        };
         let failed = last.failed.iter().map(|id| history_key(id)).collect();
         Ok((filters, Arc::new(FilterFacts { failed, changed })))
     }

@@ -207,9 +207,12 @@ impl Cli {
     /// # Errors
     /// [`TestListError`]
     pub fn add_listed_tests(&mut self) -> Result<Option<TestList>, TestListError> {
-        let Some(path) = &self.choosing.test_list else { return Ok(None) };
+        let Some(path) = &self.choosing.test_list else {
+            return Ok(None);
+        };
         let list = TestList::read(path, self.tests.is_empty())?;
-        self.tests.extend(list.tests.iter().map(|(_, test)| test.into()));
+        self.tests
+            .extend(list.tests.iter().map(|(_, test)| test.into()));
         Ok(Some(list))
     }
 
@@ -224,7 +227,10 @@ impl Cli {
 pub fn command_line() -> Vec<OsString> {
     let mut words: Vec<OsString> = Vec::new();
     for word in std::env::args_os() {
-        match (words.last_mut(), word.to_str().and_then(|word| word.parse::<u32>().ok())) {
+        match (
+            words.last_mut(),
+            word.to_str().and_then(|word| word.parse::<u32>().ok()),
+        ) {
             (Some(option), Some(seed)) if option == "--shuffle" => option.push(format!("={seed}")),
             (Some(option), _) if option == "--rerun-failed" && is_run(&word) => {
                 option.extend(["=".into(), word]);
@@ -237,9 +243,14 @@ pub fn command_line() -> Vec<OsString> {
 
 /// Whether a word after `--rerun-failed` is taken for a run instead of one of TESTS.
 pub fn is_run(word: &OsStr) -> bool {
-    let RunRef::File(path) = word.to_owned().into() else { return true };
+    let RunRef::File(path) = word.to_owned().into() else {
+        return true;
+    };
     let is_option = word.as_encoded_bytes().starts_with(b"-");
-    !is_option && path.extension().is_some_and(|end| end == "zip" || end == "ndjson" || end == "zst")
+    !is_option
+        && path
+            .extension()
+            .is_some_and(|end| end == "zip" || end == "ndjson" || end == "zst")
 }
 
 #[cfg(test)]

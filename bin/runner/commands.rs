@@ -51,8 +51,9 @@ enum AboutError {
 
 /// Runs a subcommand. Its name is the first word.
 pub fn run(words: Vec<OsString>) -> ExitCode {
-    let (name, rest) =
-        words.split_first().map_or(("", &[][..]), |(name, rest)| (name.to_str().unwrap_or(""), rest));
+    let (name, rest) = words.split_first().map_or(("", &[][..]), |(name, rest)| {
+        (name.to_str().unwrap_or(""), rest)
+    });
     let result = match name {
         "why" => return ExitCode::from(why::main(words)),
         "runs" => return ExitCode::from(runs::main(words)),
@@ -66,16 +67,24 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
             let script = manual::completions(whole(), parse::<CompletionsArgs>(&words).shell);
             print(&script).map_err(AboutError::from)
         }
-        "man" => manual::write_pages(whole(), &parse::<ManArgs>(&words).dir).map_err(AboutError::from),
+        "man" => {
+            manual::write_pages(whole(), &parse::<ManArgs>(&words).dir).map_err(AboutError::from)
+        }
         _ => help(rest),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
         // The reader has closed the pipe.
-        Err(AboutError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        Err(AboutError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+            ExitCode::SUCCESS
+        }
         Err(error) => {
             notice!("runner: {error}");
-            ExitCode::from(if matches!(error, AboutError::Subcommand(_)) { 2 } else { 5 })
+            ExitCode::from(if matches!(error, AboutError::Subcommand(_)) {
+                2
+            } else {
+                5
+            })
         }
     }
 }
@@ -88,7 +97,9 @@ pub fn print_brief() {
 /// The command line with its subcommands, for documents. A run itself is parsed without them, since any word can be the
 /// name of a suite.
 pub fn whole() -> Command {
-    let about = |name: &'static str, command: Command| command.name(name).bin_name(format!("runner {name}"));
+    let about = |name: &'static str, command: Command| {
+        command.name(name).bin_name(format!("runner {name}"))
+    };
     Cli::command().disable_help_subcommand(true).subcommands([
         about("why", why::command()),
         about("runs", runs::command()),
@@ -97,7 +108,8 @@ pub fn whole() -> Command {
         about("peers", peers_command()),
         about("verify", verify_command()),
         about("worker", worker::WorkerCommand::command()),
-        Command::new("shell").about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
+        Command::new("shell")
+            .about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
         about("completions", of::<CompletionsArgs>()).about("Prints completions for a shell"),
         about("man", of::<ManArgs>()).about("Writes manual pages to a directory"),
         Command::new("help").about("Prints help for runner or for one of these commands"),
@@ -143,21 +155,31 @@ pub fn verify_command() -> Command {
 
 /// Hides an option unless it has one of these headings.
 fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
-    let is_shown = !arg.is_hide_set() && arg.get_help_heading().is_some_and(|it| headings.contains(&it));
+    let is_shown = !arg.is_hide_set()
+        && arg
+            .get_help_heading()
+            .is_some_and(|it| headings.contains(&it));
     arg.hide(!is_shown)
 }
 
 fn peers(words: Vec<OsString>) -> u8 {
-    app::main(Cli { shows_peers: true, ..options_of_run(peers_command(), words) })
+    app::main(Cli {
+        shows_peers: true,
+        ..options_of_run(peers_command(), words)
+    })
 }
 
 fn verify(words: Vec<OsString>) -> u8 {
-    app::main(Cli { verifies: true, ..options_of_run(verify_command(), words) })
+    app::main(Cli {
+        verifies: true,
+        ..options_of_run(verify_command(), words)
+    })
 }
 
 /// Parses the command line of a subcommand that takes the options of a run, and starts logging.
 fn options_of_run(command: Command, words: Vec<OsString>) -> Cli {
-    let cli = Cli::from_arg_matches(&command.get_matches_from(words)).unwrap_or_else(|error| error.exit());
+    let cli = Cli::from_arg_matches(&command.get_matches_from(words))
+        .unwrap_or_else(|error| error.exit());
     logging::start();
     cli
 }
@@ -167,7 +189,10 @@ fn of<A: Args>() -> Command {
 }
 
 fn parse<A: Args + FromArgMatches>(words: &[OsString]) -> A {
-    let name = words.first().map(|word| word.to_string_lossy()).unwrap_or_default();
+    let name = words
+        .first()
+        .map(|word| word.to_string_lossy())
+        .unwrap_or_default();
     let mut command = of::<A>().bin_name(format!("runner {name}"));
     let matches = command.clone().get_matches_from(words);
     A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
@@ -177,10 +202,18 @@ fn parse<A: Args + FromArgMatches>(words: &[OsString]) -> A {
 fn help(words: &[OsString]) -> Result<(), AboutError> {
     let mut command = whole();
     command.build();
-    let Some(name) = words.first() else { return Ok(Cli::command().print_long_help()?) };
-    match name.to_str().and_then(|name| command.find_subcommand_mut(name)) {
+    let Some(name) = words.first() else {
+        return Ok(Cli::command().print_long_help()?);
+    };
+    match name
+        .to_str()
+        .and_then(|name| command.find_subcommand_mut(name))
+    {
         Some(command) => Ok(command.print_long_help()?),
-        None => Err(SubcommandError::Unknown { name: name.to_string_lossy().into_owned() }.into()),
+        None => Err(SubcommandError::Unknown {
+            name: name.to_string_lossy().into_owned(),
+        }
+        .into()),
     }
 }
 
@@ -197,9 +230,15 @@ mod tests {
         assert!(BRIEF.lines().count() <= 22, "{}", BRIEF.lines().count());
         assert!(BRIEF.lines().all(|line| line.len() <= 80));
         let command = Cli::command();
-        let long: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_long()).collect();
+        let long: Vec<&str> = command
+            .get_arguments()
+            .filter_map(|arg| arg.get_long())
+            .collect();
         let words = BRIEF.split(|letter: char| letter.is_whitespace() || letter == ',');
-        for option in words.filter_map(|word| word.strip_prefix("--")).filter(|option| *option != "help") {
+        for option in words
+            .filter_map(|word| word.strip_prefix("--"))
+            .filter(|option| *option != "help")
+        {
             assert!(long.contains(&option), "{option}");
         }
     }
@@ -207,9 +246,16 @@ mod tests {
     #[test]
     fn documents_can_be_made_of_all_commands() {
         whole().debug_assert();
-        for shell in [clap_complete::Shell::Bash, clap_complete::Shell::Zsh, clap_complete::Shell::Fish] {
+        for shell in [
+            clap_complete::Shell::Bash,
+            clap_complete::Shell::Zsh,
+            clap_complete::Shell::Fish,
+        ] {
             let script = String::from_utf8(manual::completions(whole(), shell)).unwrap();
-            assert!(script.contains("rerun-failed") && script.contains("slowest"), "{shell}");
+            assert!(
+                script.contains("rerun-failed") && script.contains("slowest"),
+                "{shell}"
+            );
         }
         let dir = tempfile::tempdir().unwrap();
         manual::write_pages(whole(), dir.path()).unwrap();

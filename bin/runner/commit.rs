@@ -26,14 +26,21 @@ pub fn checked_out(root: &Path) -> Option<String> {
                 .find_map(|line| Some(line.strip_suffix(name)?.strip_suffix(' ')?.to_owned()))
         })?,
     };
-    (matches!(commit.len(), 40 | 64) && commit.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(commit)
+    (matches!(commit.len(), 40 | 64) && commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then_some(commit)
 }
 
 /// Returns the lines of a regular file; none of a link or a pipe.
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
-    let file = is_regular.then(|| flotilla_roots::open(path).ok()).flatten();
-    file.into_iter().flat_map(|file| BufReader::new(file.take(MAX_BYTES)).lines().map_while(Result::ok))
+    let file = is_regular
+        .then(|| flotilla_roots::open(path).ok())
+        .flatten();
+    file.into_iter().flat_map(|file| {
+        BufReader::new(file.take(MAX_BYTES))
+            .lines()
+            .map_while(Result::ok)
+    })
 }
 
 #[cfg(test)]
@@ -53,12 +60,21 @@ mod tests {
         };
         let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
         assert_eq!(after(".git/HEAD", "ref: refs/heads/main"), None);
-        assert_eq!(after(".git/packed-refs", &format!("{c} refs/heads/mai\n{a} refs/heads/main")), Some(a));
+        assert_eq!(
+            after(
+                ".git/packed-refs",
+                &format!("{c} refs/heads/mai\n{a} refs/heads/main")
+            ),
+            Some(a)
+        );
         assert_eq!(after(".git/refs/heads/main", &b), Some(b.clone()));
         after("tree/.git", "gitdir: ../.git/worktrees/w");
         after(".git/worktrees/w/commondir", "../..");
         let head = |text: &str| after(".git/worktrees/w/HEAD", text);
         assert_eq!((head("ref: refs/heads/main"), head(&c)), (Some(b), Some(c)));
-        assert_eq!((head("ref: refs/heads/../heads/main"), head("a secret")), (None, None));
+        assert_eq!(
+            (head("ref: refs/heads/../heads/main"), head("a secret")),
+            (None, None)
+        );
     }
 }

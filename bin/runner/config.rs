@@ -24,7 +24,10 @@ const NAME: &str = "runner.toml";
 /// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
 const SECTION: &str = "runner";
 /// The settings as a section.
-const SECTIONS: &[Section] = &[Section { name: SECTION, options: Settings::OPTIONS }];
+const SECTIONS: &[Section] = &[Section {
+    name: SECTION,
+    options: Settings::OPTIONS,
+}];
 /// The prefix of variables that are settings, or that look like one and get a warning.
 const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
 /// The variable that chooses a profile if `--profile` does not.
@@ -76,32 +79,67 @@ struct Sections {
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
 pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
-    let named = sources.variables.iter().find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
+    let named = sources
+        .variables
+        .iter()
+        .find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
     let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
     // With --no-config, the variable that names a profile is ignored.
-    let profile = sources.profile.map(str::to_owned).or(named.filter(|_| sources.file));
+    let profile = sources
+        .profile
+        .map(str::to_owned)
+        .or(named.filter(|_| sources.file));
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
-    let (variables, warnings) = environment(SECTIONS, foreign, std::mem::take(&mut sources.variables), check)
-        .map_err(credentials::without_values)?;
+    let (variables, warnings) = environment(
+        SECTIONS,
+        foreign,
+        std::mem::take(&mut sources.variables),
+        check,
+    )
+    .map_err(credentials::without_values)?;
     let mut above = Vec::new();
     for layer in variables {
         // Cannot fail: `check` has read the layer.
-        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else { continue };
-        let given = |key: &str, _: &Value| layer.get(SECTION).is_some_and(|keys| keys.get(key).is_some());
+        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
+            continue;
+        };
+        let given = |key: &str, _: &Value| {
+            layer
+                .get(SECTION)
+                .is_some_and(|keys| keys.get(key).is_some())
+        };
         above.push(layer_of(&from_here(runner)?, given)?);
     }
-    above.push(layer_of(&from_here(std::mem::take(&mut sources.options))?, is_given)?);
-    let sandbox = above.iter().rev().find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool());
-    let files = if sources.file { file_layers(&sources, profile.as_deref(), sandbox)? } else { Vec::new() };
-    let mut layers: Vec<Table> =
-        files.iter().map(|file| section(file.settings.clone())).chain(above).collect();
+    above.push(layer_of(
+        &from_here(std::mem::take(&mut sources.options))?,
+        is_given,
+    )?);
+    let sandbox = above
+        .iter()
+        .rev()
+        .find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool());
+    let files = if sources.file {
+        file_layers(&sources, profile.as_deref(), sandbox)?
+    } else {
+        Vec::new()
+    };
+    let mut layers: Vec<Table> = files
+        .iter()
+        .map(|file| section(file.settings.clone()))
+        .chain(above)
+        .collect();
     let from_tree = from_tree(&files, &layers);
     credentials::keep_with_their_server(&mut layers, SECTION);
     let Sections { runner: settings } = lay(SECTIONS, layers)?;
     let mut of_user = files.iter().filter(|file| !file.of_tree).rev();
     let asks_for_sandbox =
         sandbox.or_else(|| of_user.find_map(|file| file.settings.get("sandbox")?.as_bool()));
-    Ok(RunnerConfig { settings, warnings, from_tree, asks_for_sandbox: asks_for_sandbox == Some(true) })
+    Ok(RunnerConfig {
+        settings,
+        warnings,
+        from_tree,
+        asks_for_sandbox: asks_for_sandbox == Some(true),
+    })
 }
 
 /// Returns the options of the command line, with the environment if that is valid.
@@ -138,11 +176,21 @@ fn file_layers(
         .transpose()?
         .flatten();
     let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
-    let asks = |file: &Option<ConfigFile>| file.as_ref().is_some_and(|file| file.asks_for_sandbox(profile));
+    let asks = |file: &Option<ConfigFile>| {
+        file.as_ref()
+            .is_some_and(|file| file.asks_for_sandbox(profile))
+    };
     let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
     let path = sources.root.join(NAME);
-    let root = if is_untrusted { ReadRoot::confined(sources.root, []) } else { Ok(sources.root.into()) };
-    let root = root.map_err(|source| ConfigError::Read { path: path.clone(), source })?;
+    let root = if is_untrusted {
+        ReadRoot::confined(sources.root, [])
+    } else {
+        Ok(sources.root.into())
+    };
+    let root = root.map_err(|source| ConfigError::Read {
+        path: path.clone(),
+        source,
+    })?;
     let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
     // The tests of an earlier run in the sandbox may have written the file, with any mode.
     let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
@@ -150,21 +198,44 @@ fn file_layers(
     let mut of_profile = Vec::new();
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
-        let rights = TreeRights { root: sources.root, untrusted, private: file.private };
+        let rights = TreeRights {
+            root: sources.root,
+            untrusted,
+            private: file.private,
+        };
         let layer = |settings: &Table| {
             let mut settings = settings.clone();
-            let admitted = if of_tree { rights.admit(&mut settings) } else { Ok(()) };
-            let refused = |detail| ConfigError::Content { path: file.path.clone(), detail };
-            admitted.map(|()| FileLayer { settings, of_tree }).map_err(refused)
+            let admitted = if of_tree {
+                rights.admit(&mut settings)
+            } else {
+                Ok(())
+            };
+            let refused = |detail| ConfigError::Content {
+                path: file.path.clone(),
+                detail,
+            };
+            admitted
+                .map(|()| FileLayer { settings, of_tree })
+                .map_err(refused)
         };
         layers.push(layer(&file.settings)?);
-        of_profile
-            .extend(profile.and_then(|name| file.profiles.get(name)?.as_table()).map(layer).transpose()?);
+        of_profile.extend(
+            profile
+                .and_then(|name| file.profiles.get(name)?.as_table())
+                .map(layer)
+                .transpose()?,
+        );
     }
     if let Some(name) = profile.filter(|_| of_profile.is_empty()) {
-        let file = tree.or(user).ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
+        let file = tree
+            .or(user)
+            .ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
         let hint = other_profiles(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
-        return Err(ConfigError::Profile { name: name.to_owned(), path: file.path, hint });
+        return Err(ConfigError::Profile {
+            name: name.to_owned(),
+            path: file.path,
+            hint,
+        });
     }
     layers.append(&mut of_profile);
     Ok(layers)
@@ -173,9 +244,18 @@ fn file_layers(
 /// The tree's settings that are in use and that the user must be told about. `layers` begin with those of `files`.
 fn from_tree(files: &[FileLayer], layers: &[Table]) -> Vec<String> {
     let of_tree = files.iter().enumerate().filter(|(_, file)| file.of_tree);
-    let above = |at: usize| layers.iter().skip(at + 1).filter_map(|layer| layer.get(SECTION));
+    let above = |at: usize| {
+        layers
+            .iter()
+            .skip(at + 1)
+            .filter_map(|layer| layer.get(SECTION))
+    };
     of_tree
-        .flat_map(|(at, file)| notable(&file.settings, |key| above(at).any(|keys| keys.get(key).is_some())))
+        .flat_map(|(at, file)| {
+            notable(&file.settings, |key| {
+                above(at).any(|keys| keys.get(key).is_some())
+            })
+        })
         .collect()
 }
 
@@ -189,7 +269,10 @@ fn other_profiles(name: &str, known: &[String]) -> String {
 }
 
 /// The settings that were given, as a layer.
-fn layer_of(settings: &Settings, given: impl Fn(&str, &Value) -> bool) -> Result<Table, ConfigError> {
+fn layer_of(
+    settings: &Settings,
+    given: impl Fn(&str, &Value) -> bool,
+) -> Result<Table, ConfigError> {
     let mut table = Table::try_from(settings)?;
     table.retain(|key, value| given(key, value));
     Ok(section(table))
@@ -228,7 +311,8 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     settings.temp_dir = settings.temp_dir.map(absolute);
     // Either a file, or the name of a kind of host.
     let host = settings.host.map(|host| {
-        let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
+        let is_kind =
+            flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
         match !is_kind && Path::new(&host).is_file() {
             true => text("host", absolute(host.into())),
             false => Ok(host),
@@ -237,7 +321,10 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     settings.host = host.transpose()?;
     let shell = settings.shell.map(|shell| match shell.as_str() {
         BUILTIN => Ok(shell),
-        _ => text("shell", in_path(&shell).unwrap_or_else(|| absolute(shell.into()))),
+        _ => text(
+            "shell",
+            in_path(&shell).unwrap_or_else(|| absolute(shell.into())),
+        ),
     });
     settings.shell = shell.transpose()?;
     Ok(settings)
@@ -245,7 +332,12 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
 
 fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
     let shown = |path: OsString| with_bytes_shown(path.as_encoded_bytes()).into_owned();
-    path.into_os_string().into_string().map_err(|path| ConfigError::Path { option, path: shown(path) })
+    path.into_os_string()
+        .into_string()
+        .map_err(|path| ConfigError::Path {
+            option,
+            path: shown(path),
+        })
 }
 
 /// Finds a bare program name (`--shell qjs`) in PATH, unless a file in the current directory has that name.
@@ -274,12 +366,20 @@ mod tests {
     use crate::runner::settings::{Filter, Progress};
 
     /// Loads the settings of a tree with this file, these variables and this command line.
-    fn loaded(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Result<RunnerConfig, String> {
+    fn loaded(
+        file: &str,
+        variables: &[(&str, &str)],
+        words: &[&str],
+    ) -> Result<RunnerConfig, String> {
         let root = tempfile::tempdir().unwrap();
         if !file.is_empty() {
             std::fs::write(root.path().join(NAME), file).unwrap();
             // Private, so that it may hold every key.
-            rustix::fs::chmod(root.path().join(NAME), rustix::fs::Mode::from_raw_mode(0o600)).unwrap();
+            rustix::fs::chmod(
+                root.path().join(NAME),
+                rustix::fs::Mode::from_raw_mode(0o600),
+            )
+            .unwrap();
         }
         let cli = Cli::parse_from(std::iter::once("runner").chain(words.iter().copied()));
         let sources = Sources {
@@ -289,7 +389,10 @@ mod tests {
             user_directory: None,
             file: !cli.no_config,
             profile: cli.profile.as_deref(),
-            variables: variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
+            variables: variables
+                .iter()
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect(),
             options: cli.settings,
         };
         load(sources).map_err(|error| error.to_string())
@@ -301,7 +404,11 @@ mod tests {
 
     #[test]
     fn keys_are_the_options_names() {
-        let settings = settings("jobs = 3\nslow-tests = \"skip\"\nprogress = \"dots\"\n", &[], &[]);
+        let settings = settings(
+            "jobs = 3\nslow-tests = \"skip\"\nprogress = \"dots\"\n",
+            &[],
+            &[],
+        );
         assert_eq!(settings.jobs, Some(3));
         assert_eq!(settings.slow_tests, Some(Filter::Skip));
         assert_eq!(settings.progress, Some(Progress::Dots));
@@ -328,7 +435,8 @@ mod tests {
 
     #[test]
     fn lists_that_may_be_given_several_times_are_added_to_and_others_replaced() {
-        let file = "extra-flags = [\"--a\"]\npeer = [\"a\"]\n[profile.p]\nextra-flags = [\"--b\"]\n";
+        let file =
+            "extra-flags = [\"--a\"]\npeer = [\"a\"]\n[profile.p]\nextra-flags = [\"--b\"]\n";
         let variables = [("FLOTILLA_RUNNER__EXTRA_FLAGS", "--c")];
         let words = ["--profile=p", "--extra-flags=--d", "--peer=b", "--peer=c"];
         let settings = settings(file, &variables, &words);
@@ -340,17 +448,38 @@ mod tests {
     fn options_that_exclude_one_another_replace_what_lower_layers_say() {
         let variants = |file: &str, words: &[_]| settings(file, &[], words).chosen_variants();
         let text = |text: &str| Some(text.to_owned());
-        assert_eq!(variants("exhaustive-variants = true\n", &["--variants=stress"]), text("stress"));
-        assert_eq!(variants("exhaustive-variants = true\n", &["--no-variants"]), text("default"));
-        assert_eq!(variants("variants = \"stress\"\n", &["--exhaustive-variants"]), text("exhaustive"));
-        assert_eq!(variants("variants = \"stress\"\nno-variants = false\n", &[]), text("stress"));
+        assert_eq!(
+            variants("exhaustive-variants = true\n", &["--variants=stress"]),
+            text("stress")
+        );
+        assert_eq!(
+            variants("exhaustive-variants = true\n", &["--no-variants"]),
+            text("default")
+        );
+        assert_eq!(
+            variants("variants = \"stress\"\n", &["--exhaustive-variants"]),
+            text("exhaustive")
+        );
+        assert_eq!(
+            variants("variants = \"stress\"\nno-variants = false\n", &[]),
+            text("stress")
+        );
         let network = |file: &str, words: &[_]| {
             let settings = settings(file, &[], words);
             (settings.network, settings.no_network)
         };
-        assert_eq!(network("no-network = true\n", &["--network"]), (true, false));
-        assert_eq!(network("no-network = true\n", &["--peer=a"]), (false, false));
-        assert_eq!(network("network = true\n", &["--no-network"]), (false, true));
+        assert_eq!(
+            network("no-network = true\n", &["--network"]),
+            (true, false)
+        );
+        assert_eq!(
+            network("no-network = true\n", &["--peer=a"]),
+            (false, false)
+        );
+        assert_eq!(
+            network("network = true\n", &["--no-network"]),
+            (false, true)
+        );
     }
 
     #[test]
@@ -376,9 +505,15 @@ mod tests {
         assert!(refused("jobs = 1\n", &["--profile=ci"]).ends_with("it has none"));
         assert!(refused("", &["--profile=ci"]).ends_with("no runner.toml found"));
         let error = refused("[profile.a]\ntimeoot = 4\n", &[]);
-        assert!(error.contains("line 2, column 1") && error.contains("timeoot"), "{error}");
+        assert!(
+            error.contains("line 2, column 1") && error.contains("timeoot"),
+            "{error}"
+        );
         let error = refused("[profile.a.profile.b]\ntimeout = 4\n", &[]);
-        assert!(error.contains("a profile cannot contain profiles"), "{error}");
+        assert!(
+            error.contains("a profile cannot contain profiles"),
+            "{error}"
+        );
         assert!(refused("[profile.a]\ntimeout = 0\n", &[]).contains("timeout must be"));
     }
 
@@ -394,7 +529,10 @@ mod tests {
         assert!(loaded("no-variants = true\nvariants = \"stress\"\n", &[], &[]).is_err());
         assert!(loaded("timeout = 0\n", &[], &[]).is_err());
         let error = loaded("", &[("FLOTILLA_RUNNER__TIMEOUT", "0")], &[]).unwrap_err();
-        assert!(error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("1 second"), "{error}");
+        assert!(
+            error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("1 second"),
+            "{error}"
+        );
     }
 
     #[test]
@@ -407,9 +545,14 @@ mod tests {
             ("FLOTILLA_HOME", "/x"),
         ];
         let loaded = loaded("", &variables, &[]).unwrap();
-        assert_eq!(loaded.settings, Settings { progress: Some(Progress::Dots), ..Settings::default() });
-        let near =
-            "unknown setting in the environment: FLOTILLA_RUNNER__JOB; did you mean 'FLOTILLA_RUNNER__JOBS'?";
+        assert_eq!(
+            loaded.settings,
+            Settings {
+                progress: Some(Progress::Dots),
+                ..Settings::default()
+            }
+        );
+        let near = "unknown setting in the environment: FLOTILLA_RUNNER__JOB; did you mean 'FLOTILLA_RUNNER__JOBS'?";
         assert_eq!(loaded.warnings, [near]);
     }
 
@@ -418,8 +561,11 @@ mod tests {
         use std::ffi::OsStr;
         use std::os::unix::ffi::OsStrExt;
         let odd = PathBuf::from(OsStr::from_bytes(b"/a\xff b"));
-        let options =
-            Settings { outdir: Some(odd.clone()), inputs: vec![odd.clone()], ..Settings::default() };
+        let options = Settings {
+            outdir: Some(odd.clone()),
+            inputs: vec![odd.clone()],
+            ..Settings::default()
+        };
         let root = tempfile::tempdir().unwrap();
         // With a file there is a layer below, so that the path goes through one.
         std::fs::write(root.path().join(NAME), "jobs = 1\n").unwrap();
@@ -434,7 +580,10 @@ mod tests {
             options,
         };
         let settings = load(sources).unwrap().settings;
-        assert_eq!((settings.outdir, settings.inputs), (Some(odd.clone()), vec![odd]));
+        assert_eq!(
+            (settings.outdir, settings.inputs),
+            (Some(odd.clone()), vec![odd])
+        );
     }
 
     #[test]
@@ -451,13 +600,20 @@ mod tests {
             .collect();
         let table: Table = uncommented.parse().unwrap();
         let known = crate::options::all(Settings::OPTIONS);
-        let missing: Vec<_> =
-            known.iter().map(crate::options::Declared::key).filter(|key| !table.contains_key(key)).collect();
+        let missing: Vec<_> = known
+            .iter()
+            .map(crate::options::Declared::key)
+            .filter(|key| !table.contains_key(key))
+            .collect();
         assert_eq!(missing, [""; 0]);
-        let variants =
-            |line: &&str| !line.starts_with("no-variants") && !line.starts_with("exhaustive-variants");
+        let variants = |line: &&str| {
+            !line.starts_with("no-variants") && !line.starts_with("exhaustive-variants")
+        };
         let one_of_three: Vec<&str> = uncommented.lines().filter(variants).collect();
         let settings = settings(&one_of_three.join("\n"), &[], &["--profile=ci"]);
-        assert_eq!((settings.progress, settings.timeout), (Some(Progress::Ci), Some(60)));
+        assert_eq!(
+            (settings.progress, settings.timeout),
+            (Some(Progress::Ci), Some(60))
+        );
     }
 }

@@ -39,7 +39,10 @@ impl ConfigFile {
         path: PathBuf,
         way_out: Option<&'static str>,
     ) -> Result<Option<Self>, ConfigError> {
-        let unreadable = |source| ConfigError::Read { path: path.clone(), source };
+        let unreadable = |source| ConfigError::Read {
+            path: path.clone(),
+            source,
+        };
         let opened = open(root, &path);
         // The owner of what was opened counts as well: the name may lead to another file by now.
         let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
@@ -48,33 +51,56 @@ impl ConfigFile {
         {
             return Err(ConfigError::OtherOwner { path, uid, way_out });
         }
-        let Some((file, found)) = opened.map_err(unreadable)? else { return Ok(None) };
+        let Some((file, found)) = opened.map_err(unreadable)? else {
+            return Ok(None);
+        };
         let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
         let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
-            if credentials::are_in(&text) { credentials::without_values(error) } else { error }
+            if credentials::are_in(&text) {
+                credentials::without_values(error)
+            } else {
+                error
+            }
         })?;
-        let checked = std::iter::once(&typed).chain(typed.profiles.settings()).try_for_each(Settings::check);
-        checked.map_err(|detail| ConfigError::Content { path: path.clone(), detail: detail.into() })?;
+        let checked = std::iter::once(&typed)
+            .chain(typed.profiles.settings())
+            .try_for_each(Settings::check);
+        checked.map_err(|detail| ConfigError::Content {
+            path: path.clone(),
+            detail: detail.into(),
+        })?;
         let profiles = match settings.remove("profile") {
             Some(Value::Table(profiles)) => profiles,
             _ => Table::new(),
         };
         let is_closed = matches!(found.mode() & 0o777, 0o600 | 0o400);
         let private = is_closed && other_owner(&found).is_none() && !path.is_symlink();
-        Ok(Some(Self { path, settings, profiles, private }))
+        Ok(Some(Self {
+            path,
+            settings,
+            profiles,
+            private,
+        }))
     }
 
     /// Whether the file, with this profile, switches the sandbox on.
     pub fn asks_for_sandbox(&self, profile: Option<&str>) -> bool {
         let of_profile = profile.and_then(|name| self.profiles.get(name)?.get("sandbox"));
-        [of_profile, self.settings.get("sandbox")].into_iter().flatten().any(|it| it.as_bool() == Some(true))
+        [of_profile, self.settings.get("sandbox")]
+            .into_iter()
+            .flatten()
+            .any(|it| it.as_bool() == Some(true))
     }
 }
 
 /// Opens a small regular file. A pipe or a device in its place neither blocks nor fills the memory.
 fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
-    let is_missing =
-        |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+    let is_missing = |error: &io::Error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+        )
+    };
     let file = match root.open_any(path) {
         Err(error) if is_missing(&error) && !path.is_symlink() => return Ok(None),
         opened => opened?,

@@ -44,12 +44,16 @@ const ALL_DATA: [Data; 9] = [
     Data {
         place: "mozilla/data",
         holds: "js1_5",
-        source: DataSource::Git("https://chromium.googlesource.com/v8/deps/third_party/mozilla-tests.git"),
+        source: DataSource::Git(
+            "https://chromium.googlesource.com/v8/deps/third_party/mozilla-tests.git",
+        ),
     },
     Data {
         place: "benchmarks/data",
         holds: "octane",
-        source: DataSource::Git("https://chromium.googlesource.com/v8/deps/third_party/benchmarks.git"),
+        source: DataSource::Git(
+            "https://chromium.googlesource.com/v8/deps/third_party/benchmarks.git",
+        ),
     },
     Data {
         place: "simdjs/data",
@@ -63,8 +67,16 @@ const ALL_DATA: [Data; 9] = [
         holds: "lib",
         source: DataSource::Git("https://github.com/promises-aplus/promises-tests.git"),
     },
-    Data { place: "wasm-spec-tests/tests", holds: "", source: DataSource::Bucket("v8-wasm-spec-tests") },
-    Data { place: "wasm-js/tests", holds: "", source: DataSource::Bucket("v8-wasm-spec-tests") },
+    Data {
+        place: "wasm-spec-tests/tests",
+        holds: "",
+        source: DataSource::Bucket("v8-wasm-spec-tests"),
+    },
+    Data {
+        place: "wasm-js/tests",
+        holds: "",
+        source: DataSource::Bucket("v8-wasm-spec-tests"),
+    },
     Data {
         place: "wasm-js/data",
         holds: "test",
@@ -106,18 +118,31 @@ pub fn missing(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool)
         "test262/harness" => !deps.contains("test/test262/harness"),
         _ => false,
     };
-    let lacking = |data: &Data| Lacking { suite: data.suite(), line: line(data, root, test_root, &deps) };
-    absent.iter().filter(|data| !does_not_apply(data)).map(|data| lacking(data)).collect()
+    let lacking = |data: &Data| Lacking {
+        suite: data.suite(),
+        line: line(data, root, test_root, &deps),
+    };
+    absent
+        .iter()
+        .filter(|data| !does_not_apply(data))
+        .map(|data| lacking(data))
+        .collect()
 }
 
 fn line(data: &Data, root: &Path, test_root: &Path, deps: &str) -> String {
     let suite = data.suite();
     let path = test_root.join(data.place);
-    let path = path.strip_prefix(root).unwrap_or(&path).display().to_string();
+    let path = path
+        .strip_prefix(root)
+        .unwrap_or(&path)
+        .display()
+        .to_string();
     match data.source {
         DataSource::Git(url) => {
             let at = revision(deps, &format!("test/{}", data.place));
-            let checkout = at.map(|at| format!(" && git -C {path} checkout {at}")).unwrap_or_default();
+            let checkout = at
+                .map(|at| format!(" && git -C {path} checkout {at}"))
+                .unwrap_or_default();
             format!("the suite {suite} lacks {path}; to fetch it: git clone {url} {path}{checkout}")
         }
         DataSource::Bucket(bucket) => {
@@ -133,10 +158,14 @@ fn line(data: &Data, root: &Path, test_root: &Path, deps: &str) -> String {
 /// The commit that `DEPS` names for a place: forty hexadecimal digits after the place's name.
 fn revision<'a>(deps: &'a str, place: &str) -> Option<&'a str> {
     const LENGTH: usize = 40;
-    let behind = [format!("'{place}'"), format!("\"{place}\""), format!("/{place}\"")]
-        .iter()
-        .find_map(|name| deps.find(name.as_str()).map(|at| at + name.len()))
-        .and_then(|at| deps.get(at..))?;
+    let behind = [
+        format!("'{place}'"),
+        format!("\"{place}\""),
+        format!("/{place}\""),
+    ]
+    .iter()
+    .find_map(|name| deps.find(name.as_str()).map(|at| at + name.len()))
+    .and_then(|at| deps.get(at..))?;
     // Only up to the next entry.
     let entry = behind.split_inclusive(',').next()?;
     let mut words = entry.split(|c: char| !c.is_ascii_hexdigit());
@@ -155,11 +184,17 @@ mod tests {
     fn each_suite_without_its_data_has_a_line_with_the_command() {
         let root = tempfile::tempdir().unwrap();
         let test = root.path().join("test");
-        for dir in ["test262", "mozilla/data/js1_5", "wasm-spec-tests", "mjsunit"] {
+        for dir in [
+            "test262",
+            "mozilla/data/js1_5",
+            "wasm-spec-tests",
+            "mjsunit",
+        ] {
             std::fs::create_dir_all(test.join(dir)).unwrap();
         }
-        let deps =
-            format!("deps = {{\n  'test/test262/data':\n    Var('x') + '/y.git' + '@' + '{REVISION}',\n}}");
+        let deps = format!(
+            "deps = {{\n  'test/test262/data':\n    Var('x') + '/y.git' + '@' + '{REVISION}',\n}}"
+        );
         std::fs::write(root.path().join("DEPS"), deps).unwrap();
         let lines = missing(&root.path().into(), &test, |_| true)
             .into_iter()
@@ -174,7 +209,11 @@ mod tests {
                  {REVISION}"
             )
         );
-        assert!(lines[1].ends_with("tests.tar.gz.sha1) | tar xz -C test/wasm-spec-tests"), "{}", lines[1]);
+        assert!(
+            lines[1].ends_with("tests.tar.gz.sha1) | tar xz -C test/wasm-spec-tests"),
+            "{}",
+            lines[1]
+        );
     }
 
     #[test]

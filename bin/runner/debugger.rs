@@ -62,7 +62,10 @@ pub fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
     match shlex::split(value) {
         Ok(words) if words.is_empty() => Err(DebuggerError::Empty),
         Ok(words) => Ok(words),
-        Err(source) => Err(DebuggerError::Words { words: value.to_owned(), source }),
+        Err(source) => Err(DebuggerError::Words {
+            words: value.to_owned(),
+            source,
+        }),
     }
 }
 
@@ -72,16 +75,25 @@ fn only(cases: &dyn Cases) -> Result<CaseId, DebuggerError> {
     let first: Vec<CaseId> = entries.by_ref().take(NAMED).map(|entry| entry.id).collect();
     let more = entries.count();
     match first[..] {
-        [] => Err(DebuggerError::Selection("--debugger runs a single test, but none is selected".into())),
+        [] => Err(DebuggerError::Selection(
+            "--debugger runs a single test, but none is selected".into(),
+        )),
         [id] => Ok(id),
         _ => {
-            let mut text = format!("--debugger runs a single test, but {} are selected:", first.len() + more);
-            first.iter().for_each(|id| text.push_str(&format!("\n  {}", cases.name(*id))));
+            let mut text = format!(
+                "--debugger runs a single test, but {} are selected:",
+                first.len() + more
+            );
+            first
+                .iter()
+                .for_each(|id| text.push_str(&format!("\n  {}", cases.name(*id))));
             if more > 0 {
                 text.push_str(&format!("\n  ... and {more} more"));
             }
             let one = cases.name(first[0]);
-            text.push_str(&format!("\nSelect one by its name: runner '{one}' --debugger ..."));
+            text.push_str(&format!(
+                "\nSelect one by its name: runner '{one}' --debugger ..."
+            ));
             Err(DebuggerError::Selection(text))
         }
     }
@@ -98,7 +110,9 @@ pub fn run(
     cases: &dyn Cases,
     keeps_lang: bool,
 ) -> Result<u8, DebuggerError> {
-    let case = cases.case(only(cases)?).map_err(|error| DebuggerError::Unrunnable(error.reason))?;
+    let case = cases
+        .case(only(cases)?)
+        .map_err(|error| DebuggerError::Unrunnable(error.reason))?;
     let program = std::env::current_exe().map_err(DebuggerError::Program)?;
     let launcher = Launcher::new(root.clone(), environment::of_tests(keeps_lang));
     let name = case.name.to_string();
@@ -116,9 +130,15 @@ mod tests {
 
     #[test]
     fn words_are_those_of_a_shell() {
-        assert_eq!(words("gdb -ex 'b main' --args").unwrap(), ["gdb", "-ex", "b main", "--args"]);
+        assert_eq!(
+            words("gdb -ex 'b main' --args").unwrap(),
+            ["gdb", "-ex", "b main", "--args"]
+        );
         let error = words("gdb 'x").unwrap_err();
-        assert_eq!(error.to_string(), "invalid --debugger='gdb 'x': a quotation mark is not closed");
+        assert_eq!(
+            error.to_string(),
+            "invalid --debugger='gdb 'x': a quotation mark is not closed"
+        );
         assert!(matches!(words(" "), Err(DebuggerError::Empty)));
     }
 }

@@ -13,5 +13,8 @@ pub fn cache_directory() -> Option<PathBuf> {
 
 /// Expands `~`, which no shell has seen if the path comes from `runner.toml`.
 pub fn expanded(path: &Path) -> Option<PathBuf> {
-    path.strip_prefix("~").map_or_else(|_| Some(path.into()), |rest| Some(std::env::home_dir()?.join(rest)))
+    path.strip_prefix("~").map_or_else(
+        |_| Some(path.into()),
+        |rest| Some(std::env::home_dir()?.join(rest)),
+    )
 }

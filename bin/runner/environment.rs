@@ -4,7 +4,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 /// The variables whose values are added to those that the tree sets for sanitizers.
-pub const SANITIZER_OPTIONS: [&str; 4] = ["ASAN_OPTIONS", "MSAN_OPTIONS", "TSAN_OPTIONS", "UBSAN_OPTIONS"];
+pub const SANITIZER_OPTIONS: [&str; 4] = [
+    "ASAN_OPTIONS",
+    "MSAN_OPTIONS",
+    "TSAN_OPTIONS",
+    "UBSAN_OPTIONS",
+];
 
 /// The variables by which GoogleTest would list or run fewer tests, or hide what they did. Those of Bazel are among
 /// them: `runner` may itself be a test of Bazel.
@@ -35,7 +40,9 @@ pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
             || name.as_encoded_bytes().starts_with(OF_RUNNER.as_bytes())
             || !keeps_lang && name == "LANG"
     };
-    let mut env: Vec<_> = std::env::vars_os().filter(|(name, _)| !is_removed(name)).collect();
+    let mut env: Vec<_> = std::env::vars_os()
+        .filter(|(name, _)| !is_removed(name))
+        .collect();
     if !keeps_lang {
         env.push(("LANG".into(), "en_US.UTF-8".into()));
     }
@@ -51,8 +58,9 @@ pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
             || ["LANG", "TZ"].contains(&name)
             || names.iter().any(|asked| asked == name)
     };
-    let text =
-        |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
+    let text = |(name, value): (OsString, OsString)| {
+        Some((name.into_string().ok()?, value.into_string().ok()?))
+    };
     let env = of_tests(keeps_lang).into_iter().filter_map(text);
     let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
     if !env.iter().any(|(name, _)| name == "LANG") {
@@ -65,9 +73,11 @@ pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
 /// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
 pub fn of_sandbox(names: &[String], keeps_lang: bool) -> Vec<(OsString, OsString)> {
     let names = [names, &["PATH".into(), "LD_LIBRARY_PATH".into()]].concat();
-    let set =
-        of_peers(&names, keeps_lang).into_iter().filter(|(name, value)| name != "LANG" || !value.is_empty());
-    set.map(|(name, value)| (name.into(), value.into())).collect()
+    let set = of_peers(&names, keeps_lang)
+        .into_iter()
+        .filter(|(name, value)| name != "LANG" || !value.is_empty());
+    set.map(|(name, value)| (name.into(), value.into()))
+        .collect()
 }
 
 /// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
@@ -76,5 +86,7 @@ pub fn library_path(root: &Path) -> Vec<PathBuf> {
     if value.is_empty() {
         return Vec::new();
     }
-    std::env::split_paths(&value).map(|dir| root.join(dir)).collect()
+    std::env::split_paths(&value)
+        .map(|dir| root.join(dir))
+        .collect()
 }

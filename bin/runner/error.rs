@@ -40,7 +40,10 @@ pub enum AppError {
     #[error(transparent)]
     Builds(#[from] BuildsError),
     #[error("cannot test {product}: {source}")]
-    Product { product: String, source: Box<OpenError> },
+    Product {
+        product: String,
+        source: Box<OpenError>,
+    },
     #[error("cannot run these together: {0}")]
     Products(#[from] ProductsError),
     #[error(transparent)]
@@ -63,7 +66,11 @@ pub enum AppError {
     #[error(transparent)]
     Node(#[from] NodeError),
     #[error("invalid shard {run} of {count} ({from})")]
-    Shard { run: String, count: String, from: &'static str },
+    Shard {
+        run: String,
+        count: String,
+        from: &'static str,
+    },
     #[error("{0}")]
     Unmatched(String),
     #[error("{message}")]
@@ -138,7 +145,11 @@ impl AppError {
             Self::Engine(EngineError::Unusable { path, suites, .. }) if is_missing_name(&path) => {
                 let path = shell.unwrap_or_default().into();
                 let reason = "was not found in PATH".into();
-                Self::Engine(EngineError::Unusable { path, reason, suites })
+                Self::Engine(EngineError::Unusable {
+                    path,
+                    reason,
+                    suites,
+                })
             }
             other => other,
         }

@@ -32,8 +32,13 @@ const OF_ONE_REPOSITORY: [&str; 7] = [
 ];
 
 /// The options that keep git from running a repository's commands, apart from its filters.
-const NO_COMMANDS: [&str; 5] =
-    ["--no-optional-locks", "-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null"];
+const NO_COMMANDS: [&str; 5] = [
+    "--no-optional-locks",
+    "-c",
+    "core.fsmonitor=false",
+    "-c",
+    "core.hooksPath=/dev/null",
+];
 /// The time that a command has in the sandbox.
 const SANDBOX_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -67,8 +72,11 @@ impl<'a> Git<'a> {
         if self.root.is_confined() {
             let mut sandbox = SandboxedCommands::new(self.root, self.settings);
             // The tree may be a part of a repository, or a worktree.
-            let above = Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
-            let whole = above.into_iter().chain([session.path(self.root, "--git-common-dir")?]);
+            let above =
+                Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
+            let whole = above
+                .into_iter()
+                .chain([session.path(self.root, "--git-common-dir")?]);
             sandbox.readable = whole.filter(|path| !path.starts_with(self.root)).collect();
             self.root.announce(&sandbox.readable);
             session.sandbox = Some(sandbox);
@@ -80,7 +88,11 @@ impl<'a> Git<'a> {
         }
         let mut changed = session.differing(&top, revision)?;
         // Not in the whole tree: V8 has dozens of submodules, some of them large.
-        if let Some(tests) = tests.canonicalize().ok().filter(|tests| tests.starts_with(&top)) {
+        if let Some(tests) = tests
+            .canonicalize()
+            .ok()
+            .filter(|tests| tests.starts_with(&top))
+        {
             changed.extend(session.differing_in_others(&tests, revision)?);
         }
         Ok(changed)
@@ -96,9 +108,19 @@ impl GitSession {
     /// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
     /// repositories within it, but not of submodules.
     fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
-        let diff = ["diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--ignore-submodules=all"];
-        let tracked =
-            self.run_with(top, &[&diff[..], &[revision, "--"]].concat(), self.without_filters(top)?)?;
+        let diff = [
+            "diff",
+            "--name-only",
+            "--no-renames",
+            "--no-ext-diff",
+            "-z",
+            "--ignore-submodules=all",
+        ];
+        let tracked = self.run_with(
+            top,
+            &[&diff[..], &[revision, "--"]].concat(),
+            self.without_filters(top)?,
+        )?;
         let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
         for path in paths(top, &self.run(top, &UNTRACKED)?) {
             if is_repository(&path) {
@@ -114,23 +136,37 @@ impl GitSession {
     /// Returns the changed files of the submodules and the ignored repositories below `tests`.
     fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
         let mut changed = Vec::new();
-        for entry in self.run(tests, &["ls-tree", "-r", "-d", "-z", revision])?.split(|byte| *byte == 0) {
+        for entry in self
+            .run(tests, &["ls-tree", "-r", "-d", "-z", revision])?
+            .split(|byte| *byte == 0)
+        {
             // `160000 commit ID<tab>PATH`
-            let Some(entry) = entry.strip_prefix(b"160000 commit ") else { continue };
+            let Some(entry) = entry.strip_prefix(b"160000 commit ") else {
+                continue;
+            };
             let mut parts = entry.splitn(2, |byte| *byte == b'\t');
-            let Some((commit, name)) = parts.next().zip(parts.next()) else { continue };
+            let Some((commit, name)) = parts.next().zip(parts.next()) else {
+                continue;
+            };
             let path = tests.join(OsStr::from_bytes(name));
             if !is_repository(&path) {
                 continue;
             }
-            let files = self.differing(&path, &String::from_utf8_lossy(commit)).or_else(|reason| {
-                let shown = path.display();
-                notice!("runner: warning: only uncommitted changes are known of {shown}: {reason}");
-                self.differing(&path, "HEAD")
-            });
+            let files = self
+                .differing(&path, &String::from_utf8_lossy(commit))
+                .or_else(|reason| {
+                    let shown = path.display();
+                    notice!(
+                        "runner: warning: only uncommitted changes are known of {shown}: {reason}"
+                    );
+                    self.differing(&path, "HEAD")
+                });
             changed.extend(files?);
         }
-        let ignored = self.run(tests, &[&UNTRACKED[..], &["--ignored", "--directory"]].concat())?;
+        let ignored = self.run(
+            tests,
+            &[&UNTRACKED[..], &["--ignored", "--directory"]].concat(),
+        )?;
         for path in paths(tests, &ignored).filter(|path| is_repository(path)) {
             changed.extend(self.differing(&path, "HEAD")?);
         }
@@ -140,7 +176,10 @@ impl GitSession {
     /// Returns the variables that switch off the filters of a repository's own configuration. git runs them to compare a
     /// file whose times have changed; without them, such a file may count as changed.
     fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, String> {
-        let listed = self.run(top, &["config", "--list", "--name-only", "--show-scope", "-z"])?;
+        let listed = self.run(
+            top,
+            &["config", "--list", "--name-only", "--show-scope", "-z"],
+        )?;
         let words: Vec<&[u8]> = listed.split(|byte| *byte == 0).collect();
         let mut env = BTreeMap::new();
         let mut count = 0;
@@ -148,7 +187,8 @@ impl GitSession {
             if !pair[1].starts_with(b"filter.") || matches!(pair[0], b"global" | b"system") {
                 continue;
             }
-            let key = std::str::from_utf8(pair[1]).map_err(|_| "git: the name of a filter is not UTF-8")?;
+            let key = std::str::from_utf8(pair[1])
+                .map_err(|_| "git: the name of a filter is not UTF-8")?;
             env.insert(format!("GIT_CONFIG_KEY_{count}"), key.to_owned());
             env.insert(format!("GIT_CONFIG_VALUE_{count}"), String::new());
             count += 1;
@@ -162,7 +202,9 @@ impl GitSession {
     /// Returns the path that an option of `rev-parse` prints.
     fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, String> {
         let line = self.run(dir, &["rev-parse", option])?;
-        let path = dir.join(OsString::from_vec(line.strip_suffix(b"\n").unwrap_or(&line).to_vec()));
+        let path = dir.join(OsString::from_vec(
+            line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
+        ));
         Ok(path.canonicalize().unwrap_or(path))
     }
 
@@ -183,14 +225,25 @@ impl GitSession {
         argv.extend(named_repository(dir).into_iter().flatten());
         argv.extend(NO_COMMANDS.iter().chain(words).map(OsString::from));
         let unset_env = OF_ONE_REPOSITORY.map(String::from).to_vec();
-        let command = ListCommand { argv, env, unset_env, timeout: SANDBOX_TIMEOUT, max_output: 1 << 28 };
+        let command = ListCommand {
+            argv,
+            env,
+            unset_env,
+            timeout: SANDBOX_TIMEOUT,
+            max_output: 1 << 28,
+        };
         let ran = match &self.sandbox {
-            Some(sandbox) => sandbox
-                .run(&command)
-                .map(|it| (it.exit == Exit::Code(0) && !it.too_long, it.stdout, it.stderr)),
+            Some(sandbox) => sandbox.run(&command).map(|it| {
+                (
+                    it.exit == Exit::Code(0) && !it.too_long,
+                    it.stdout,
+                    it.stderr,
+                )
+            }),
             None => run_here(&command).map_err(|error| error.to_string()),
         };
-        let (has_succeeded, stdout, stderr) = ran.map_err(|error| format!("cannot run git: {error}"))?;
+        let (has_succeeded, stdout, stderr) =
+            ran.map_err(|error| format!("cannot run git: {error}"))?;
         if has_succeeded {
             return Ok(stdout);
         }
@@ -206,7 +259,10 @@ fn run_here(command: &ListCommand) -> std::io::Result<(bool, Vec<u8>, Vec<u8>)> 
     for variable in &command.unset_env {
         git.env_remove(variable);
     }
-    let output = git.args(command.argv.iter().skip(1)).envs(&command.env).output()?;
+    let output = git
+        .args(command.argv.iter().skip(1))
+        .envs(&command.env)
+        .output()?;
     Ok((output.status.success(), output.stdout, output.stderr))
 }
 
@@ -216,9 +272,19 @@ fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
     let named = |variable| Path::new(&std::env::var_os(variable)?).canonicalize().ok();
     let repository = named("GIT_DIR")?;
     let top = named("GIT_WORK_TREE")?;
-    let is_its_own =
-        dir.starts_with(&top) && !dir.ancestors().take_while(|part| *part != top).any(is_repository);
-    is_its_own.then(|| ["--git-dir".into(), repository.into(), "--work-tree".into(), top.into()])
+    let is_its_own = dir.starts_with(&top)
+        && !dir
+            .ancestors()
+            .take_while(|part| *part != top)
+            .any(is_repository);
+    is_its_own.then(|| {
+        [
+            "--git-dir".into(),
+            repository.into(),
+            "--work-tree".into(),
+            top.into(),
+        ]
+    })
 }
 
 fn is_repository(path: &Path) -> bool {
@@ -227,7 +293,9 @@ fn is_repository(path: &Path) -> bool {
 
 /// Returns the paths in a list of names that are each ended by a NUL.
 fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 'a {
-    let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
+    let names = names
+        .split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty());
     // The name of a directory ends in a slash.
     names.map(|name| dir.join(OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name))))
 }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use flotilla_actors::Reporter;
 use flotilla_actors::content::engine::with_files_beside;
-use flotilla_actors::history::{BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest};
+use flotilla_actors::history::{
+    BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest,
+};
 use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
@@ -52,7 +54,12 @@ impl History {
         let engine = engine_files(&engines.join(", "), root);
         let store = RecordStore::beside(&path);
         match HistoryWriter::start(path, configuration.clone(), root.to_path_buf(), engine) {
-            Ok(writer) => Some(Self { writer, configuration, repeats: products.repeats(), store }),
+            Ok(writer) => Some(Self {
+                writer,
+                configuration,
+                repeats: products.repeats(),
+                store,
+            }),
             Err(error) => {
                 notice!("runner: no history is kept: cannot start a thread: {error}");
                 None
@@ -89,8 +96,10 @@ impl History {
         rewrites_expected: bool,
     ) -> Box<dyn Reporter> {
         let repeats = self.repeats;
-        let recorder =
-            self.writer.recorder(move |name| repeats.shared_name(name)).rewriting_expected(rewrites_expected);
+        let recorder = self
+            .writer
+            .recorder(move |name| repeats.shared_name(name))
+            .rewriting_expected(rewrites_expected);
         // Of tests that run several times, each has probably run.
         if !keeps_unrun || repeats.is_several() {
             return Box::new(recorder);
@@ -101,7 +110,9 @@ impl History {
             let tree = Arc::clone(&tree);
             let cases = Arc::clone(&cases);
             let end = end.clone();
-            end.summary.is_partial().then(|| Box::new(move || unrun(&tree, &*cases, &end)) as _)
+            end.summary
+                .is_partial()
+                .then(|| Box::new(move || unrun(&tree, &*cases, &end)) as _)
         }))
     }
 
@@ -118,11 +129,24 @@ impl History {
 /// Lists the tests that a run ended too early for, including those that it had not found yet.
 fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
     let start = Instant::now();
-    let listed = end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
+    let listed =
+        end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
     let further = (!end.summary.listing_complete).then(|| cases.entries().skip(listed));
-    let further = further.into_iter().flatten().take_while(|_| start.elapsed() < LISTING_TIMEOUT);
-    let ids = end.not_run.iter().copied().chain(further.map(|entry| entry.id));
-    let test = |id| Some(UnrunTest { id: tree.stable_id(id)?, variation: cases.name(id).variation() });
+    let further = further
+        .into_iter()
+        .flatten()
+        .take_while(|_| start.elapsed() < LISTING_TIMEOUT);
+    let ids = end
+        .not_run
+        .iter()
+        .copied()
+        .chain(further.map(|entry| entry.id));
+    let test = |id| {
+        Some(UnrunTest {
+            id: tree.stable_id(id)?,
+            variation: cases.name(id).variation(),
+        })
+    };
     ids.filter_map(test).collect()
 }
 
@@ -148,7 +172,11 @@ impl LastRun {
     /// The full names (`suite/name`) of all tests, each once.
     pub fn names(&self) -> Vec<String> {
         let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
-        let names: BTreeSet<&str> = self.all().map(|id| Name::of(id).path).chain(unfinished).collect();
+        let names: BTreeSet<&str> = self
+            .all()
+            .map(|id| Name::of(id).path)
+            .chain(unfinished)
+            .collect();
         names.into_iter().map(String::from).collect()
     }
 
@@ -168,7 +196,9 @@ impl LastRun {
 /// # Errors
 /// [`DatabaseError`].
 pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, DatabaseError> {
-    let Some(reader) = HistoryReader::open(path)? else { return Ok(None) };
+    let Some(reader) = HistoryReader::open(path)? else {
+        return Ok(None);
+    };
     let mut any = false;
     let failed = reader.tests(configuration, |test| {
         any = true;
@@ -178,7 +208,11 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     let mut unrun = reader.unrun(configuration)?;
     let known: HashSet<&String> = failed.iter().collect();
     unrun.retain(|id| !known.contains(id));
-    Ok((any || !unrun.is_empty()).then_some(LastRun { failed, unrun, ..LastRun::default() }))
+    Ok((any || !unrun.is_empty()).then_some(LastRun {
+        failed,
+        unrun,
+        ..LastRun::default()
+    }))
 }
 
 /// The full names of the tests that are flaky in this configuration; none if there is no history yet.
@@ -190,10 +224,20 @@ pub fn flaky_names(
     root: &ReadRoot,
     settings: &Settings,
 ) -> Result<Vec<String>, DatabaseError> {
-    let reader = place(descriptions, root).map(|path| HistoryReader::open(&path)).transpose()?.flatten();
-    let Some(reader) = reader else { return Ok(Vec::new()) };
-    let tests = reader.tests(&configuration(descriptions, settings), |test| test.record.is_flaky())?;
-    Ok(tests.iter().map(|test| Name::of(&test.id).path.to_owned()).collect())
+    let reader = place(descriptions, root)
+        .map(|path| HistoryReader::open(&path))
+        .transpose()?
+        .flatten();
+    let Some(reader) = reader else {
+        return Ok(Vec::new());
+    };
+    let tests = reader.tests(&configuration(descriptions, settings), |test| {
+        test.record.is_flaky()
+    })?;
+    Ok(tests
+        .iter()
+        .map(|test| Name::of(&test.id).path.to_owned())
+        .collect())
 }
 
 /// The configurations that have a history in this file.
@@ -209,13 +253,18 @@ pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
 pub fn place(descriptions: &[Description], root: &ReadRoot) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),
-        several => several.first().and_then(|first| first.build_dir.as_deref()).and_then(Path::parent),
+        several => several
+            .first()
+            .and_then(|first| first.build_dir.as_deref())
+            .and_then(Path::parent),
     };
     match build {
         Some(build) => {
             // A command that lists tests may have replaced the build by a link since it was found.
             let real = build.canonicalize().unwrap_or_else(|_| build.to_owned());
-            root.check(&real).is_ok().then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
+            root.check(&real)
+                .is_ok()
+                .then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
         }
         None => {
             let name = root.file_name().unwrap_or_default().to_string_lossy();
@@ -232,7 +281,9 @@ pub fn place(descriptions: &[Description], root: &ReadRoot) -> Option<PathBuf> {
 fn engine_files(engines: &str, root: &Path) -> EngineFiles {
     let mut files = Vec::new();
     for program in programs(engines, root) {
-        let Some(program) = program else { return EngineFiles::default() };
+        let Some(program) = program else {
+            return EngineFiles::default();
+        };
         files.extend(with_files_beside(&program));
     }
     files.sort();
@@ -243,7 +294,11 @@ fn engine_files(engines: &str, root: &Path) -> EngineFiles {
 /// The path of each program in [`Description::engine`]; `None` for one that cannot be found.
 pub fn programs(engines: &str, root: &Path) -> impl Iterator<Item = Option<PathBuf>> {
     engines.split(", ").map(|engine| {
-        let program = if engine == BUILTIN { std::env::current_exe().ok() } else { Some(root.join(engine)) };
+        let program = if engine == BUILTIN {
+            std::env::current_exe().ok()
+        } else {
+            Some(root.join(engine))
+        };
         program.filter(|program| program.is_file())
     })
 }
@@ -253,8 +308,16 @@ pub fn programs(engines: &str, root: &Path) -> impl Iterator<Item = Option<PathB
 /// suites are selected. Only its name counts, not its path, so that trees can share durations through the daemon.
 pub fn configuration(descriptions: &[Description], settings: &Settings) -> String {
     let one = |description: &Description| {
-        let engine = description.main_engine.rsplit('/').next().unwrap_or_default();
-        let detected = description.detected.iter().map(|word| format!(" {word}")).collect::<String>();
+        let engine = description
+            .main_engine
+            .rsplit('/')
+            .next()
+            .unwrap_or_default();
+        let detected = description
+            .detected
+            .iter()
+            .map(|word| format!(" {word}"))
+            .collect::<String>();
         match description.has_product {
             true => format!("{} with {engine}{detected}", description.product()),
             false => format!("{engine}{detected}"),
@@ -270,14 +333,29 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
         (settings.expect_fail, "--expect-fail"),
         (settings.check_deopts, "--check-deopts"),
     ];
-    let switches = switches.into_iter().filter_map(|(on, name)| on.then_some(name.to_owned()));
-    let prefix = settings.command_prefix.iter().filter(|prefix| !prefix.is_empty());
+    let switches = switches
+        .into_iter()
+        .filter_map(|(on, name)| on.then_some(name.to_owned()));
+    let prefix = settings
+        .command_prefix
+        .iter()
+        .filter(|prefix| !prefix.is_empty());
     let prefix = prefix.map(|prefix| format!("--command-prefix={prefix}"));
     let secrets = secrets(settings);
-    let prefix =
-        prefix.chain(settings.special_command.iter().map(|words| format!("--special-command={words}")));
+    let prefix = prefix.chain(
+        settings
+            .special_command
+            .iter()
+            .map(|words| format!("--special-command={words}")),
+    );
     let typed = prefix
-        .chain(settings.extra_flags.iter().chain(&settings.node_args).cloned())
+        .chain(
+            settings
+                .extra_flags
+                .iter()
+                .chain(&settings.node_args)
+                .cloned(),
+        )
         .map(|word| secrets.redact(&word));
     for word in switches.chain(typed) {
         text.push(' ');
@@ -320,12 +398,25 @@ mod tests {
         let one = configuration(&[description("out/x64/d8")], &plain);
         assert_eq!(one, "x64.release with d8 asan");
         assert_eq!(one, configuration(&[description("out.gn/d8")], &plain));
-        let other_tree = Description { has_product: false, ..description("/usr/bin/node") };
+        let other_tree = Description {
+            has_product: false,
+            ..description("/usr/bin/node")
+        };
         assert_eq!(configuration(&[other_tree], &plain), "node asan");
-        let more = Description { engine: "out/x64/d8, out/x64/cctest".into(), ..description("out/x64/d8") };
-        assert_eq!(one, configuration(&[more], &plain), "whichever suites were asked for");
-        let stressed =
-            Settings { gc_stress: true, extra_flags: vec!["--jitless".into()], ..Settings::default() };
+        let more = Description {
+            engine: "out/x64/d8, out/x64/cctest".into(),
+            ..description("out/x64/d8")
+        };
+        assert_eq!(
+            one,
+            configuration(&[more], &plain),
+            "whichever suites were asked for"
+        );
+        let stressed = Settings {
+            gc_stress: true,
+            extra_flags: vec!["--jitless".into()],
+            ..Settings::default()
+        };
         assert_eq!(
             configuration(&[description("qjs")], &stressed),
             "x64.release with qjs asan --gc-stress --jitless"
@@ -335,20 +426,37 @@ mod tests {
     #[test]
     fn an_engine_has_its_programs_and_what_they_load_from_beside_them() {
         let root = tempfile::tempdir().unwrap();
-        for name in ["d8", "results.json", "libv8.so.TOC", "snapshot_blob.bin", "libv8.so", "icudtl.dat"] {
+        for name in [
+            "d8",
+            "results.json",
+            "libv8.so.TOC",
+            "snapshot_blob.bin",
+            "libv8.so",
+            "icudtl.dat",
+        ] {
             std::fs::write(root.path().join(name), "").unwrap();
         }
         let EngineFiles(files) = engine_files("d8", root.path());
-        let names: Vec<&str> = files.iter().map(|file| file.file_name().unwrap().to_str().unwrap()).collect();
+        let names: Vec<&str> = files
+            .iter()
+            .map(|file| file.file_name().unwrap().to_str().unwrap())
+            .collect();
         assert_eq!(names, ["d8", "icudtl.dat", "libv8.so", "snapshot_blob.bin"]);
-        assert_eq!(engine_files("d8, d9", root.path()).0.len(), 0, "one of them is not known");
+        assert_eq!(
+            engine_files("d8, d9", root.path()).0.len(),
+            0,
+            "one of them is not known"
+        );
         assert_ne!(engine_files(BUILTIN, root.path()).0.len(), 0);
     }
 
     #[test]
     fn long_configurations_are_cut_and_stay_different() {
         let with = |flags: String| {
-            let settings = Settings { extra_flags: vec![flags], ..Settings::default() };
+            let settings = Settings {
+                extra_flags: vec![flags],
+                ..Settings::default()
+            };
             configuration(&[description("d8")], &settings)
         };
         let one = with("é".repeat(2000) + "1");
@@ -359,13 +467,30 @@ mod tests {
     #[test]
     fn the_place_is_the_builds_or_one_of_the_users() {
         let root = &ReadRoot::from("/home/me/test262");
-        let built = |dir: &str| Description { build_dir: Some(dir.into()), ..description("d8") };
+        let built = |dir: &str| Description {
+            build_dir: Some(dir.into()),
+            ..description("d8")
+        };
         let build = place(&[built("/v8/out/build")], root).unwrap();
         assert_eq!(build, Path::new("/v8/out/build/.flotilla/history.sqlite"));
-        let both = place(&[built("/v8/out/x64.release"), built("/v8/out/x64.debug")], root).unwrap();
+        let both = place(
+            &[built("/v8/out/x64.release"), built("/v8/out/x64.debug")],
+            root,
+        )
+        .unwrap();
         assert_eq!(both, Path::new("/v8/out/.flotilla/history.sqlite"));
         let own = place(&[description("d8")], root).unwrap();
-        assert!(own.file_name().unwrap().to_str().unwrap().starts_with("test262-"), "{own:?}");
-        assert_ne!(own, place(&[description("d8")], &"/home/you/test262".into()).unwrap());
+        assert!(
+            own.file_name()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .starts_with("test262-"),
+            "{own:?}"
+        );
+        assert_ne!(
+            own,
+            place(&[description("d8")], &"/home/you/test262".into()).unwrap()
+        );
     }
 }

@@ -139,7 +139,14 @@ pub fn command() -> Command {
         })
 }
 
-fn show(HistoryCommand { what, json, n, mut run }: HistoryCommand) -> Result<(), HistoryError> {
+fn show(
+    HistoryCommand {
+        what,
+        json,
+        n,
+        mut run,
+    }: HistoryCommand,
+) -> Result<(), HistoryError> {
     if run.choosing.narrows() {
         return Err(HistoryError::Narrowed);
     }
@@ -149,18 +156,28 @@ fn show(HistoryCommand { what, json, n, mut run }: HistoryCommand) -> Result<(),
     let settings = app::settings(&mut run, &root)?;
     let root = opening::tree_root(&root, &run, &settings)?;
     // Opened without tests: the requested ones may no longer be in the tree.
-    let options =
-        Options { build_with: run.made.variables(), ..opening::options(&root, &settings, Vec::new()) };
-    let choices = run.builds.choose(&settings, &root).map_err(AppError::from)?;
+    let options = Options {
+        build_with: run.made.variables(),
+        ..opening::options(&root, &settings, Vec::new())
+    };
+    let choices = run
+        .builds
+        .choose(&settings, &root)
+        .map_err(AppError::from)?;
     let descriptions = opening::describe(&choices, &options)?;
     let file = history::place(&descriptions, &root);
     let file = file.ok_or_else(|| HistoryError::None("this machine".into()))?;
-    let reader = HistoryReader::open(&file)?.ok_or_else(|| HistoryError::None(file.display().to_string()))?;
+    let reader = HistoryReader::open(&file)?
+        .ok_or_else(|| HistoryError::None(file.display().to_string()))?;
     let mut known = reader.configurations()?;
     if chooses {
         let wanted = history::configuration(&descriptions, &settings);
         if !known.contains(&wanted) {
-            let known = if known.is_empty() { "none".into() } else { known.join("; ") };
+            let known = if known.is_empty() {
+                "none".into()
+            } else {
+                known.join("; ")
+            };
             return Err(HistoryError::Configuration { wanted, known });
         }
         known.retain(|name| *name == wanted);
@@ -182,25 +199,61 @@ fn show(HistoryCommand { what, json, n, mut run }: HistoryCommand) -> Result<(),
         })?;
         all.push((configuration, sorted(what, kept)));
     }
-    let mut unknown: Vec<&str> = wanted.typed().into_iter().filter(|text| !matched.contains(*text)).collect();
+    let mut unknown: Vec<&str> = wanted
+        .typed()
+        .into_iter()
+        .filter(|text| !matched.contains(*text))
+        .collect();
     printed_names.retain_unmatched(&mut unknown, |text| text);
     if !unknown.is_empty() {
         return Err(HistoryError::NoTests(unknown.join(", ")));
     }
-    let text = if json { as_json(&all, n) } else { as_text(what, &all, n) };
-    io::stdout().lock().write_all(for_stdout(&text).as_bytes())?;
+    let text = if json {
+        as_json(&all, n)
+    } else {
+        as_text(what, &all, n)
+    };
+    io::stdout()
+        .lock()
+        .write_all(for_stdout(&text).as_bytes())?;
     Ok(())
 }
 
 /// Whether the command line chooses a configuration.
 fn chooses(cli: &Cli) -> bool {
-    let Settings { arch, mode, shell, isolates, gc_stress, no_harness, command_prefix, extra_flags, .. } =
-        &cli.settings;
-    let any = [arch, mode, shell, command_prefix].into_iter().any(Option::is_some);
-    let Settings { worker, expect_fail, check_deopts, node_args, special_command, .. } = &cli.settings;
-    let of_node =
-        *worker || *expect_fail || *check_deopts || !node_args.is_empty() || special_command.is_some();
-    any || cli.builds.any() || *isolates || *gc_stress || *no_harness || !extra_flags.is_empty() || of_node
+    let Settings {
+        arch,
+        mode,
+        shell,
+        isolates,
+        gc_stress,
+        no_harness,
+        command_prefix,
+        extra_flags,
+        ..
+    } = &cli.settings;
+    let any = [arch, mode, shell, command_prefix]
+        .into_iter()
+        .any(Option::is_some);
+    let Settings {
+        worker,
+        expect_fail,
+        check_deopts,
+        node_args,
+        special_command,
+        ..
+    } = &cli.settings;
+    let of_node = *worker
+        || *expect_fail
+        || *check_deopts
+        || !node_args.is_empty()
+        || special_command.is_some();
+    any || cli.builds.any()
+        || *isolates
+        || *gc_stress
+        || *no_harness
+        || !extra_flags.is_empty()
+        || of_node
 }
 
 /// Whether a list of this kind has this record.
@@ -215,13 +268,17 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
 /// The outcome before the last change; `None` if there was no change. Older versions of this program took a new
 /// expectation for one.
 fn changed_from(record: &Record) -> Option<Outcome> {
-    let from = record.changed_from.or(record.previous.map(|previous| previous.outcome));
+    let from = record
+        .changed_from
+        .or(record.previous.map(|previous| previous.outcome));
     from.filter(|from| record.last_change > 0 && *from != record.last.outcome)
 }
 
 /// The part of a test's printed name in brackets.
 fn variation(test: &KeptTest) -> String {
-    test.variation.clone().unwrap_or_else(|| Name::of(&test.id).variation())
+    test.variation
+        .clone()
+        .unwrap_or_else(|| Name::of(&test.id).variation())
 }
 
 /// Sorts the tests as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
@@ -236,9 +293,11 @@ fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
         let a = &a.record;
         let b = &b.record;
         match what {
-            HistoryView::Slowest => {
-                b.mean.millis().unwrap_or_default().total_cmp(&a.mean.millis().unwrap_or_default())
-            }
+            HistoryView::Slowest => b
+                .mean
+                .millis()
+                .unwrap_or_default()
+                .total_cmp(&a.mean.millis().unwrap_or_default()),
             HistoryView::Flaky => (b.last_flaky_at(), b.flaky + b.unexplained)
                 .cmp(&(a.last_flaky_at(), a.flaky + a.unexplained)),
             HistoryView::Changed => b.last_change.cmp(&a.last_change),
@@ -262,7 +321,10 @@ fn as_text(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> Stri
             text.push_str(&format!("  {}\n", line(what, one)));
         }
         if kept.len() > limit(n) {
-            text.push_str(&format!("  ... and {} more (-n 0: all)\n", kept.len() - limit(n)));
+            text.push_str(&format!(
+                "  ... and {} more (-n 0: all)\n",
+                kept.len() - limit(n)
+            ));
         }
     }
     text
@@ -278,17 +340,31 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
         none if none.is_empty() => typed(Name::of(&test.id).path).into_owned(),
         variation => format!("{} ({variation})", typed(Name::of(&test.id).path)),
     };
-    let unexpected = if record.last.as_expected { "" } else { ", unexpected" };
-    let runs = if record.runs == 1 { "1 run".to_owned() } else { format!("{} runs", record.runs) };
+    let unexpected = if record.last.as_expected {
+        ""
+    } else {
+        ", unexpected"
+    };
+    let runs = if record.runs == 1 {
+        "1 run".to_owned()
+    } else {
+        format!("{} runs", record.runs)
+    };
     match what {
         HistoryView::Slowest => {
             let seconds = record.mean.millis().unwrap_or_default() / 1000.0;
-            format!("{seconds:9.3} s  {name}: {}{unexpected} ({runs})", record.last.outcome)
+            format!(
+                "{seconds:9.3} s  {name}: {}{unexpected} ({runs})",
+                record.last.outcome
+            )
         }
         HistoryView::Flaky => {
             let mut reasons = Vec::new();
             if record.flaky > 0 {
-                reasons.push(format!("failed, then passed in the same run {}", times(record.flaky)));
+                reasons.push(format!(
+                    "failed, then passed in the same run {}",
+                    times(record.flaky)
+                ));
             }
             if record.unexplained > 0 {
                 reasons.push(format!(
@@ -298,11 +374,18 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
             }
             let reasons = reasons.join(", ");
             let failed = record.unexpected;
-            format!("{}  {name}: {reasons}; {runs}, {failed} unexpected", local(record.last_flaky_at()))
+            format!(
+                "{}  {name}: {reasons}; {runs}, {failed} unexpected",
+                local(record.last_flaky_at())
+            )
         }
         HistoryView::Changed => {
             let from = changed_from(record).map_or("?", Outcome::as_str);
-            format!("{}  {name}: {from} -> {}{unexpected}", local(record.last_change), record.last.outcome)
+            format!(
+                "{}  {name}: {from} -> {}{unexpected}",
+                local(record.last_change),
+                record.last.outcome
+            )
         }
     }
 }
@@ -321,7 +404,11 @@ fn time(seconds: u64) -> Option<DateTime<Utc>> {
 
 /// The time in the local time zone.
 fn local(seconds: u64) -> String {
-    let time = time(seconds).map(|time| time.with_timezone(&Local).format("%Y-%m-%d %H:%M:%S").to_string());
+    let time = time(seconds).map(|time| {
+        time.with_timezone(&Local)
+            .format("%Y-%m-%d %H:%M:%S")
+            .to_string()
+    });
     time.unwrap_or_else(|| "?".to_owned())
 }
 
@@ -398,9 +485,18 @@ mod tests {
     fn names_are_read_from_identities() {
         let shown = |id: &str| (Name::of(id).path.to_owned(), Name::of(id).variation());
         let names = |path: &str, variation: &str| (path.to_owned(), variation.to_owned());
-        assert_eq!(shown("mjsunit/a.b.VariantProc-stress-0"), names("mjsunit/a.b", "stress"));
-        assert_eq!(shown("test262/a.VariantProc-default-strict-12"), names("test262/a", "default, strict"));
-        assert_eq!(shown("s/a.VariantProc-default-1.no-timeout-no_timeout"), names("s/a", "default"));
+        assert_eq!(
+            shown("mjsunit/a.b.VariantProc-stress-0"),
+            names("mjsunit/a.b", "stress")
+        );
+        assert_eq!(
+            shown("test262/a.VariantProc-default-strict-12"),
+            names("test262/a", "default, strict")
+        );
+        assert_eq!(
+            shown("s/a.VariantProc-default-1.no-timeout-no_timeout"),
+            names("s/a", "default")
+        );
         assert_eq!(shown("anything"), names("anything", ""));
         let twice = "s/a.VariantProc-b.VariantProc-default-0";
         assert_eq!(shown(twice), names("s/a.VariantProc-b", "default"));

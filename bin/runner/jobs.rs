@@ -48,8 +48,10 @@ fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
     if affordable >= jobs.get() {
         return Ok(jobs);
     }
-    let fewer =
-        NonZeroUsize::new(affordable).ok_or(TooFewDescriptors { limit: available, needed: fixed + a_job })?;
+    let fewer = NonZeroUsize::new(affordable).ok_or(TooFewDescriptors {
+        limit: available,
+        needed: fixed + a_job,
+    })?;
     notice!(
         "runner: warning: the limit of {available} open files (ulimit -n) is too low for {jobs} parallel \
          tests: running {fewer}"
@@ -65,7 +67,9 @@ pub fn affordable_peers(jobs: usize, peers: usize) -> usize {
     const FREE_PEERS: u64 = 8;
     let taken = descriptors_for(jobs) - FREE_PEERS * PER_PEER;
     let available = allow_descriptors(taken.saturating_add(PER_PEER * peers as u64));
-    let affordable = (available.saturating_sub(taken) / PER_PEER).max(1).min(peers as u64) as usize;
+    let affordable = (available.saturating_sub(taken) / PER_PEER)
+        .max(1)
+        .min(peers as u64) as usize;
     if affordable < peers {
         notice!(
             "runner: warning: the limit of {available} open files (ulimit -n) is too low for {peers} peers: \

@@ -34,7 +34,9 @@ pub fn test_root(root: &Path, settings: &Settings) -> PathBuf {
 
 /// The data that the selected suites lack.
 pub fn lacking_data(tree: &Products, root: &ReadRoot, settings: &Settings) -> Vec<data::Lacking> {
-    data::missing(root, &test_root(root, settings), |suite| tree.may_lack_data(suite))
+    data::missing(root, &test_root(root, settings), |suite| {
+        tree.may_lack_data(suite)
+    })
 }
 
 /// Warns of suites that lack data: they have fewer tests, or none.
@@ -72,7 +74,10 @@ pub fn before_run(tree: &Products, selectors: &[OsString]) {
     }
     let missing = tree.missing();
     if are_for_any_suite(selectors) && !missing.is_empty() {
-        let suites: BTreeSet<&str> = missing.iter().map(|missing| missing.suite.as_str()).collect();
+        let suites: BTreeSet<&str> = missing
+            .iter()
+            .map(|missing| missing.suite.as_str())
+            .collect();
         let suites = Vec::from_iter(suites).join(", ");
         notice!("runner: skipped, because their programs are not built: {suites}");
         return;
@@ -89,7 +94,11 @@ const MAX_SKIPPED: usize = 10;
 pub fn skipped_by_name(tree: &Products) {
     let skipped = tree.skipped_by_name();
     for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_SKIPPED) {
-        let lifted = if skip.is_lifted_by_option() { "; --run-skipped runs it" } else { "" };
+        let lifted = if skip.is_lifted_by_option() {
+            "; --run-skipped runs it"
+        } else {
+            ""
+        };
         notice!("runner: skipped: {}: {skip}{lifted}", name.path());
     }
     if skipped.len() > MAX_SKIPPED {
@@ -104,20 +113,31 @@ pub const REFUSED: u8 = 5;
 /// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
 /// programs that are not built and suites that are not supported.
 pub fn omissions(tree: &Products, settings: &Settings) -> Vec<Omission> {
-    let refused = |reason: &String| Omission { reason: reason.clone(), exit_code: REFUSED };
+    let refused = |reason: &String| Omission {
+        reason: reason.clone(),
+        exit_code: REFUSED,
+    };
     let mut omissions = Vec::from_iter(tree.refused().iter().map(refused));
     if settings.missing == Some(OnMissing::Skip) {
         return omissions;
     }
-    let unbuilt: BTreeSet<String> = tree.missing().into_iter().map(|missing| missing.suite).collect();
+    let unbuilt: BTreeSet<String> = tree
+        .missing()
+        .into_iter()
+        .map(|missing| missing.suite)
+        .collect();
     let unsupported = BTreeSet::from_iter(tree.unsupported());
-    for (what, suites) in
-        [("suites whose programs are not built", unbuilt), ("unsupported suites", unsupported)]
-    {
+    for (what, suites) in [
+        ("suites whose programs are not built", unbuilt),
+        ("unsupported suites", unsupported),
+    ] {
         if !suites.is_empty() {
             let suites = Vec::from_iter(suites).join(", ");
             let reason = format!("{what}: {suites} (to ignore this: --missing=skip)");
-            omissions.push(Omission { reason, exit_code: 1 });
+            omissions.push(Omission {
+                reason,
+                exit_code: 1,
+            });
         }
     }
     omissions
@@ -142,7 +162,11 @@ impl Reporter for LeftOut {
 fn report(tree: &Products, coverage_dir: Option<&Path>) {
     not_understood(tree.not_understood());
     for (reason, tests) in tree.withheld_by_host() {
-        let tests = if tests == 1 { "1 test".to_owned() } else { format!("{tests} tests") };
+        let tests = if tests == 1 {
+            "1 test".to_owned()
+        } else {
+            format!("{tests} tests")
+        };
         notice!("runner: skipped: {tests}: {reason}");
     }
     if let Some(dir) = coverage_dir {
@@ -161,7 +185,9 @@ pub fn not_understood(parts: usize) {
     let message = match parts {
         0 => None,
         1 => Some("1 part of this tree was not understood: see the warning.".to_owned()),
-        many => Some(format!("{many} parts of this tree were not understood: see the warnings.")),
+        many => Some(format!(
+            "{many} parts of this tree were not understood: see the warnings."
+        )),
     };
     if let Some(message) = message {
         Console::monochrome().line(&message);
@@ -171,6 +197,9 @@ pub fn not_understood(parts: usize) {
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`
 pub fn no_test(unmatched: &Unmatched) -> String {
     let Unmatched { selector, nearest } = unmatched;
-    let hint = nearest.as_ref().map(|nearest| format!("; did you mean '{nearest}'?")).unwrap_or_default();
+    let hint = nearest
+        .as_ref()
+        .map(|nearest| format!("; did you mean '{nearest}'?"))
+        .unwrap_or_default();
     format!("no test matches '{selector}'{hint}")
 }

@@ -117,21 +117,45 @@ impl Legacy {
     /// One line for each option that was given, with what to write instead.
     pub fn notes(&self, num_fuzzer: bool) -> Vec<String> {
         let notes = [
-            (self.no_stress, "--no-stress: use --variants=default,nocrankshaft"),
+            (
+                self.no_stress,
+                "--no-stress: use --variants=default,nocrankshaft",
+            ),
             (self.stress_only, "--stress-only: use --variants=stress"),
-            (self.ignition, "--ignition has no effect: use --variants=ignition"),
-            (self.ignition_turbofan, "--ignition-turbofan has no effect: use --variants=ignition_turbofan"),
+            (
+                self.ignition,
+                "--ignition has no effect: use --variants=ignition",
+            ),
+            (
+                self.ignition_turbofan,
+                "--ignition-turbofan has no effect: use --variants=ignition_turbofan",
+            ),
             (
                 self.enable_inspector,
                 "--enable-inspector has no effect: the suite inspector runs if the build has its shell",
             ),
-            (self.no_presubmit, "--no-presubmit has no effect: this runner has no presubmit checks"),
-            (self.swarming, "--swarming has no effect: -v prints each command"),
-            (self.infra_staging, "--infra-staging has no effect: there is only one runner"),
-            (self.no_infra_staging, "--no-infra-staging has no effect: there is only one runner"),
+            (
+                self.no_presubmit,
+                "--no-presubmit has no effect: this runner has no presubmit checks",
+            ),
+            (
+                self.swarming,
+                "--swarming has no effect: -v prints each command",
+            ),
+            (
+                self.infra_staging,
+                "--infra-staging has no effect: there is only one runner",
+            ),
+            (
+                self.no_infra_staging,
+                "--no-infra-staging has no effect: there is only one runner",
+            ),
             (self.mastername.is_some(), "--mastername has no effect"),
             (self.buildername.is_some(), "--buildername has no effect"),
-            (self.device.is_some(), "--device has no effect: tests run on this machine and its peers"),
+            (
+                self.device.is_some(),
+                "--device has no effect: tests run on this machine and its peers",
+            ),
             (
                 self.tests_count.is_some() || self.fuzzer.is_given(),
                 match num_fuzzer {
@@ -145,7 +169,11 @@ impl Legacy {
                 },
             ),
         ];
-        notes.into_iter().filter(|(given, _)| *given).map(|(_, note)| note.to_owned()).collect()
+        notes
+            .into_iter()
+            .filter(|(given, _)| *given)
+            .map(|(_, note)| note.to_owned())
+            .collect()
     }
 }
 

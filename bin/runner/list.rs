@@ -69,7 +69,11 @@ impl<'a> NodeDetails<'a> {
             serial: case.serial,
             flaky: case.marked_flaky.is_some(),
             unset_env: &case.unset_env,
-            supplied_env: process.supplied.iter().map(|(name, _)| name.as_str()).collect(),
+            supplied_env: process
+                .supplied
+                .iter()
+                .map(|(name, _)| name.as_str())
+                .collect(),
             input: process.input().map(Arg::relative),
             address_space: process.address_space,
             no_core: process.no_core,
@@ -93,33 +97,58 @@ struct Judged<'a> {
 
 impl<'a> Judged<'a> {
     fn of(judge: &'a Judge) -> Self {
-        let plain = |kind| Self { kind, ..Self::default() };
+        let plain = |kind| Self {
+            kind,
+            ..Self::default()
+        };
         match judge {
             Judge::ExitCode | Judge::ExitCodes(_) => plain("exit code"),
-            Judge::Template { fails, .. } => Self { fails: Some(*fails), ..plain("template") },
+            Judge::Template { fails, .. } => Self {
+                fails: Some(*fails),
+                ..plain("template")
+            },
             Judge::Lines { .. } => plain("lines"),
-            Judge::FileCheck { fails, .. } => Self { fails: *fails, ..plain("filecheck") },
-            Judge::Exception { expected, negative, must_complete } => Self {
+            Judge::FileCheck { fails, .. } => Self {
+                fails: *fails,
+                ..plain("filecheck")
+            },
+            Judge::Exception {
+                expected,
+                negative,
+                must_complete,
+            } => Self {
                 exception: expected.as_deref(),
                 negative: Some(*negative),
                 r#async: Some(*must_complete),
                 ..plain("exception")
             },
-            Judge::Phrases { negative, .. } => Self { negative: Some(*negative), ..plain("phrases") },
+            Judge::Phrases { negative, .. } => Self {
+                negative: Some(*negative),
+                ..plain("phrases")
+            },
             Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),
             // This is what V8's runner has for its unit tests.
             Judge::Checks(checks) if checks.google_test.is_some() => plain("exit code"),
             Judge::Checks(_) => plain("checks"),
-            Judge::Test262 { negative, asynchronous, .. } => Self {
+            Judge::Test262 {
+                negative,
+                asynchronous,
+                ..
+            } => Self {
                 exception: negative.as_ref().map(|negative| negative.kind.as_str()),
                 r#async: Some(*asynchronous),
                 ..plain("test262")
             },
-            Judge::Node(NodeJudge { negative, template, .. }) => {
-                let kind = template
-                    .as_ref()
-                    .map_or("exit code", |it| if it.terminal { "terminal" } else { "template" });
-                Self { negative: Some(*negative), ..plain(kind) }
+            Judge::Node(NodeJudge {
+                negative, template, ..
+            }) => {
+                let kind = template.as_ref().map_or("exit code", |it| {
+                    if it.terminal { "terminal" } else { "template" }
+                });
+                Self {
+                    negative: Some(*negative),
+                    ..plain(kind)
+                }
             }
             Judge::Allocations { .. } => plain("allocations"),
         }
@@ -159,11 +188,17 @@ pub struct Selected<'a> {
 pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let wanted = |listed: &Listed| {
-        let name = selected.names.any().then(|| tree.name_of(listed.id)).flatten();
+        let name = selected
+            .names
+            .any()
+            .then(|| tree.name_of(listed.id))
+            .flatten();
         if name.is_some_and(|name| !selected.names.allow(&name.path(), &name.variation())) {
             return false;
         }
-        let Some(keys) = selected.keys else { return true };
+        let Some(keys) = selected.keys else {
+            return true;
+        };
         let id = match tree.listed_case(listed.id) {
             Ok(case) => case.id,
             Err(unrunnable) => unrunnable.id,
@@ -192,19 +227,30 @@ fn ahead(
         let list = move || {
             let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
             // This fails only after `print` has.
-            let _ = all.take_while(|batch| !batch.is_empty()).try_for_each(|batch| batches.send(batch));
+            let _ = all
+                .take_while(|batch| !batch.is_empty())
+                .try_for_each(|batch| batches.send(batch));
         };
-        thread::Builder::new().name("lister".into()).spawn_scoped(scope, list)?;
+        thread::Builder::new()
+            .name("lister".into())
+            .spawn_scoped(scope, list)?;
         listed.into_iter().flatten().try_for_each(print)
     })
 }
 
 /// Prints the name of a test. `line` is kept for its allocation.
-fn text(tree: &Products, listed: &Listed, line: &mut String, out: &mut impl Write) -> io::Result<()> {
+fn text(
+    tree: &Products,
+    listed: &Listed,
+    line: &mut String,
+    out: &mut impl Write,
+) -> io::Result<()> {
     if listed.skipped.is_some() {
         return Ok(());
     }
-    let Some(name) = tree.name_of(listed.id) else { return Ok(()) };
+    let Some(name) = tree.name_of(listed.id) else {
+        return Ok(());
+    };
     line.clear();
     write!(line, "{name}").map_err(io::Error::other)?;
     out.write_all(for_stdout(line).as_bytes())?;
@@ -215,7 +261,13 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
     let none = BTreeMap::new();
     let skipped = match &listed.skipped {
         None => Skipped::No(false),
-        Some(Skip { rule, condition, place, reason, .. }) => Skipped::By {
+        Some(Skip {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        }) => Skipped::By {
             rule,
             condition,
             file: place.as_ref().map(|(file, _)| file.as_path()),
@@ -224,12 +276,21 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
         },
     };
     match tree.listed_case(listed.id) {
-        Ok(case) => write(&ListedTest { skipped, heavy: listed.heavy, ..line(&case) }, out),
+        Ok(case) => write(
+            &ListedTest {
+                skipped,
+                heavy: listed.heavy,
+                ..line(&case)
+            },
+            out,
+        ),
         Err(unrunnable) => write(
             &ListedTest {
                 suite: &unrunnable.name.suite,
                 name: &unrunnable.name.name,
-                variant: Some(&unrunnable.name.variant).filter(|v| !v.is_empty()).map(String::as_str),
+                variant: Some(&unrunnable.name.variant)
+                    .filter(|v| !v.is_empty())
+                    .map(String::as_str),
                 argv: Vec::new(),
                 env: &none,
                 timeout: 0.0,
@@ -259,10 +320,18 @@ fn line(case: &TestCase) -> ListedTest<'_> {
         argv: case.relative_words().collect(),
         env: &case.env,
         timeout: case.timeout.as_secs_f64(),
-        expected: case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect(),
+        expected: case
+            .expectation
+            .outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect(),
         slow: case.slow,
         heavy: false,
-        of_node: case.process.as_deref().map(|process| NodeDetails::of(case, process)),
+        of_node: case
+            .process
+            .as_deref()
+            .map(|process| NodeDetails::of(case, process)),
         skipped: Skipped::No(false),
         id: &case.id,
         judge: Some(Judged::of(&case.judge)),
@@ -291,10 +360,16 @@ pub fn overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
     }
     let text = match format {
         ListFormat::Json => {
-            let overview = Overview { report: header.forecast, unused_rules: &header.unused_rules };
+            let overview = Overview {
+                report: header.forecast,
+                unused_rules: &header.unused_rules,
+            };
             serde_json::to_string(&overview)? + "\n"
         }
-        ListFormat::Text => report::overview(header).into_iter().map(|line| line + "\n").collect(),
+        ListFormat::Text => report::overview(header)
+            .into_iter()
+            .map(|line| line + "\n")
+            .collect(),
     };
     io::stdout().lock().write_all(text.as_bytes())
 }

@@ -18,7 +18,10 @@ impl ListRunner for ListCommands {
     fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
         let shown = || untrusted_text(shell_words::words(&command.argv), LONG);
         if self.refused {
-            return Err(format!("--untrusted-tree refuses to run {}; --sandbox would confine it", shown()));
+            return Err(format!(
+                "--untrusted-tree refuses to run {}; --sandbox would confine it",
+                shown()
+            ));
         }
         if self.announced {
             notice!("runner: running a command to list tests: {}", shown());

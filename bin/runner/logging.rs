@@ -9,7 +9,9 @@ pub fn start() {
         None => LevelFilter::Warn,
         Some(Ok(level)) => level,
         Some(Err(_)) => {
-            notice!("runner: warning: invalid FLOTILLA_LOG: expected off, error, warn, info, debug or trace");
+            notice!(
+                "runner: warning: invalid FLOTILLA_LOG: expected off, error, warn, info, debug or trace"
+            );
             LevelFilter::Warn
         }
     };

@@ -46,8 +46,12 @@ fn parse() -> Result<Cli, clap::Error> {
     let mut command = Cli::command();
     let words = command_line();
     let mut matches = command.try_get_matches_from_mut(&words)?;
-    let rerun = words.into_iter().next().map(|program| rerun::command(program, &command, &matches));
-    let cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    let rerun = words
+        .into_iter()
+        .next()
+        .map(|program| rerun::command(program, &command, &matches));
+    let cli =
+        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     Ok(Cli { rerun, ..cli })
 }
 

@@ -75,7 +75,10 @@ pub struct NoPeers {
 
 impl NoPeers {
     fn new(reason: impl Into<String>, is_expected: bool) -> Self {
-        Self { reason: reason.into(), is_expected }
+        Self {
+            reason: reason.into(),
+            is_expected,
+        }
     }
 }
 
@@ -109,8 +112,10 @@ impl Network {
         let mut network = Self::default();
         match network.find_peers(&request).await {
             Ok(_) if request.writes_expected => {
-                network.why_not =
-                    Some(NoPeers::new("expected files are updated from the output on this machine", false));
+                network.why_not = Some(NoPeers::new(
+                    "expected files are updated from the output on this machine",
+                    false,
+                ));
             }
             Ok(peers) => network.peers = Some(peers),
             Err(why) => network.why_not = Some(why),
@@ -125,7 +130,9 @@ impl Network {
 
     /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
     pub fn permits(&self, max_heavy: usize) -> Option<Arc<Permits>> {
-        self.daemon.as_ref().map(|(daemon, _)| daemon.permits(max_heavy))
+        self.daemon
+            .as_ref()
+            .map(|(daemon, _)| daemon.permits(max_heavy))
     }
 
     /// Returns the reporter that tells the local daemon how far the run is, if it answers.
@@ -136,7 +143,9 @@ impl Network {
 
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.
     pub async fn learn(&self, known: &DurationEstimates, configuration: &str) {
-        let Some((daemon, _)) = &self.daemon else { return };
+        let Some((daemon, _)) = &self.daemon else {
+            return;
+        };
         if !known.wait(Duration::ZERO) || !known.lacks_all() {
             return;
         }
@@ -151,7 +160,9 @@ impl Network {
     pub async fn close(self, took: Option<(String, Vec<TestDuration>)>) {
         // The run's own copies of the session are already dropped.
         drop(self.peers);
-        let Some((daemon, closed)) = self.daemon else { return };
+        let Some((daemon, closed)) = self.daemon else {
+            return;
+        };
         if let Some((configuration, tests)) = took {
             daemon.inform_durations(&configuration, &tests);
         }
@@ -169,19 +180,27 @@ impl Network {
             Ok(found) => found,
             Err(why) if has_others => {
                 self.why_no_daemons = Some(why);
-                let cache =
-                    cache_directory().unwrap_or_else(|| request.root.join(".flotilla")).join("inputs");
+                let cache = cache_directory()
+                    .unwrap_or_else(|| request.root.join(".flotilla"))
+                    .join("inputs");
                 // If this fails, so does saving the cache, which says why.
                 let _ = cache.parent().map(flotilla_roots::create_dirs);
                 let identity = Arc::new(Identity::anonymous());
                 (
-                    Found { targets: Vec::new(), trusted: Vec::new(), others_join: false, identity, cache },
+                    Found {
+                        targets: Vec::new(),
+                        trusted: Vec::new(),
+                        others_join: false,
+                        identity,
+                        cache,
+                    },
                     false,
                 )
             }
             Err(why) => return Err(why),
         };
-        self.options(request, found).map_err(|why| NoPeers::new(why, is_expected && !has_others))
+        self.options(request, found)
+            .map_err(|why| NoPeers::new(why, is_expected && !has_others))
     }
 
     /// Finds the peers that have daemons. Also returns whether the user does not count on them.
@@ -191,20 +210,29 @@ impl Network {
         has_others: bool,
     ) -> Result<(Found, bool), NoPeers> {
         let settings = request.settings;
-        let asked_for = settings.network || !settings.peer.is_empty() || request.jobs == 0 && !has_others;
+        let asked_for =
+            settings.network || !settings.peer.is_empty() || request.jobs == 0 && !has_others;
         let named = request.home.is_some();
         let Some(home) = Home::find(request.home.clone()) else {
             return Err(NoPeers::new("no home directory found", !asked_for));
         };
         if !home.key_file().exists() {
             // Without an identity there are no peers. An error only if the user asked for peers or named a home.
-            let hint = format!("no identity in {}: create one with `peerd setup`", home.path().display());
+            let hint = format!(
+                "no identity in {}: create one with `peerd setup`",
+                home.path().display()
+            );
             return Err(NoPeers::new(hint, !asked_for && !named));
         }
         let identity = Arc::new(home.identity().map_err(|error| error.to_string())?);
-        let found = self.usable_peers(request, &home, identity, asked_for).await?;
+        let found = self
+            .usable_peers(request, &home, identity, asked_for)
+            .await?;
         if !asked_for && !cfg!(target_os = "linux") {
-            return Err(NoPeers::new("on this system, peers are used only with --network", true));
+            return Err(NoPeers::new(
+                "on this system, peers are used only with --network",
+                true,
+            ));
         }
         let is_expected = found.targets.is_empty() && !asked_for;
         Ok((found, is_expected))
@@ -219,9 +247,16 @@ impl Network {
         asked_for: bool,
     ) -> Result<Found, NoPeers> {
         let named = &request.settings.peer;
-        let is_needed = named.is_empty() && (asked_for || request.settings.network_min_seconds == Some(0));
-        let patience = if is_needed { NEEDED_DAEMON_TIMEOUT } else { DAEMON_TIMEOUT };
-        let asked = self.ask_daemon(home, &identity, request.jobs, patience).await;
+        let is_needed =
+            named.is_empty() && (asked_for || request.settings.network_min_seconds == Some(0));
+        let patience = if is_needed {
+            NEEDED_DAEMON_TIMEOUT
+        } else {
+            DAEMON_TIMEOUT
+        };
+        let asked = self
+            .ask_daemon(home, &identity, request.jobs, patience)
+            .await;
         let cache = home.path().join("data/inputs");
         if !named.is_empty() {
             // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
@@ -232,33 +267,58 @@ impl Network {
             for peer in named {
                 targets.push(named_peer(peer).await?);
             }
-            return Ok(Found { targets, trusted: trusted(home)?, others_join: false, identity, cache });
+            return Ok(Found {
+                targets,
+                trusted: trusted(home)?,
+                others_join: false,
+                identity,
+                cache,
+            });
         }
         let peers = match asked {
             Ok(peers) => peers,
-            Err(DaemonUnavailable { not_running, reason }) => {
+            Err(DaemonUnavailable {
+                not_running,
+                reason,
+            }) => {
                 return Err(NoPeers::new(reason, not_running && !asked_for));
             }
         };
         let names = PeerNames::of(&peers);
         self.unusable = obstacles(&peers, &names);
-        let targets: Vec<Target> =
-            in_dialling_order(&peers).filter_map(|peer| Target::reported(peer, &names)).collect();
+        let targets: Vec<Target> = in_dialling_order(&peers)
+            .filter_map(|peer| Target::reported(peer, &names))
+            .collect();
         let reasons: Vec<String> = peers
             .iter()
             .filter_map(|peer| Some(format!("{}: {}", names.name(peer), unusable(peer)?)))
             .collect();
-        let reasons = if reasons.is_empty() { String::new() } else { format!(": {}", reasons.join("; ")) };
+        let reasons = if reasons.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", reasons.join("; "))
+        };
         // A trusted peer that is away now may be back soon.
         let others_join = request.jobs > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
-            return Err(NoPeers::new(format!("no usable peers{reasons}"), !asked_for));
+            return Err(NoPeers::new(
+                format!("no usable peers{reasons}"),
+                !asked_for,
+            ));
         }
         // Nobody expects help from peers that are switched off.
         if targets.is_empty() && (asked_for || !reasons.is_empty()) {
-            notice!("runner: no usable peers yet{reasons}; peers join the run as soon as they are usable");
+            notice!(
+                "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
+            );
         }
-        Ok(Found { targets, trusted: Vec::new(), others_join, identity, cache })
+        Ok(Found {
+            targets,
+            trusted: Vec::new(),
+            others_join,
+            identity,
+            cache,
+        })
     }
 
     /// The options for a run on these peers.
@@ -267,15 +327,22 @@ impl Network {
         let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
         let (engine, libraries) = engine(request.root, &inputs)?;
         let selection = selection(request.root, inputs, libraries, settings)?;
-        let Executors { targets, launch, gateway } = &request.executors;
+        let Executors {
+            targets,
+            launch,
+            gateway,
+        } = &request.executors;
         found.targets.splice(..0, targets.iter().cloned());
         // A worker has three pipes instead of a socket.
-        let affordable =
-            affordable_peers(request.jobs, found.targets.len() + targets.len()).min(found.targets.len());
-        self.unusable.extend(found.targets.drain(affordable..).map(|target| PeerNews {
-            peer: target.name,
-            part: PeerPart::Idle { reason: "the limit of open files allows no more peers".into() },
-        }));
+        let affordable = affordable_peers(request.jobs, found.targets.len() + targets.len())
+            .min(found.targets.len());
+        self.unusable
+            .extend(found.targets.drain(affordable..).map(|target| PeerNews {
+                peer: target.name,
+                part: PeerPart::Idle {
+                    reason: "the limit of open files allows no more peers".into(),
+                },
+            }));
         let at_once = !settings.peer.is_empty() || !targets.is_empty() || request.jobs == 0;
         let after = settings.network_min_seconds.or(at_once.then_some(0));
         Ok(PeersOptions {
@@ -290,10 +357,18 @@ impl Network {
             inputs: selection,
             cache: found.cache,
             env: environment::of_peers(&settings.env, request.tree.keeps_lang()),
-            timeout: Duration::from_secs(settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into()),
+            timeout: Duration::from_secs(
+                settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
+            ),
             infra_retries: settings.infra_retries.unwrap_or(INFRA_RETRIES),
-            infra_wait: Duration::from_secs(settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into()),
-            oldest_version: if is_node(request.root) { NODE_VERSION } else { 0 },
+            infra_wait: Duration::from_secs(
+                settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into(),
+            ),
+            oldest_version: if is_node(request.root) {
+                NODE_VERSION
+            } else {
+                0
+            },
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })
@@ -307,7 +382,10 @@ impl Network {
         jobs: usize,
         patience: Duration,
     ) -> Result<Vec<PeerView>, DaemonUnavailable> {
-        let other = |reason: String| DaemonUnavailable { not_running: false, reason };
+        let other = |reason: String| DaemonUnavailable {
+            not_running: false,
+            reason,
+        };
         let address = match home.ports() {
             Ok(ports) => home.local_port(ports),
             Err(error) => return Err(other(error.to_string())),
@@ -327,10 +405,13 @@ impl Network {
                 self.daemon = Some(DaemonSession::start(client, known));
                 peers.map_err(|error| other(error.to_string()))
             }
-            Ok(Err(error @ ConnectError::Nobody { .. })) => {
-                Err(DaemonUnavailable { not_running: true, reason: error.to_string() })
+            Ok(Err(error @ ConnectError::Nobody { .. })) => Err(DaemonUnavailable {
+                not_running: true,
+                reason: error.to_string(),
+            }),
+            Ok(Err(error @ ConnectError::OtherIdentity { .. })) => {
+                Err(other(other_identity(home, &error)))
             }
-            Ok(Err(error @ ConnectError::OtherIdentity { .. })) => Err(other(other_identity(home, &error))),
             Ok(Err(error)) => Err(other(error.to_string())),
             Err(_) => Err(other(no_answer(&address, patience))),
         }
@@ -364,39 +445,66 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
         let load = peer.load.unwrap_or_default();
         // The peer is shared with the clients that are there, so they count most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
-        (busy, peer.link == LinkView::Spare, Reverse(peer.performance.unwrap_or(0)), Reverse(peer.jobs))
+        (
+            busy,
+            peer.link == LinkView::Spare,
+            Reverse(peer.performance.unwrap_or(0)),
+            Reverse(peer.jobs),
+        )
     });
     peers.into_iter()
 }
 
 /// The reason why a peer that is present and trusted cannot be used. Absent peers are not worth a line in each run.
 fn unusable(peer: &PeerView) -> Option<String> {
-    peer.obstacle.clone().filter(|_| peer.present && !peer.chain.is_empty())
+    peer.obstacle
+        .clone()
+        .filter(|_| peer.present && !peer.chain.is_empty())
 }
 
 /// Why machines cannot be used, for the run's events.
 fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
-    let trusted = peers.iter().filter(|peer| !peer.chain.is_empty()).map(|peer| (peer, names.name(peer)));
-    let strangers = peers.iter().filter(|peer| peer.chain.is_empty() && peer.present && !peer.replaced);
+    let trusted = peers
+        .iter()
+        .filter(|peer| !peer.chain.is_empty())
+        .map(|peer| (peer, names.name(peer)));
+    let strangers = peers
+        .iter()
+        .filter(|peer| peer.chain.is_empty() && peer.present && !peer.replaced);
     // A stranger may take the name of a trusted peer.
-    let strangers =
-        strangers.map(|peer| (peer, format!("{} ({})", names.name(peer), peer.fingerprint.short())));
+    let strangers = strangers.map(|peer| {
+        (
+            peer,
+            format!("{} ({})", names.name(peer), peer.fingerprint.short()),
+        )
+    });
     let news = |(peer, name): (&PeerView, String)| {
         let part = match (unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
             (Some(reason), ..) => PeerPart::Out { reason },
-            (None, obstacle, Some(remedy)) => PeerPart::Idle { reason: format!("{obstacle}: {remedy}") },
-            (None, obstacle, None) => PeerPart::Idle { reason: obstacle.clone() },
+            (None, obstacle, Some(remedy)) => PeerPart::Idle {
+                reason: format!("{obstacle}: {remedy}"),
+            },
+            (None, obstacle, None) => PeerPart::Idle {
+                reason: obstacle.clone(),
+            },
         };
         Some(PeerNews { peer: name, part })
     };
-    trusted.chain(strangers.take(MAX_STRANGERS)).filter_map(news).collect()
+    trusted
+        .chain(strangers.take(MAX_STRANGERS))
+        .filter_map(news)
+        .collect()
 }
 
 /// A peer that was named on the command line.
 async fn named_peer(name: &str) -> Result<Target, String> {
     let address = host::look_up(name, WORK_PORT).await;
     let address = address.map_err(|why| format!("cannot look up {name} (--peer): {why}"))?;
-    Ok(Target { name: name.to_owned(), reach: Reach::Port(address), key: None })
+    Ok(Target {
+        name: name.to_owned(),
+        reach: Reach::Port(address),
+        key: None,
+    })
 }
 
 /// The keys that this machine trusts, read from disk.
@@ -415,7 +523,8 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
         return Ok((Engine::Builtin, Vec::new()));
     }
     let environment = library_path(root);
-    let survey = survey(&inputs.programs, &environment).map_err(|error| format!("cannot {error}"))?;
+    let survey =
+        survey(&inputs.programs, &environment).map_err(|error| format!("cannot {error}"))?;
     if let (Some(script), false) = (&survey.not_elf, environment.is_empty()) {
         let script = script.display();
         return Err(format!(
@@ -426,13 +535,21 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
     let libraries: Vec<_> = survey
         .libraries
         .into_iter()
-        .map(|(name, source)| Placed { source, place: place.join(name) })
+        .map(|(name, source)| Placed {
+            source,
+            place: place.join(name),
+        })
         .collect();
     let text = |path: &Path| path.to_string_lossy().into_owned();
     let mut elsewhere: Vec<Elsewhere> = Vec::new();
     for Outside { source, place } in &inputs.outside {
-        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else { continue };
-        let found = Elsewhere { place: text(place), path: text(dir) };
+        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else {
+            continue;
+        };
+        let found = Elsewhere {
+            place: text(place),
+            path: text(dir),
+        };
         if !elsewhere.contains(&found) {
             elsewhere.push(found);
         }
@@ -442,7 +559,11 @@ fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String>
         versions: survey.versions,
         level: survey.level,
         probes: inputs.probes.clone(),
-        libraries: if libraries.is_empty() { Vec::new() } else { vec![text(&place)] },
+        libraries: if libraries.is_empty() {
+            Vec::new()
+        } else {
+            vec![text(&place)]
+        },
         elsewhere,
         ..Native::here()
     };
@@ -458,15 +579,30 @@ fn selection(
 ) -> Result<Selection, String> {
     // What is outside has no place in the tree: naming it only allows the tree to use it.
     let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
-    inputs.chosen.extend(settings.inputs.iter().filter(is_inside).cloned());
-    let sources: Vec<PathBuf> = libraries.iter().map(|library| library.source.clone()).collect();
-    let granted = root.grants(&inputs, &sources).map_err(|error| error.to_string())?;
+    inputs
+        .chosen
+        .extend(settings.inputs.iter().filter(is_inside).cloned());
+    let sources: Vec<PathBuf> = libraries
+        .iter()
+        .map(|library| library.source.clone())
+        .collect();
+    let granted = root
+        .grants(&inputs, &sources)
+        .map_err(|error| error.to_string())?;
     root.announce(&granted);
-    let engine = |place: PathBuf| Placed { source: root.join(&place), place };
+    let engine = |place: PathBuf| Placed {
+        source: root.join(&place),
+        place,
+    };
     let outside = |Outside { source, place }| Placed { source, place };
-    let engines = inputs.engines.into_iter().map(engine).chain(inputs.outside.into_iter().map(outside));
+    let engines = inputs
+        .engines
+        .into_iter()
+        .map(engine)
+        .chain(inputs.outside.into_iter().map(outside));
     Ok(Selection {
-        root: ReadRoot::confined(root, granted).map_err(|error| format!("cannot open the tree: {error}"))?,
+        root: ReadRoot::confined(root, granted)
+            .map_err(|error| format!("cannot open the tree: {error}"))?,
         chosen: inputs.chosen,
         withheld: credentials(settings.remote.as_ref(), root)
             .into_iter()
@@ -481,7 +617,10 @@ fn other_identity(home: &Home, error: &ConnectError) -> String {
 }
 
 fn no_answer(address: &Endpoint, patience: Duration) -> String {
-    format!("the peerd at {address} did not answer within {} ms", patience.as_millis())
+    format!(
+        "the peerd at {address} did not answer within {} ms",
+        patience.as_millis()
+    )
 }
 
 #[cfg(test)]
@@ -498,7 +637,11 @@ mod tests {
             jobs: Some(4),
             platform: None,
             software: None,
-            load: Some(Load { running, waiting, ..Load::default() }),
+            load: Some(Load {
+                running,
+                waiting,
+                ..Load::default()
+            }),
             chain: Vec::new(),
             trusts_me: Vec::new(),
             barred: false,
@@ -522,7 +665,9 @@ mod tests {
             peer(5, 0, 0, Some(4000)),
         ];
         peers[2].load = None;
-        let order: Vec<u8> = in_dialling_order(&peers).map(|peer| peer.fingerprint.0[0]).collect();
+        let order: Vec<u8> = in_dialling_order(&peers)
+            .map(|peer| peer.fingerprint.0[0])
+            .collect();
         assert_eq!(order, [5, 4, 3, 2, 1]);
     }
 }

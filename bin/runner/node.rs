@@ -59,7 +59,9 @@ pub enum NodeError {
 }
 
 fn shard(text: &str) -> Result<Shard, &'static str> {
-    let numbers = text.split_once(',').and_then(|(n, m)| Some((n.parse::<u32>().ok()?, m.parse().ok()?)));
+    let numbers = text
+        .split_once(',')
+        .and_then(|(n, m)| Some((n.parse::<u32>().ok()?, m.parse().ok()?)));
     numbers
         .and_then(|(n, m)| Shard::new(n.checked_add(1)?, m))
         .ok_or("expected N,M with N less than M, such as 0,4")
@@ -75,10 +77,19 @@ impl Node {
             return Err(NodeError::Suite(dir.clone()));
         }
         let mut notes = vec![
-            (self.all_cores, "-J has no effect: all processors are used unless -j is given"),
+            (
+                self.all_cores,
+                "-J has no effect: all processors are used unless -j is given",
+            ),
             (self.snapshot, "--snapshot has no effect"),
-            (self.suppress_dialogs, "--suppress-dialogs has no effect: it is for Windows"),
-            (self.store_unexpected_output, "--store-unexpected-output has no effect: use --show-output"),
+            (
+                self.suppress_dialogs,
+                "--suppress-dialogs has no effect: it is for Windows",
+            ),
+            (
+                self.store_unexpected_output,
+                "--store-unexpected-output has no effect: use --show-output",
+            ),
             (
                 self.error_reporter,
                 "--error-reporter has no effect: it is on wherever the tree's runner has it",
@@ -105,9 +116,11 @@ impl Node {
             elsewhere && given.flaky_tests.is_some(),
             "--flaky-tests has no effect: use --pass-fail-tests",
         ));
-        let ignored = of_node.into_iter().filter(|(is_given, _)| *is_given && elsewhere);
-        let ignored =
-            ignored.map(|(_, option)| format!("{option} has no effect: it is for a checkout of Node.js"));
+        let ignored = of_node
+            .into_iter()
+            .filter(|(is_given, _)| *is_given && elsewhere);
+        let ignored = ignored
+            .map(|(_, option)| format!("{option} has no effect: it is for a checkout of Node.js"));
         Ok(notes
             .into_iter()
             .filter(|(is_given, _)| *is_given)
@@ -119,7 +132,10 @@ impl Node {
     /// Returns the texts of `--skip-tests`.
     pub fn skip_tests(&self) -> Vec<String> {
         let parts = self.skip_tests.iter().flat_map(|list| list.split(','));
-        parts.filter(|part| !part.is_empty()).map(String::from).collect()
+        parts
+            .filter(|part| !part.is_empty())
+            .map(String::from)
+            .collect()
     }
 }
 
@@ -171,7 +187,11 @@ pub fn options(settings: &Settings, root: &Path) -> NodeOptions {
 /// # Errors
 /// [`NodeError::TempDir`]
 pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), NodeError> {
-    let Some(path) = settings.temp_dir.clone().or_else(|| is_node(root).then(std::env::temp_dir)) else {
+    let Some(path) = settings
+        .temp_dir
+        .clone()
+        .or_else(|| is_node(root).then(std::env::temp_dir))
+    else {
         return Ok(());
     };
     let check = || {
@@ -183,7 +203,10 @@ pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), 
         std::fs::remove_file(&trial).and(written)?;
         path.canonicalize()
     };
-    settings.temp_dir = Some(check().map_err(|source| NodeError::TempDir { path: path.clone(), source })?);
+    settings.temp_dir = Some(check().map_err(|source| NodeError::TempDir {
+        path: path.clone(),
+        source,
+    })?);
     Ok(())
 }
 

@@ -11,7 +11,8 @@ use flotilla_actors::execution::process::Launcher;
 use flotilla_messages::{ListRunner, with_bytes_shown};
 use flotilla_roots::ReadRoot;
 use flotilla_suites::{
-    Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard, Shell, Tree,
+    Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard,
+    Shell, Tree,
 };
 
 use crate::helper_process::reaper_command;
@@ -39,21 +40,30 @@ pub fn root(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppErro
     let path = match given {
         Some(path) => path.to_owned(),
         None => {
-            let here = std::env::current_dir()
-                .map_err(|source| AppError::Root { path: PathBuf::from("."), source })?;
+            let here = std::env::current_dir().map_err(|source| AppError::Root {
+                path: PathBuf::from("."),
+                source,
+            })?;
             let found = flotilla_suites::find_root(&here);
-            let found = found.or(named_suites.then_some(here)).ok_or(AppError::NoRoot)?;
+            let found = found
+                .or(named_suites.then_some(here))
+                .ok_or(AppError::NoRoot)?;
             owners::check(&found)?;
             found
         }
     };
-    path.canonicalize().map_err(|source| AppError::Root { path, source })
+    path.canonicalize()
+        .map_err(|source| AppError::Root { path, source })
 }
 
 /// Opens the root with the rule that the command line and the settings ask for.
 pub fn tree_root(path: &Path, cli: &Cli, settings: &Settings) -> Result<TreeRoot, AppError> {
-    TreeRoot::new(path, settings, cli.untrusted_tree, cli.home.clone())
-        .map_err(|source| AppError::Root { path: path.to_owned(), source })
+    TreeRoot::new(path, settings, cli.untrusted_tree, cli.home.clone()).map_err(|source| {
+        AppError::Root {
+            path: path.to_owned(),
+            source,
+        }
+    })
 }
 
 /// Returns an option for which `--warm` is ignored, since a warm pass may be wrong: it would hide a known failure, or be
@@ -61,26 +71,42 @@ pub fn tree_root(path: &Path, cli: &Cli, settings: &Settings) -> Result<TreeRoot
 pub fn needs_cold_verdicts(cli: &Cli, settings: &Settings) -> Option<&'static str> {
     let options = [
         (cli.control.rerun_failed.is_some(), "--rerun-failed"),
-        (settings.write_expectations.is_some(), "--write-expectations"),
+        (
+            settings.write_expectations.is_some(),
+            "--write-expectations",
+        ),
         (cli.test262.conformance.is_some(), "--conformance"),
     ];
-    options.into_iter().find_map(|(is_given, option)| is_given.then_some(option))
+    options
+        .into_iter()
+        .find_map(|(is_given, option)| is_given.then_some(option))
 }
 
 /// The options of the tree, for a run.
 ///
 /// # Errors
 /// An invalid shard, or a coverage directory that does not exist.
-pub fn options_of_run(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Result<Options, AppError> {
+pub fn options_of_run(
+    cli: &Cli,
+    settings: &Settings,
+    root: &TreeRoot,
+) -> Result<Options, AppError> {
     let options = options(root, settings, texts("TESTS", &cli.tests)?);
     let by_module = cli.test262.conformance.is_some();
     Ok(Options {
-        node: NodeOptions { skip_tests: cli.node.skip_tests(), by_module, ..options.node.clone() },
+        node: NodeOptions {
+            skip_tests: cli.node.skip_tests(),
+            by_module,
+            ..options.node.clone()
+        },
         listings: listings(cli, settings, root),
         untrusted: cli.untrusted_tree && !cli.asks_for_sandbox,
         lists: cli.lists(),
         features: cli.test262.features.clone(),
-        warm: cli.test262.warming().filter(|_| needs_cold_verdicts(cli, settings).is_none()),
+        warm: cli
+            .test262
+            .warming()
+            .filter(|_| needs_cold_verdicts(cli, settings).is_none()),
         framework: match cli.framework {
             None | Some(settings::Framework::Default | settings::Framework::StandardRunner) => {
                 Framework::Standard
@@ -104,16 +130,32 @@ fn listings(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Listings {
     } else {
         let launcher = Launcher::new(ReadRoot::clone(root), environment::of_tests(true));
         // Without it, a warning says what may happen.
-        let reaper = std::env::current_exe().map(|program| reaper_command(&program)).unwrap_or_default();
+        let reaper = std::env::current_exe()
+            .map(|program| reaper_command(&program))
+            .unwrap_or_default();
         Box::new(ListProcesses::new(launcher, reaper))
     };
     let runs_no_test = cli.lists() || cli.shows_peers;
     let refused = cli.untrusted_tree && runs_no_test && !cli.asks_for_sandbox;
-    let commands = ListCommands { processes, announced: cli.verbose, refused };
+    let commands = ListCommands {
+        processes,
+        announced: cli.verbose,
+        refused,
+    };
     let runner = Some(Arc::new(commands) as Arc<dyn ListRunner>);
-    let seconds = settings.list_timeout.map(|seconds| Duration::from_secs(seconds.into()));
-    let default = if cli.verifies { VERIFY_TIMEOUT } else { Listings::default().timeout };
-    Listings { runner, timeout: seconds.unwrap_or(default), end: None }
+    let seconds = settings
+        .list_timeout
+        .map(|seconds| Duration::from_secs(seconds.into()));
+    let default = if cli.verifies {
+        VERIFY_TIMEOUT
+    } else {
+        Listings::default().timeout
+    };
+    Listings {
+        runner,
+        timeout: seconds.unwrap_or(default),
+        end: None,
+    }
 }
 
 /// TESTS, or the values of `--exclude`, as they were typed.
@@ -124,7 +166,9 @@ pub fn texts(option: &'static str, words: &[OsString]) -> Result<Vec<String>, Ap
     let text = |test: &OsString| match test.to_str() {
         Some("") => Err(AppError::EmptyName(option)),
         Some(text) => Ok(text.strip_prefix("./").unwrap_or(text).to_owned()),
-        None => Err(AppError::NotText(with_bytes_shown(test.as_encoded_bytes()).into_owned())),
+        None => Err(AppError::NotText(
+            with_bytes_shown(test.as_encoded_bytes()).into_owned(),
+        )),
     };
     words.iter().map(text).collect()
 }
@@ -143,7 +187,9 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         arch: settings.arch.clone(),
         mode: settings.mode.clone(),
         build_with: Vec::new(),
-        here: std::env::current_dir().ok().and_then(|here| here.canonicalize().ok()),
+        here: std::env::current_dir()
+            .ok()
+            .and_then(|here| here.canonicalize().ok()),
         shard: None,
         tests,
         exclude: Vec::new(),
@@ -194,7 +240,10 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
 fn sanitizer_options() -> BTreeMap<String, String> {
     let variables = environment::SANITIZER_OPTIONS;
     let value = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    variables.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
+    variables
+        .into_iter()
+        .filter_map(|name| Some((name.to_owned(), value(name)?)))
+        .collect()
 }
 
 /// A seed for the whole run, never 0. The standard library's hasher is seeded by the system.
@@ -209,7 +258,10 @@ pub fn random_seed() -> i32 {
 
 /// Describes each build, without reading any suite.
 pub fn describe(choices: &[Choice], options: &Options) -> Result<Vec<Description>, AppError> {
-    choices.iter().map(|choice| Ok(Description::of(choice.apply(options))?)).collect()
+    choices
+        .iter()
+        .map(|choice| Ok(Description::of(choice.apply(options))?))
+        .collect()
 }
 
 /// Returns the history's file for the chosen builds, without opening any suite.
@@ -218,7 +270,10 @@ pub fn history_file(
     settings: &Settings,
     root: &ReadRoot,
 ) -> Result<Option<PathBuf>, AppError> {
-    let descriptions = describe(&builds.choose(settings, root)?, &options(root, settings, Vec::new()))?;
+    let descriptions = describe(
+        &builds.choose(settings, root)?,
+        &options(root, settings, Vec::new()),
+    )?;
     Ok(history::place(&descriptions, root))
 }
 
@@ -232,8 +287,10 @@ pub fn open(choices: &[Choice], options: &Options, repeats: Repeats) -> Result<P
             trees.push(tree?);
             continue;
         }
-        let tree =
-            tree.map_err(|source| AppError::Product { product: choice.label(), source: Box::new(source) })?;
+        let tree = tree.map_err(|source| AppError::Product {
+            product: choice.label(),
+            source: Box::new(source),
+        })?;
         builds::check(choice, &tree, &options)?;
         trees.push(tree);
     }
@@ -246,13 +303,23 @@ pub fn open(choices: &[Choice], options: &Options, repeats: Repeats) -> Result<P
 /// There is no such shard.
 pub fn shard_of_environment() -> Result<Option<Shard>, AppError> {
     let variable = |name: &str| std::env::var(name).ok();
-    let Some((count, index)) = variable("GTEST_TOTAL_SHARDS").zip(variable("GTEST_SHARD_INDEX")) else {
+    let Some((count, index)) = variable("GTEST_TOTAL_SHARDS").zip(variable("GTEST_SHARD_INDEX"))
+    else {
         return Ok(None);
     };
-    let parsed = count.parse().ok().zip(index.parse::<u32>().ok().and_then(|index| index.checked_add(1)));
+    let parsed = count.parse().ok().zip(
+        index
+            .parse::<u32>()
+            .ok()
+            .and_then(|index| index.checked_add(1)),
+    );
     let shard = parsed.and_then(|(count, run)| Shard::new(run, count));
     let from = "GTEST_SHARD_INDEX, from 0, and GTEST_TOTAL_SHARDS";
-    shard.map(Some).ok_or(AppError::Shard { run: index, count, from })
+    shard.map(Some).ok_or(AppError::Shard {
+        run: index,
+        count,
+        from,
+    })
 }
 
 /// The shard to run. GoogleTest's variables override the options, as in V8.
@@ -260,8 +327,14 @@ fn shard(options: Option<(u32, u32)>) -> Result<Option<Shard>, AppError> {
     if let Some(shard) = shard_of_environment()? {
         return Ok(Some(shard));
     }
-    let Some((run, count)) = options else { return Ok(None) };
+    let Some((run, count)) = options else {
+        return Ok(None);
+    };
     let from = "--shard-run, from 1, and --shard-count";
-    let none = || AppError::Shard { run: run.to_string(), count: count.to_string(), from };
+    let none = || AppError::Shard {
+        run: run.to_string(),
+        count: count.to_string(),
+        from,
+    };
     Shard::new(run, count).map(Some).ok_or_else(none)
 }

@@ -17,11 +17,19 @@ pub struct Asked {
 /// Creates the header of a run of these tests.
 pub fn header(products: &Products, asked: Asked) -> RunHeader {
     RunHeader {
-        builds: products.descriptions().into_iter().map(|of| build(of, asked.rules)).collect(),
+        builds: products
+            .descriptions()
+            .into_iter()
+            .map(|of| build(of, asked.rules))
+            .collect(),
         rounds: rounds(products.repeats()),
         shuffle: products.shuffle(),
         forecast: asked.forecast.then(|| forecast(products)),
-        unused_rules: if asked.unused { products.unused_rules() } else { Vec::new() },
+        unused_rules: if asked.unused {
+            products.unused_rules()
+        } else {
+            Vec::new()
+        },
         ..RunHeader::default()
     }
 }
@@ -34,7 +42,11 @@ pub fn warn_of_seeds(products: &Products) {
 }
 
 fn build(description: Description, rules: bool) -> BuildHeader {
-    let assumed = if description.assumed { ": the tree does not state its version" } else { "" };
+    let assumed = if description.assumed {
+        ": the tree does not state its version"
+    } else {
+        ""
+    };
     BuildHeader {
         product: description.has_product.then(|| description.product()),
         // V8's rules mean nothing in trees that are not V8's.
@@ -53,7 +65,10 @@ fn rounds(repeats: Repeats) -> Option<Rounds> {
         Repeats::Same(count) | Repeats::Seeds(count) => Some(count.get()),
         Repeats::Endless | Repeats::EndlessSame => None,
     };
-    Some(Rounds { count, seeds: repeats.has_seeds() })
+    Some(Rounds {
+        count,
+        seeds: repeats.has_seeds(),
+    })
 }
 
 fn forecast(products: &Products) -> Forecast {

@@ -35,7 +35,11 @@ pub struct ForeignTree {
 /// [`ForeignTree`] with the first part that is another user's.
 pub fn check(root: &Path) -> Result<(), ForeignTree> {
     let own = |path: &Path| match owner(path) {
-        Some(uid) => Err(ForeignTree { root: root.to_owned(), path: path.to_owned(), uid }),
+        Some(uid) => Err(ForeignTree {
+            root: root.to_owned(),
+            path: path.to_owned(),
+            uid,
+        }),
         None => Ok(()),
     };
     own(root)?;

@@ -34,7 +34,11 @@ pub async fn show(request: Request<'_>) -> io::Result<u8> {
         1 => Ok("1 job".into()),
         jobs => Ok(format!("{jobs} jobs")),
     };
-    let mut rows = vec![ExecutorRow { name: "this machine".into(), by: "", state: jobs }];
+    let mut rows = vec![ExecutorRow {
+        name: "this machine".into(),
+        by: "",
+        state: jobs,
+    }];
     let mut network = Network::find(request).await;
     let asked = match network.peers.take() {
         Some(peers) => ask_all(peers).await,
@@ -45,26 +49,55 @@ pub async fn show(request: Request<'_>) -> io::Result<u8> {
     rows.extend(asked);
     for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
         if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
-            rows.push(ExecutorRow { name: peer, by: "peerd", state: Err(reason) });
+            rows.push(ExecutorRow {
+                name: peer,
+                by: "peerd",
+                state: Err(reason),
+            });
         }
     }
     if let Some(NoPeers { reason, .. }) = network.why_not.take() {
-        rows.push(ExecutorRow { name: "other machines".into(), by: "", state: Err(reason) });
-    } else if let Some(NoPeers { reason, is_expected: false }) = network.why_no_daemons.take() {
-        rows.push(ExecutorRow { name: "paired machines".into(), by: "peerd", state: Err(reason) });
+        rows.push(ExecutorRow {
+            name: "other machines".into(),
+            by: "",
+            state: Err(reason),
+        });
+    } else if let Some(NoPeers {
+        reason,
+        is_expected: false,
+    }) = network.why_no_daemons.take()
+    {
+        rows.push(ExecutorRow {
+            name: "paired machines".into(),
+            by: "peerd",
+            state: Err(reason),
+        });
     }
     network.close(None).await;
-    io::stdout().lock().write_all(for_stdout(&table(&rows)).as_bytes())?;
+    io::stdout()
+        .lock()
+        .write_all(for_stdout(&table(&rows)).as_bytes())?;
     Ok(if is_lacking { UNUSABLE } else { 0 })
 }
 
 async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {
     let launchers = Rc::new(Launchers::new(peers.launch.clone(), peers.timeout));
     let peers = Rc::new(peers);
-    let is_further_pilot = |target: &&Target| matches!(target.reach, Reach::Worker(WorkerStart::Pilot(2..)));
-    let ask =
-        |target: &Target| actix_rt::spawn(ask(target.clone(), Rc::clone(&peers), Rc::clone(&launchers)));
-    let asked: Vec<_> = peers.peers.iter().filter(|it| !is_further_pilot(it)).map(ask).collect();
+    let is_further_pilot =
+        |target: &&Target| matches!(target.reach, Reach::Worker(WorkerStart::Pilot(2..)));
+    let ask = |target: &Target| {
+        actix_rt::spawn(ask(
+            target.clone(),
+            Rc::clone(&peers),
+            Rc::clone(&launchers),
+        ))
+    };
+    let asked: Vec<_> = peers
+        .peers
+        .iter()
+        .filter(|it| !is_further_pilot(it))
+        .map(ask)
+        .collect();
     let mut rows = Vec::new();
     for row in asked {
         rows.extend(row.await);
@@ -73,7 +106,11 @@ async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {
 }
 
 async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) -> ExecutorRow {
-    let Target { mut name, reach, key } = target;
+    let Target {
+        mut name,
+        reach,
+        key,
+    } = target;
     let (by, state) = match reach {
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
@@ -82,7 +119,10 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 Some(0) => text,
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
-            ("peerd", check_port(address, &peers.identity, keys).await.map(later))
+            (
+                "peerd",
+                check_port(address, &peers.identity, keys).await.map(later),
+            )
         }
         Reach::Worker(start) => {
             let by = match start {
@@ -90,7 +130,11 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 WorkerStart::Command(_) | WorkerStart::Socket(_) => "launch",
                 WorkerStart::Pilot(_) => "slurm",
             };
-            if let Some(slurm) = peers.launch.slurm.as_ref().filter(|slurm| by == "slurm" && slurm.pilots > 1)
+            if let Some(slurm) = peers
+                .launch
+                .slurm
+                .as_ref()
+                .filter(|slurm| by == "slurm" && slurm.pilots > 1)
             {
                 name = format!("{name} to {}", slurm.pilots);
             }
@@ -101,7 +145,9 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
             let check = move || gateway.ok_or("there is no gateway")?.check();
             (
                 "remote",
-                actix_rt::task::spawn_blocking(check).await.unwrap_or_else(|error| Err(error.to_string())),
+                actix_rt::task::spawn_blocking(check)
+                    .await
+                    .unwrap_or_else(|error| Err(error.to_string())),
             )
         }
     };
@@ -109,13 +155,23 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
 }
 
 fn table(rows: &[ExecutorRow]) -> String {
-    let width = rows.iter().map(|row| row.name.width()).max().unwrap_or_default();
+    let width = rows
+        .iter()
+        .map(|row| row.name.width())
+        .max()
+        .unwrap_or_default();
     let line = |name: &str, by: &str, used: &str, text: &str| {
-        format!("{name}{}  {by:6}  {used:4}  {text}\n", " ".repeat(width.saturating_sub(name.width())))
+        format!(
+            "{name}{}  {by:6}  {used:4}  {text}\n",
+            " ".repeat(width.saturating_sub(name.width()))
+        )
     };
     let lines = rows.iter().map(|row| match &row.state {
         Ok(text) => line(&row.name, row.by, "yes", text),
         Err(reason) => line(&row.name, row.by, "no", reason),
     });
-    [line("EXECUTOR", "BY", "USED", "DETAILS")].into_iter().chain(lines).collect()
+    [line("EXECUTOR", "BY", "USED", "DETAILS")]
+        .into_iter()
+        .chain(lines)
+        .collect()
 }

@@ -19,11 +19,17 @@ impl PrintedNames {
     pub fn of(tests: &[String]) -> Self {
         let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for printed in tests.iter().filter_map(|text| PrintedName::of(text)) {
-            limits.entry(printed.name.into_owned()).or_default().insert(printed.variation.to_owned());
+            limits
+                .entry(printed.name.into_owned())
+                .or_default()
+                .insert(printed.variation.to_owned());
         }
         // A test that is also named without a variant runs in all.
         limits.retain(|path, _| !tests.contains(path));
-        Self { limits, shadowed: BTreeSet::new() }
+        Self {
+            limits,
+            shadowed: BTreeSet::new(),
+        }
     }
 
     /// Returns TESTS as the tree is asked for them. A test's own name may end in brackets, so each such text is tried as
@@ -40,14 +46,16 @@ impl PrintedNames {
         unmatched.retain(|one| {
             let whole = |variation: &String| format!("{} ({variation})", text(one));
             let variations = self.limits.get(text(one)).into_iter().flatten();
-            PrintedName::of(text(one)).is_none() && variations.map(whole).all(|whole| texts.contains(&whole))
+            PrintedName::of(text(one)).is_none()
+                && variations.map(whole).all(|whole| texts.contains(&whole))
         });
     }
 
     /// True if the test is not limited to other variants. A test that is skipped in all variants has none.
     pub fn allow(&self, path: &str, variation: &str) -> bool {
         let limits = self.limits.get(path).filter(|_| !variation.is_empty());
-        !self.shadowed.contains(path) && limits.is_none_or(|variations| variations.contains(variation))
+        !self.shadowed.contains(path)
+            && limits.is_none_or(|variations| variations.contains(variation))
     }
 
     /// True if any test is limited to a variant.
@@ -64,7 +72,10 @@ impl PrintedNames {
         }
         let mut variations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for name in tree.listing().filter_map(|listed| tree.name_of(listed.id)) {
-            variations.entry(name.path()).or_default().insert(name.variation());
+            variations
+                .entry(name.path())
+                .or_default()
+                .insert(name.variation());
         }
         let mut without_variant = None;
         for (path, limits) in &self.limits {
@@ -74,7 +85,9 @@ impl PrintedNames {
                 let runs = |known: &BTreeSet<String>| known.contains(limit) || known.contains("");
                 let is_test = variations.contains_key(&name);
                 match variations.get(path).map(runs) {
-                    Some(true) if is_test && tree.selected_by(&name).iter().all(|text| *text == name) => {
+                    Some(true)
+                        if is_test && tree.selected_by(&name).iter().all(|text| *text == name) =>
+                    {
                         self.shadowed.insert(name);
                     }
                     Some(false) if !is_test => without_variant = without_variant.or(Some(name)),
@@ -108,9 +121,15 @@ mod tests {
         assert!(names.allow("s/d e*", "stress") && !names.allow("s/d e*", "default"));
         assert!(names.allow("s/a", "stress") && names.allow("s/a", "default, strict"));
         assert!(!names.allow("s/a", "default"));
-        assert!(names.allow("s/b", "default"), "it is named without a variant as well");
+        assert!(
+            names.allow("s/b", "default"),
+            "it is named without a variant as well"
+        );
         assert!(names.allow("s/c", "default"), "a pattern has no variant");
-        assert_eq!(PrintedNames::selectors(&texts(&["s/a (stress)"])), texts(&["s/a (stress)", "s/a"]));
+        assert_eq!(
+            PrintedNames::selectors(&texts(&["s/a (stress)"])),
+            texts(&["s/a (stress)", "s/a"])
+        );
     }
 
     #[test]
@@ -121,7 +140,11 @@ mod tests {
             left
         };
         assert_eq!(unmatched(&["s/a (fast)"]), texts(&[]), "a variant of s/a");
-        assert_eq!(unmatched(&["s/a"]), texts(&[]), "a test whose name ends in brackets");
+        assert_eq!(
+            unmatched(&["s/a"]),
+            texts(&[]),
+            "a test whose name ends in brackets"
+        );
         assert_eq!(unmatched(&["s/a (fast)", "s/a"]), texts(&["s/a"]));
         assert_eq!(unmatched(&["s/b"]), texts(&["s/b"]));
     }

@@ -15,7 +15,9 @@ pub fn applied(settings: &Settings, tree: &Products, first: bool) -> Settings {
     {
         settings.quiet = true;
         if first {
-            notice!("runner: {name} is set, so --quiet is on, as in V8's runner; --no-quiet turns it off");
+            notice!(
+                "runner: {name} is set, so --quiet is on, as in V8's runner; --no-quiet turns it off"
+            );
         }
     }
     if settings.quiet {
@@ -25,6 +27,8 @@ pub fn applied(settings: &Settings, tree: &Products, first: bool) -> Settings {
 }
 
 fn is_on(variable: &str) -> bool {
-    let value = std::env::var_os(variable).unwrap_or_default().to_ascii_lowercase();
+    let value = std::env::var_os(variable)
+        .unwrap_or_default()
+        .to_ascii_lowercase();
     !["", "0", "false"].iter().any(|off| value == *off)
 }

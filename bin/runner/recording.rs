@@ -1,6 +1,9 @@
 //! Sets up the event log of a run: its record, and the file of `--events`.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -47,9 +50,14 @@ impl EventLogs {
             Ok(stdout.into())
         };
         let dash = events.filter(|path| path.as_os_str() == "-");
-        let opened =
-            dash.map(|dash| take_stdout().map_err(|error| ReportError::new(dash, error))).transpose()?;
-        Ok(Self(Arc::new(Mutex::new(LogPlaces { events: events.map(Into::into), opened, previous: None }))))
+        let opened = dash
+            .map(|dash| take_stdout().map_err(|error| ReportError::new(dash, error)))
+            .transpose()?;
+        Ok(Self(Arc::new(Mutex::new(LogPlaces {
+            events: events.map(Into::into),
+            opened,
+            previous: None,
+        }))))
     }
 
     /// Starts the log of a run, with a record in `store` if that is possible.
@@ -62,29 +70,44 @@ impl EventLogs {
         files: &mut ReportFiles,
         encoder: &dyn Fn() -> Encoder,
     ) -> Result<Recording, ReportError> {
-        let LogPlaces { events: path, opened, previous } =
-            &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let events = path.as_ref().map(|path| files.lasting_log(path, opened)).transpose()?;
-        let (file, mut record_fault) = match store.as_ref().map(|store| store.create(true)).transpose() {
-            Ok(file) => (file, None),
-            Err(error) => (None, Some(format!("this run is not recorded: {error}"))),
-        };
+        let LogPlaces {
+            events: path,
+            opened,
+            previous,
+        } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = path
+            .as_ref()
+            .map(|path| files.lasting_log(path, opened))
+            .transpose()?;
+        let (file, mut record_fault) =
+            match store.as_ref().map(|store| store.create(true)).transpose() {
+                Ok(file) => (file, None),
+                Err(error) => (None, Some(format!("this run is not recorded: {error}"))),
+            };
         let record = store.zip(file.as_ref().map(|file| file.number));
         // Rounds that passed would soon push all other runs out.
         if let Some((store, passed)) = record.clone().and_then(|record| previous.replace(record)) {
             store.remove(passed);
         }
         let events = events.map(|log| Box::new(log) as Box<dyn Write + Send>);
-        let writer = (file.is_some() || events.is_some()).then(|| LogWriter::start(encoder(), file, events));
+        let writer =
+            (file.is_some() || events.is_some()).then(|| LogWriter::start(encoder(), file, events));
         let writer = match (writer.transpose(), &path) {
             (Ok(writer), _) => writer,
             (Err(error), Some(path)) => return Err(ReportError::new(path, error)),
             (Err(error), None) => {
-                record_fault = Some(format!("this run is not recorded: cannot start a thread: {error}"));
+                record_fault = Some(format!(
+                    "this run is not recorded: cannot start a thread: {error}"
+                ));
                 None
             }
         };
-        Ok(Recording { writer, record, record_fault, has_events: path.is_some() })
+        Ok(Recording {
+            writer,
+            record,
+            record_fault,
+            has_events: path.is_some(),
+        })
     }
 }
 
@@ -94,13 +117,22 @@ impl EventLogs {
 /// Why the log must not go there.
 pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     // `/dev/stderr` may lead to a file that is being appended to.
-    let is_stream =
-        ["-", "/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|name| path.starts_with(name));
-    let has_content = !is_stream && path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0);
-    if has_content && !File::open(path).is_ok_and(|file| RunReader::new(path, Box::new(file)).is_ok()) {
+    let is_stream = ["-", "/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+        .iter()
+        .any(|name| path.starts_with(name));
+    let has_content = !is_stream
+        && path
+            .metadata()
+            .is_ok_and(|file| file.is_file() && file.len() > 0);
+    if has_content
+        && !File::open(path).is_ok_and(|file| RunReader::new(path, Box::new(file)).is_ok())
+    {
         return Err("--events only overwrites event logs; name another file, or remove it first");
     }
-    match path.to_str().is_some_and(|name| !name.contains('/') && has_suite(suites, name)) {
+    match path
+        .to_str()
+        .is_some_and(|name| !name.contains('/') && has_suite(suites, name))
+    {
         true => Err("it is a suite, and --events needs a file name"),
         false => Ok(()),
     }
@@ -120,16 +152,23 @@ pub struct Recording {
 impl Recording {
     /// Waits until the log is written, or for a signal. Returns false if the file of `--events` is incomplete.
     pub async fn finish(&mut self) -> bool {
-        let Some(writer) = self.writer.take() else { return true };
+        let Some(writer) = self.writer.take() else {
+            return true;
+        };
         // While the last lines are written.
-        let room = self.record.as_ref().map_or(0, |(store, number)| store.prune(*number));
+        let room = self
+            .record
+            .as_ref()
+            .map_or(0, |(store, number)| store.prune(*number));
         let end = tokio::select! {
             biased;
             end = writer.finish() => end,
             () = interrupted() => None,
         };
-        if let Some((store, number)) =
-            self.record.as_ref().filter(|(store, number)| store.size(*number) > room)
+        if let Some((store, number)) = self
+            .record
+            .as_ref()
+            .filter(|(store, number)| store.size(*number) > room)
         {
             store.prune(*number);
         }
@@ -140,7 +179,9 @@ impl Recording {
         if let Some(error) = record {
             self.record_fault = Some(format!("the record of this run is incomplete: {error}"));
         }
-        events.inspect(|error| notice!("runner: cannot write the event log: {error}")).is_none()
+        events
+            .inspect(|error| notice!("runner: cannot write the event log: {error}"))
+            .is_none()
     }
 }
 
@@ -150,7 +191,10 @@ pub fn invocation(root: &Path) -> RunInfo {
     env_names.sort();
     RunInfo {
         version: env!("CARGO_PKG_VERSION").into(),
-        machine: rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        machine: rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned(),
         argv: std::env::args_os().map(text_of).collect(),
         root: text_of(root),
         cwd: text_of(std::env::current_dir().unwrap_or_default()),
@@ -164,9 +208,16 @@ pub fn invocation(root: &Path) -> RunInfo {
 /// for `--remote`.
 pub fn secrets(settings: &Settings) -> Secrets {
     let mut secrets = Secrets::default();
-    for word in settings.env.iter().map(String::as_str).chain(SANITIZER_OPTIONS) {
+    for word in settings
+        .env
+        .iter()
+        .map(String::as_str)
+        .chain(SANITIZER_OPTIONS)
+    {
         // `--env NAME=value` passes nothing on, but other programs have taught people to type it.
-        let typed = word.split_once('=').map(|(name, value)| (name, OsString::from(value)));
+        let typed = word
+            .split_once('=')
+            .map(|(name, value)| (name, OsString::from(value)));
         if let Some((name, value)) = typed.or_else(|| Some((word, std::env::var_os(word)?))) {
             secrets.add(name, &text_of(value));
         }

@@ -12,10 +12,10 @@ use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 
 use crate::report::{
-    Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending, Expectations,
-    Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, OldList, Plain, Regenerate, Repeats,
-    ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput, Stream,
-    SystemMemory, Tap, Times, Verbose, WithoutOutput,
+    Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,
+    Expectations, Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, OldList,
+    Plain, Regenerate, Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule,
+    Scorer, ShownOutput, Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
 use crate::runner::control::Control;
 use crate::runner::settings::{Progress, Settings, ShowOutput};
@@ -90,20 +90,31 @@ pub fn of_logs(
         let log = results.with_file_name(name);
         // The user has not named this file, so a link in its place may have come with the tree.
         if log.is_symlink() {
-            notice!("runner: warning: {} is not written: it is a symbolic link", log.display());
+            notice!(
+                "runner: warning: {} is not written: it is a symbolic link",
+                log.display()
+            );
             return None;
         }
         (!is_special).then_some(log)
     };
     let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
-    if let Some(path) = control.log_test_schedule.clone().or_else(|| beside("test_schedule.log")) {
+    if let Some(path) = control
+        .log_test_schedule
+        .clone()
+        .or_else(|| beside("test_schedule.log"))
+    {
         reporters.push(Box::new(Schedule::new(files.log(&path, false)?)));
     }
     // V8 does not write this log if psutil is not installed.
     let memory = control.log_system_memory.clone();
-    if let Some(path) = memory.or_else(|| beside("memory_stats.log").filter(|_| SystemMemory::is_known())) {
+    if let Some(path) =
+        memory.or_else(|| beside("memory_stats.log").filter(|_| SystemMemory::is_known()))
+    {
         let started = SystemMemory::start(files.log(&path, false)?);
-        reporters.push(Box::new(started.map_err(|source| ReportError::new(&path, source))?));
+        reporters.push(Box::new(
+            started.map_err(|source| ReportError::new(&path, source))?,
+        ));
     }
     Ok(reporters)
 }
@@ -122,12 +133,21 @@ pub fn of_test262(
     if !tree.has_labels() {
         return Ok(None);
     }
-    let file = file.map(|path| files.file(path).inspect(ReportFile::discard_old)).transpose()?;
+    let file = file
+        .map(|path| files.file(path).inspect(ReportFile::discard_old))
+        .transpose()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
-    let scorer =
-        if is_node(root) { Scorer::by_module(lookup) } else { Scorer::new(lookup, proposed_features(root)) };
-    Ok(Some(Box::new(Conformance::new(console(settings), file, scorer))))
+    let scorer = if is_node(root) {
+        Scorer::by_module(lookup)
+    } else {
+        Scorer::new(lookup, proposed_features(root))
+    };
+    Ok(Some(Box::new(Conformance::new(
+        console(settings),
+        file,
+        scorer,
+    ))))
 }
 
 /// The features that are only proposed, in the checkout of test262 at `root`.
@@ -140,8 +160,11 @@ pub fn proposed_features(root: &ReadRoot) -> Vec<String> {
 /// Whether a bar shows the progress: on a terminal where it can be drawn, unless another style was chosen. With
 /// --explain, --verbose and --no-capture, there are lines for each test, which would interrupt a bar.
 fn shows_bar(settings: &Settings, special: &Special, verbose: bool) -> bool {
-    let wanted =
-        settings.progress.map_or(!settings.explain && !verbose, |progress| progress == Progress::Bar);
+    let wanted = settings
+        .progress
+        .map_or(!settings.explain && !verbose, |progress| {
+            progress == Progress::Bar
+        });
     wanted && !special.no_capture && can_redraw()
 }
 
@@ -175,7 +198,11 @@ pub fn of_console(
         reporters.push(Box::new(Commands::new(console(), context.clone(), cases)));
     }
     let context = || context.clone();
-    let default = if special.no_capture { Progress::Verbose } else { Progress::Plain };
+    let default = if special.no_capture {
+        Progress::Verbose
+    } else {
+        Progress::Plain
+    };
     let out = console_of_style(settings);
     let style: Box<dyn Reporter> = match settings.progress.unwrap_or(default) {
         _ if shows_bar(settings, special, verbose) => Box::new(Bar::new(out, context())),
@@ -188,7 +215,11 @@ pub fn of_console(
         Progress::Ci => Box::new(Verbose::new(out, context(), true)),
         Progress::Stream => Box::new(Stream::new(out, settings.show_output.map(|_| context()))),
     };
-    reporters.push(if special.no_capture { Box::new(WithoutOutput(style)) } else { style });
+    reporters.push(if special.no_capture {
+        Box::new(WithoutOutput(style))
+    } else {
+        style
+    });
     if settings.time {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
         reporters.push(Box::new(Times::new(console(), context(), cutoff)));
@@ -200,9 +231,18 @@ pub fn of_console(
 ///
 /// # Errors
 /// [`ReportError`] if its directory cannot be created.
-pub fn of_kept(settings: &Settings, context: &Context) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    let Some(dir) = &context.kept else { return Ok(None) };
-    Ok(Some(Box::new(Keep::new(console(settings), context.clone(), dir.clone())?)))
+pub fn of_kept(
+    settings: &Settings,
+    context: &Context,
+) -> Result<Option<Box<dyn Reporter>>, ReportError> {
+    let Some(dir) = &context.kept else {
+        return Ok(None);
+    };
+    Ok(Some(Box::new(Keep::new(
+        console(settings),
+        context.clone(),
+        dir.clone(),
+    )?)))
 }
 
 /// Whose output is shown, and how many failures in full.
@@ -211,7 +251,10 @@ pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported)
     let limited = settings.show_output.is_none() && io::stdout().is_terminal();
     let most = if limited { MAX_ON_TERMINAL } else { usize::MAX };
     (
-        ShownOutput { failed: shown.of_failed(), passed: shown.of_passed() },
+        ShownOutput {
+            failed: shown.of_failed(),
+            passed: shown.of_passed(),
+        },
         Reported::new(repeats.is_several(), most),
     )
 }
@@ -223,12 +266,21 @@ pub fn of_github(
     context: &Context,
     files: &ReportFiles,
 ) -> Option<Box<dyn Reporter>> {
-    let asked = (settings.progress == Some(Progress::Actions))
-        .then(|| GithubStep { summary: None, workspace: Some(context.root.to_path_buf()) });
-    let mut step = GithubStep::current().filter(|_| !settings.no_github).or(asked)?;
+    let asked = (settings.progress == Some(Progress::Actions)).then(|| GithubStep {
+        summary: None,
+        workspace: Some(context.root.to_path_buf()),
+    });
+    let mut step = GithubStep::current()
+        .filter(|_| !settings.no_github)
+        .or(asked)?;
     // There may be thousands of rounds.
     step.summary = step.summary.filter(|_| !control.until_fail);
-    Some(Box::new(Github::new(console(settings), context.clone(), step, files)))
+    Some(Box::new(Github::new(
+        console(settings),
+        context.clone(),
+        step,
+        files,
+    )))
 }
 
 /// The reporter of the last lines. `repeats` tells whether failures are summed up by another reporter; `rerun` tells
@@ -239,7 +291,12 @@ pub fn of_ending(
     cases: Arc<dyn Cases>,
     rerun: Option<Rerun>,
 ) -> Box<dyn Reporter> {
-    Box::new(Ending::new(console_of_style(settings), cases, !repeats.is_several(), rerun))
+    Box::new(Ending::new(
+        console_of_style(settings),
+        cases,
+        !repeats.is_several(),
+        rerun,
+    ))
 }
 
 /// The reporters that write files, each of them or why its file cannot be written: that is better known before the run
@@ -259,7 +316,11 @@ pub fn of_files(
     let cases = || Arc::clone(cases);
     if let Some(path) = &settings.json_test_results {
         let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
-        reporters.push(files.file(path).map(|file| boxed(Json::new(file, context(), cases(), cutoff))));
+        reporters.push(
+            files
+                .file(path)
+                .map(|file| boxed(Json::new(file, context(), cases(), cutoff))),
+        );
     }
     if let Some(path) = &control.flakiness_results {
         reporters.push(files.file(path).map(Flakiness::new).map(boxed));
@@ -272,7 +333,11 @@ pub fn of_files(
     }
     if let Some(path) = &settings.junitout {
         let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
-        reporters.push(files.file(path).map(|file| boxed(Junit::new(file, name, context(), cases()))));
+        reporters.push(
+            files
+                .file(path)
+                .map(|file| boxed(Junit::new(file, name, context(), cases()))),
+        );
     }
     reporters
 }
@@ -282,8 +347,12 @@ pub fn of_files(
 pub fn discard_old(settings: &Settings, control: &Control, root: &ReadRoot) {
     let mut files = ReportFiles::for_tree(root);
     reserve_list(settings, &mut files);
-    let results =
-        [&settings.json_test_results, &control.flakiness_results, &settings.logfile, &settings.junitout];
+    let results = [
+        &settings.json_test_results,
+        &control.flakiness_results,
+        &settings.logfile,
+        &settings.junitout,
+    ];
     for path in results.into_iter().flatten().filter(|path| path.is_file()) {
         if let Ok(file) = files.file(path) {
             file.discard_old();
@@ -293,7 +362,11 @@ pub fn discard_old(settings: &Settings, control: &Control, root: &ReadRoot) {
 
 /// Keeps reports away from the list of `--write-expectations`, which people maintain.
 pub fn reserve_list(settings: &Settings, files: &mut ReportFiles) {
-    if let Some(list) = settings.write_expectations.as_ref().filter(|list| list.is_file()) {
+    if let Some(list) = settings
+        .write_expectations
+        .as_ref()
+        .filter(|list| list.is_file())
+    {
         // A list that cannot be written is in no danger.
         let _ = files.file(list);
     }
@@ -309,17 +382,24 @@ pub fn of_expectations(
     tree: &Arc<Products>,
     files: &mut ReportFiles,
 ) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    let Some(path) = &settings.write_expectations else { return Ok(None) };
+    let Some(path) = &settings.write_expectations else {
+        return Ok(None);
+    };
     let index = known_list(path, settings, &context.root, tree)?;
     let old = match index {
-        Some(_) => {
-            OldList::Updated(flotilla_roots::read(path).map_err(|source| ReportError::new(path, source))?)
-        }
+        Some(_) => OldList::Updated(
+            flotilla_roots::read(path).map_err(|source| ReportError::new(path, source))?,
+        ),
         None => OldList::replaced(path, context),
     };
     let (tree, cases) = (Arc::clone(tree), Arc::clone(tree));
     let find = Box::new(move |tests: &_| tree.listed_tests(index, tests));
-    Ok(Some(Box::new(Expectations::new(files.file(path)?, old, find, cases))))
+    Ok(Some(Box::new(Expectations::new(
+        files.file(path)?,
+        old,
+        find,
+        cases,
+    ))))
 }
 
 /// Waits for a signal that ends a program.
@@ -345,9 +425,17 @@ fn known_list(
     root: &Path,
     tree: &Arc<Products>,
 ) -> Result<Option<usize>, ReportError> {
-    let Ok(written) = path.canonicalize() else { return Ok(None) };
-    let is_same = |given: &PathBuf| root.join(given).canonicalize().is_ok_and(|given| given == written);
-    let Some(index) = settings.expectations.iter().position(is_same) else { return Ok(None) };
+    let Ok(written) = path.canonicalize() else {
+        return Ok(None);
+    };
+    let is_same = |given: &PathBuf| {
+        root.join(given)
+            .canonicalize()
+            .is_ok_and(|given| given == written)
+    };
+    let Some(index) = settings.expectations.iter().position(is_same) else {
+        return Ok(None);
+    };
     match tree.is_plain_list(index) {
         true => Ok(Some(index)),
         false => Err(ReportError::OtherForm(path.to_owned())),
@@ -359,8 +447,18 @@ mod tests {
     use super::*;
 
     fn logs(results: &Path, by_default: bool) -> usize {
-        let settings = Settings { json_test_results: Some(results.to_owned()), ..Settings::default() };
-        of_logs(&settings, &Control::default(), by_default, &mut ReportFiles::default()).unwrap().len()
+        let settings = Settings {
+            json_test_results: Some(results.to_owned()),
+            ..Settings::default()
+        };
+        of_logs(
+            &settings,
+            &Control::default(),
+            by_default,
+            &mut ReportFiles::default(),
+        )
+        .unwrap()
+        .len()
     }
 
     #[test]

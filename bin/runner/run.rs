@@ -206,10 +206,23 @@ pub fn show_peers(
     root: &TreeRoot,
     home: Option<PathBuf>,
 ) -> Result<u8, Error> {
-    let executors = executors(settings, root, &std::env::current_exe().map_err(Error::Program)?)?;
-    let request =
-        Request { home, settings, tree, root, jobs: jobs(settings)?, writes_expected: false, executors };
-    Ok(actix_rt::System::new().block_on(peers::show(request)).unwrap_or(LOST_REPORT))
+    let executors = executors(
+        settings,
+        root,
+        &std::env::current_exe().map_err(Error::Program)?,
+    )?;
+    let request = Request {
+        home,
+        settings,
+        tree,
+        root,
+        jobs: jobs(settings)?,
+        writes_expected: false,
+        executors,
+    };
+    Ok(actix_rt::System::new()
+        .block_on(peers::show(request))
+        .unwrap_or(LOST_REPORT))
 }
 
 /// What a run writes, perhaps into the tree. As inputs, these would differ in each run, and the action cache would never hit.
@@ -230,28 +243,53 @@ fn executors(settings: &Settings, root: &Path, program: &Path) -> Result<Executo
 
 /// The encoder of the run's event log.
 fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
-    let Run { tree, root, settings, .. } = *run;
+    let Run {
+        tree,
+        root,
+        settings,
+        ..
+    } = *run;
     let info = RunInfo {
         configuration: history::configuration(&tree.descriptions(), settings),
         jobs,
         rerun: run.rerun.clone().map(Into::into),
-        proposed_features: (tree.has_labels() && !is_node(root)).then(|| reporters::proposed_features(root)),
+        proposed_features: (tree.has_labels() && !is_node(root))
+            .then(|| reporters::proposed_features(root)),
         by_module: tree.has_labels() && is_node(root),
         ..context.recorded_in(recording::invocation(root))
     };
-    let facts = TreeFacts { tree: Arc::clone(tree), failed_files: context.failed_files.clone() };
-    let variants: Vec<String> = tree.descriptions().into_iter().flat_map(|one| one.variants).collect();
-    Encoder { info, facts: Box::new(facts), secrets: recording::secrets(settings).without(&variants) }
+    let facts = TreeFacts {
+        tree: Arc::clone(tree),
+        failed_files: context.failed_files.clone(),
+    };
+    let variants: Vec<String> = tree
+        .descriptions()
+        .into_iter()
+        .flat_map(|one| one.variants)
+        .collect();
+    Encoder {
+        info,
+        facts: Box::new(facts),
+        secrets: recording::secrets(settings).without(&variants),
+    }
 }
 
 /// Looks for peers, and exchanges durations with this machine's daemon.
 async fn find_peers(request: Request<'_>, history: Option<&History>) -> Result<Network, Error> {
     let jobs = request.jobs;
     let network = Network::find(request).await;
-    if let Some(NoPeers { reason, is_expected: false }) = &network.why_no_daemons {
+    if let Some(NoPeers {
+        reason,
+        is_expected: false,
+    }) = &network.why_no_daemons
+    {
         notice!("runner: paired machines are not used: {reason}");
     }
-    if let Some(NoPeers { reason: why, is_expected: false }) = &network.why_not {
+    if let Some(NoPeers {
+        reason: why,
+        is_expected: false,
+    }) = &network.why_not
+    {
         if jobs == 0 {
             return Err(Error::Nowhere(why.clone()));
         }
@@ -259,7 +297,9 @@ async fn find_peers(request: Request<'_>, history: Option<&History>) -> Result<N
     }
     if let Some(history) = history.filter(|_| network.has_daemon()) {
         history.keep_durations();
-        network.learn(&history.known(), history.configuration()).await;
+        network
+            .learn(&history.known(), history.configuration())
+            .await;
     }
     Ok(network)
 }
@@ -272,9 +312,19 @@ fn options(
     jobs: usize,
     network: &mut Network,
 ) -> RunOptions {
-    let Run { tree, settings, control, special, .. } = *run;
+    let Run {
+        tree,
+        settings,
+        control,
+        special,
+        ..
+    } = *run;
     let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
-    let max_failures = if tree.limits_failures() { MAX_FAILURES } else { 0 };
+    let max_failures = if tree.limits_failures() {
+        MAX_FAILURES
+    } else {
+        0
+    };
     RunOptions {
         root: ReadRoot::clone(run.root),
         jobs,
@@ -294,7 +344,9 @@ fn options(
         permits: network.permits(max_heavy),
         isolates_serial: jobs > 0 && node::isolates_serial(settings, program),
         temp_dir: settings.temp_dir.clone(),
-        exit_after_failures: NonZeroU64::new(settings.exit_after_n_failures.unwrap_or(max_failures)),
+        exit_after_failures: NonZeroU64::new(
+            settings.exit_after_n_failures.unwrap_or(max_failures),
+        ),
         // The expected file of a test that should fail may be out of date.
         keep_passing_output: context.shows.passed || special.regenerate_expected_files,
         confirm_failures: match settings.confirm_failures {
@@ -312,13 +364,19 @@ fn options(
             None => tree.flaky_fails(),
         },
         // With --until-fail, the total timeout is the regular end, once every test has run.
-        timeout_fails: if control.until_fail { run.first } else { !tree.is_v8() },
+        timeout_fails: if control.until_fail {
+            run.first
+        } else {
+            !tree.is_v8()
+        },
         omissions: std::mem::take(&mut run.omissions),
         total_timeout: run.total_timeout,
         unsorted: settings.no_sorting || tree.shuffle().is_some(),
         history: run.history.as_ref().map(History::known),
         keys: reporters::keys(settings, special, run.verbose),
-        viewer: special.no_capture.then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
+        viewer: special
+            .no_capture
+            .then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
         reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
         watch: watch(run),
@@ -335,16 +393,20 @@ fn options(
 /// The engines that must not change under the run.
 fn watch(run: &Run<'_>) -> WatchOptions {
     let descriptions = run.tree.descriptions();
-    let engines = descriptions.iter().flat_map(|one| programs(&one.engine, run.root)).flatten();
+    let engines = descriptions
+        .iter()
+        .flat_map(|one| programs(&one.engine, run.root))
+        .flatten();
     let may_be_built = |engine: &Path| {
-        let is_it =
-            |program: &Program| matches!(program, Program::Shell(path) if engine == path.resolve(run.root));
+        let is_it = |program: &Program| matches!(program, Program::Shell(path) if engine == path.resolve(run.root));
         engine.starts_with(run.root) && run.tree.programs_with_setup().any(is_it)
     };
     WatchOptions {
         engines: engines.filter(|engine| !may_be_built(engine)).collect(),
         library_path: library_path(run.root),
-        cache: cache_directory().filter(|_| !run.settings.no_history).map(|dir| dir.join("engines")),
+        cache: cache_directory()
+            .filter(|_| !run.settings.no_history)
+            .map(|dir| dir.join("engines")),
         allow: run.settings.changing_inputs == Some(ChangingInputs::Allow),
     }
 }
@@ -355,36 +417,88 @@ fn reporters(
     context: &Context,
     files: &mut ReportFiles,
 ) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
-    let Run { tree, root, settings, control, special, conformance, .. } = *run;
+    let Run {
+        tree,
+        root,
+        settings,
+        control,
+        special,
+        conformance,
+        ..
+    } = *run;
     let cases = || Arc::clone(&run.cases);
     let mut reporters = reporters::of_header(settings, run.first);
-    reporters.extend(reporters::of_console(settings, special, run.verbose, context, cases()));
+    reporters.extend(reporters::of_console(
+        settings,
+        special,
+        run.verbose,
+        context,
+        cases(),
+    ));
     reporters.extend(reporters::of_kept(settings, context)?);
-    reporters.extend(reporters::of_special_runs(settings, special, tree.repeats(), context, files));
-    reporters.extend(reporters::of_test262(settings, tree, root, conformance, files)?);
+    reporters.extend(reporters::of_special_runs(
+        settings,
+        special,
+        tree.repeats(),
+        context,
+        files,
+    ));
+    reporters.extend(reporters::of_test262(
+        settings,
+        tree,
+        root,
+        conformance,
+        files,
+    )?);
     reporters.extend(run.left_out.take());
-    reporters.extend(run.warm.take().map(|warming| Box::new(WarmWatch(warming)) as _));
+    reporters.extend(
+        run.warm
+            .take()
+            .map(|warming| Box::new(WarmWatch(warming)) as _),
+    );
     reporters.extend(reporters::of_github(settings, control, context, files));
     // Nothing is printed after the summary but errors of files.
-    reporters.push(reporters::of_ending(settings, tree.repeats(), cases(), run.rerun.clone()));
+    reporters.push(reporters::of_ending(
+        settings,
+        tree.repeats(),
+        cases(),
+        run.rerun.clone(),
+    ));
     for reporter in reporters::of_files(settings, control, context, &run.cases, files) {
         reporters.push(reporter?);
     }
     reporters.extend(reporters::of_expectations(settings, context, tree, files)?);
-    reporters.extend(reporters::of_logs(settings, control, tree.writes_logs(), files)?);
+    reporters.extend(reporters::of_logs(
+        settings,
+        control,
+        tree.writes_logs(),
+        files,
+    )?);
     let rewrites = special.regenerate_expected_files;
     // The recorder comes last, so that people do not wait for it.
-    reporters
-        .extend(run.history.as_ref().map(|history| history.recorder(tree, &run.cases, run.first, rewrites)));
+    reporters.extend(
+        run.history
+            .as_ref()
+            .map(|history| history.recorder(tree, &run.cases, run.first, rewrites)),
+    );
     Ok(reporters)
 }
 
 /// The data that reporters need to show failures.
 fn context(run: &Run<'_>, program: &Path) -> Context {
-    let Run { tree, root, settings, .. } = run;
+    let Run {
+        tree,
+        root,
+        settings,
+        ..
+    } = run;
     let (shows, reported) = reporters::shown(settings, tree.repeats());
     // Its short form is for people: `shell` may be the name of a suite.
-    let shell = if has_suite(&root.join("test"), "shell") { "--subcommand=shell" } else { "shell" };
+    let shell = if has_suite(&root.join("test"), "shell") {
+        "--subcommand=shell"
+    } else {
+        "shell"
+    };
     Context {
         root: ReadRoot::clone(root),
         builtin: vec![program.into(), shell.into()],
@@ -407,6 +521,11 @@ fn again(program: &Path, root: &Path, settings: &Settings) -> Vec<OsString> {
             words.extend([option.into(), value.into()]);
         }
     }
-    words.extend(settings.extra_flags.iter().map(|flags| format!("--extra-flags={flags}").into()));
+    words.extend(
+        settings
+            .extra_flags
+            .iter()
+            .map(|flags| format!("--extra-flags={flags}").into()),
+    );
     words
 }

@@ -24,9 +24,14 @@ const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
 ///
 /// # Errors
 /// Why the tests cannot be confined.
-pub async fn options(root: &TreeRoot, tree: &Products, program: &Path) -> Result<SandboxOptions, String> {
-    let inputs =
-        tree.inputs().map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
+pub async fn options(
+    root: &TreeRoot,
+    tree: &Products,
+    program: &Path,
+) -> Result<SandboxOptions, String> {
+    let inputs = tree
+        .inputs()
+        .map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
     let mut least = confinement(root, inputs)?;
     least.read.push(program.into());
     let command = job_host_command();
@@ -34,23 +39,37 @@ pub async fn options(root: &TreeRoot, tree: &Products, program: &Path) -> Result
     if let Some(warning) = best.warning {
         notice!("runner: warning: {warning}");
     }
-    Ok(SandboxOptions { command, confinement: best.confinement })
+    Ok(SandboxOptions {
+        command,
+        confinement: best.confinement,
+    })
 }
 
 /// Returns the least that a sandbox must do, and prints what it shows from outside the tree.
 fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
     let library_path = library_path(root);
     // A program that is missing fails when it is started, with a better message.
-    let programs: Vec<PathBuf> = inputs.programs.iter().filter(|path| path.is_file()).cloned().collect();
+    let programs: Vec<PathBuf> = inputs
+        .programs
+        .iter()
+        .filter(|path| path.is_file())
+        .cloned()
+        .collect();
     let survey = survey(&programs, &library_path).map_err(|error| format!("cannot {error}"))?;
     let libraries: Vec<PathBuf> = survey.libraries.into_values().collect();
     // A link to other files leads nowhere in the sandbox, unless the user has named its target.
-    let inputs = Inputs { chosen: Vec::new(), ..inputs };
-    let mut granted = root.grants(&inputs, &libraries).map_err(|error| error.to_string())?;
+    let inputs = Inputs {
+        chosen: Vec::new(),
+        ..inputs
+    };
+    let mut granted = root
+        .grants(&inputs, &libraries)
+        .map_err(|error| error.to_string())?;
     granted.extend(root.named_outside());
     // What a script loads is unknown.
-    let for_scripts =
-        library_path.into_iter().filter(|dir| survey.not_elf.is_some() && !dir.starts_with(root));
+    let for_scripts = library_path
+        .into_iter()
+        .filter(|dir| survey.not_elf.is_some() && !dir.starts_with(root));
     let for_scripts: Vec<PathBuf> = for_scripts.collect();
     granted.extend(for_scripts.iter().flat_map(|dir| dir.canonicalize()));
 
@@ -58,17 +77,32 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
     if let Some(home) = root.home()
         && let Some(path) = visible.find(|path| home.starts_with(path) || path.starts_with(home))
     {
-        let place = if path == root.as_ref() { "the tree".into() } else { path.display().to_string() };
-        return Err(format!("tests could read this machine's key, because {} is in {place}", home.display()));
+        let place = if path == root.as_ref() {
+            "the tree".into()
+        } else {
+            path.display().to_string()
+        };
+        return Err(format!(
+            "tests could read this machine's key, because {} is in {place}",
+            home.display()
+        ));
     }
     root.announce(&granted);
 
     // Commands name these files by paths that may have links, which the sandbox needs as well.
     let spelt = inputs.engines.iter().map(|place| root.join(place));
-    let spelt = spelt.chain(inputs.outside.into_iter().map(|file| file.source)).chain(libraries);
+    let spelt = spelt
+        .chain(inputs.outside.into_iter().map(|file| file.source))
+        .chain(libraries);
     let spelt = spelt.chain(for_scripts).chain(root.as_named());
-    let spelt = spelt.filter(|path| path.canonicalize().is_ok_and(|real| granted.contains(&real)));
-    let read_only = READ_ONLY.iter().map(|name| root.join(name)).filter(|path| !path.is_symlink());
+    let spelt = spelt.filter(|path| {
+        path.canonicalize()
+            .is_ok_and(|real| granted.contains(&real))
+    });
+    let read_only = READ_ONLY
+        .iter()
+        .map(|name| root.join(name))
+        .filter(|path| !path.is_symlink());
     let read: BTreeSet<PathBuf> = spelt.chain(read_only).collect();
     Ok(Confinement {
         extent: Extent::Partial,
@@ -100,17 +134,33 @@ pub struct SandboxedCommands {
 impl SandboxedCommands {
     /// Creates a runner of commands in this tree.
     pub fn new(root: &TreeRoot, settings: &Settings) -> Self {
-        let launcher = Launcher::new(ReadRoot::clone(root), environment::of_sandbox(&settings.env, true));
+        let launcher = Launcher::new(
+            ReadRoot::clone(root),
+            environment::of_sandbox(&settings.env, true),
+        );
         let shell = settings.shell.as_ref().map(PathBuf::from);
-        Self { root: root.clone(), launcher, shell, readable: Vec::new() }
+        Self {
+            root: root.clone(),
+            launcher,
+            shell,
+            readable: Vec::new(),
+        }
     }
 }
 
 impl ListRunner for SandboxedCommands {
     fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
         // A bare name is looked up in the sandbox.
-        let programs = command.argv.first().map(PathBuf::from).into_iter().chain(self.shell.clone());
-        let inputs = Inputs::of_programs(&self.root, programs.filter(|path| path.is_absolute()).collect());
+        let programs = command
+            .argv
+            .first()
+            .map(PathBuf::from)
+            .into_iter()
+            .chain(self.shell.clone());
+        let inputs = Inputs::of_programs(
+            &self.root,
+            programs.filter(|path| path.is_absolute()).collect(),
+        );
         let mut least = confinement(&self.root, inputs)?;
         least.read.extend(self.readable.iter().map(Into::into));
         list_confined(&job_host_command(), least, &self.launcher, command)

@@ -539,7 +539,11 @@ impl Settings {
     /// # Errors
     /// What is wrong.
     pub fn check(&self) -> Result<(), &'static str> {
-        let given = [self.variants.is_some(), self.no_variants, self.exhaustive_variants];
+        let given = [
+            self.variants.is_some(),
+            self.no_variants,
+            self.exhaustive_variants,
+        ];
         if given.iter().filter(|given| **given).count() > 1 {
             return Err("use only one of variants, no-variants and exhaustive-variants");
         }

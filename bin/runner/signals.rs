@@ -43,7 +43,11 @@ impl EndingSignals {
 
 /// Returns the exit code of a command that this signal ends.
 pub fn exit_code(reason: StopReason) -> u8 {
-    if reason == StopReason::Interrupted { 3 } else { 4 }
+    if reason == StopReason::Interrupted {
+        3
+    } else {
+        4
+    }
 }
 
 impl SignalWatch {
@@ -70,9 +74,15 @@ impl SignalWatch {
             signal_hook::low_level::pipe::register(signal, waking.try_clone()?)?;
             signals.push((came, reason));
         }
-        let watch = Self(Arc::new(WatchState { signals, ending: Mutex::new(EndingSignals::None), waking }));
+        let watch = Self(Arc::new(WatchState {
+            signals,
+            ending: Mutex::new(EndingSignals::None),
+            waking,
+        }));
         let state = Arc::clone(&watch.0);
-        std::thread::Builder::new().name("signals".into()).spawn(move || state.wait(waiting, &end))?;
+        std::thread::Builder::new()
+            .name("signals".into())
+            .spawn(move || state.wait(waiting, &end))?;
         Ok(watch)
     }
 

@@ -107,9 +107,14 @@ impl Special {
         }
         let in_path = |name: &&str| which::which(name).is_ok();
         // V8 calls it `python`, so that name comes first.
-        let python =
-            ["python", "python2", "python3"].into_iter().find(in_path).ok_or(SpecialError::Python)?;
-        Ok(Some(format!("{python} -u {RUN_VALGRIND} {}", prefix.unwrap_or_default())))
+        let python = ["python", "python2", "python3"]
+            .into_iter()
+            .find(in_path)
+            .ok_or(SpecialError::Python)?;
+        Ok(Some(format!(
+            "{python} -u {RUN_VALGRIND} {}",
+            prefix.unwrap_or_default()
+        )))
     }
 
     /// The directory for coverage, as an absolute path.
@@ -117,7 +122,9 @@ impl Special {
     /// # Errors
     /// [`SpecialError::CoverageDir`], [`SpecialError::CoverageName`]
     pub fn coverage_dir(&self) -> Result<Option<PathBuf>, SpecialError> {
-        let Some(dir) = &self.sancov_dir else { return Ok(None) };
+        let Some(dir) = &self.sancov_dir else {
+            return Ok(None);
+        };
         match dir.canonicalize() {
             Ok(found) if found.is_dir() => match found.to_str() {
                 Some(_) => Ok(Some(found)),
@@ -137,43 +144,83 @@ mod tests {
 
     #[test]
     fn counts_say_how_often_tests_run() {
-        let stress = |count| Special { stress: NonZeroU32::new(count), ..Special::default() }.repeats(None);
+        let stress = |count| {
+            Special {
+                stress: NonZeroU32::new(count),
+                ..Special::default()
+            }
+            .repeats(None)
+        };
         let seeds = |count, seed| {
-            Special { random_seed_stress_count: Some(count), ..Special::default() }.repeats(seed)
+            Special {
+                random_seed_stress_count: Some(count),
+                ..Special::default()
+            }
+            .repeats(seed)
         };
         let times = |count| NonZeroU32::new(count).unwrap();
         assert_eq!(Special::default().repeats(Some(7)), Repeats::Once);
-        assert_eq!((stress(1), stress(5)), (Repeats::Once, Repeats::Same(times(5))));
+        assert_eq!(
+            (stress(1), stress(5)),
+            (Repeats::Once, Repeats::Same(times(5)))
+        );
         for seed in [None, Some(0)] {
-            assert_eq!((seeds(0, seed), seeds(1, seed)), (Repeats::Endless, Repeats::Once));
+            assert_eq!(
+                (seeds(0, seed), seeds(1, seed)),
+                (Repeats::Endless, Repeats::Once)
+            );
             assert_eq!(seeds(3, seed), Repeats::Seeds(times(3)));
         }
-        assert_eq!((seeds(0, Some(7)), seeds(1, Some(7))), (Repeats::EndlessSame, Repeats::Once));
+        assert_eq!(
+            (seeds(0, Some(7)), seeds(1, Some(7))),
+            (Repeats::EndlessSame, Repeats::Once)
+        );
         assert_eq!(seeds(3, Some(-7)), Repeats::Same(times(3)));
     }
 
     #[test]
     fn valgrind_comes_before_other_words_where_the_tree_has_its_script() {
         let root = tempfile::tempdir().unwrap();
-        let special = Special { valgrind: true, ..Special::default() };
+        let special = Special {
+            valgrind: true,
+            ..Special::default()
+        };
         let refused = special.command_prefix(root.path(), None).unwrap_err();
-        assert!(refused.to_string().contains("--command-prefix="), "{refused}");
+        assert!(
+            refused.to_string().contains("--command-prefix="),
+            "{refused}"
+        );
         std::fs::create_dir(root.path().join("tools")).unwrap();
         std::fs::write(root.path().join(RUN_VALGRIND), "").unwrap();
         match special.command_prefix(root.path(), Some("nice".into())) {
             Ok(words) => assert!(words.unwrap().ends_with(" -u tools/run-valgrind.py nice")),
             Err(error) => assert!(matches!(error, SpecialError::Python)),
         }
-        let plain = Special::default().command_prefix(root.path(), Some("nice".into())).unwrap();
+        let plain = Special::default()
+            .command_prefix(root.path(), Some("nice".into()))
+            .unwrap();
         assert_eq!(plain.as_deref(), Some("nice"));
     }
 
     #[test]
     fn coverage_needs_a_directory() {
-        let dir =
-            |path: &Path| Special { sancov_dir: Some(path.into()), ..Special::default() }.coverage_dir();
+        let dir = |path: &Path| {
+            Special {
+                sancov_dir: Some(path.into()),
+                ..Special::default()
+            }
+            .coverage_dir()
+        };
         let there = tempfile::tempdir().unwrap();
-        assert_eq!(dir(there.path()).unwrap(), Some(there.path().canonicalize().unwrap()));
-        assert!(dir(&there.path().join("no")).unwrap_err().to_string().contains("does not exist"));
+        assert_eq!(
+            dir(there.path()).unwrap(),
+            Some(there.path().canonicalize().unwrap())
+        );
+        assert!(
+            dir(&there.path().join("no"))
+                .unwrap_err()
+                .to_string()
+                .contains("does not exist")
+        );
     }
 }

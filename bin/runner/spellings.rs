@@ -145,15 +145,24 @@ fn every_option_of_v8_is_taken_in_each_of_its_spellings() {
             let ways: Vec<Vec<String>> = match (value.is_empty(), long) {
                 (true, _) => vec![vec![(*spelling).into()]],
                 (false, true) => {
-                    vec![vec![format!("{spelling}={value}")], vec![(*spelling).into(), (*value).into()]]
+                    vec![
+                        vec![format!("{spelling}={value}")],
+                        vec![(*spelling).into(), (*value).into()],
+                    ]
                 }
                 (false, false) => {
-                    vec![vec![format!("{spelling}{value}")], vec![(*spelling).into(), (*value).into()]]
+                    vec![
+                        vec![format!("{spelling}{value}")],
+                        vec![(*spelling).into(), (*value).into()],
+                    ]
                 }
             };
             for way in ways {
-                let words: Vec<&str> =
-                    way.iter().map(String::as_str).chain(required_with(spelling).iter().copied()).collect();
+                let words: Vec<&str> = way
+                    .iter()
+                    .map(String::as_str)
+                    .chain(required_with(spelling).iter().copied())
+                    .collect();
                 // Options stand before tests, behind them, and twice, as bots put them.
                 let before = [&words[..], &["mjsunit"]].concat();
                 let behind = [&["mjsunit"], &words[..]].concat();
@@ -190,23 +199,36 @@ fn an_unknown_option_is_refused_with_the_nearest() {
     let error = refused("--varaints=stress");
     assert_eq!(error.exit_code(), 2);
     assert!(error.to_string().contains("'--variants'"), "{error}");
-    assert!(refused("--randm-seed=1").to_string().contains("'--random-seed'"));
+    assert!(
+        refused("--randm-seed=1")
+            .to_string()
+            .contains("'--random-seed'")
+    );
 }
 
 #[test]
 fn help_has_every_option_under_a_task_and_the_old_ones_last() {
     let command = Cli::command();
     let mut headings: Vec<&str> = Vec::new();
-    for arg in command.get_arguments().filter(|arg| !arg.is_positional() && !arg.is_hide_set()) {
+    for arg in command
+        .get_arguments()
+        .filter(|arg| !arg.is_positional() && !arg.is_hide_set())
+    {
         let name = arg.get_id().as_str();
         if matches!(name, "help" | "version") {
             continue;
         }
-        let heading = arg.get_help_heading().unwrap_or_else(|| panic!("{name} has no heading"));
+        let heading = arg
+            .get_help_heading()
+            .unwrap_or_else(|| panic!("{name} has no heading"));
         assert!(arg.get_help().is_some(), "{name} is not explained");
         if !headings.contains(&heading) {
             headings.push(heading);
         }
     }
-    assert_eq!(headings.last(), Some(&"Compatibility with V8's runners"), "{headings:?}");
+    assert_eq!(
+        headings.last(),
+        Some(&"Compatibility with V8's runners"),
+        "{headings:?}"
+    );
 }

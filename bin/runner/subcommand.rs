@@ -9,8 +9,19 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_suites::{find_root, has_suite};
 
 /// All subcommands.
-pub const NAMES: [&str; 11] =
-    ["why", "runs", "history", "diff", "peers", "verify", "worker", "shell", "completions", "man", "help"];
+pub const NAMES: [&str; 11] = [
+    "why",
+    "runs",
+    "history",
+    "diff",
+    "peers",
+    "verify",
+    "worker",
+    "shell",
+    "completions",
+    "man",
+    "help",
+];
 /// The first word that makes the next one a subcommand, whatever suites there are.
 const OPTION: &str = "--subcommand";
 
@@ -44,21 +55,31 @@ pub enum SubcommandError {
 /// # Errors
 /// [`SubcommandError`] if the word may also mean a suite, or `--subcommand` names none.
 pub fn find(words: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
-    let Some((first, rest)) = words.split_first() else { return Ok(None) };
+    let Some((first, rest)) = words.split_first() else {
+        return Ok(None);
+    };
     let named = match first.to_str() {
-        Some(OPTION) => Some((rest.first().cloned().unwrap_or_default(), rest.get(1..).unwrap_or_default())),
-        Some(text) => {
-            text.strip_prefix(OPTION).and_then(|rest| rest.strip_prefix('=')).map(|name| (name.into(), rest))
-        }
+        Some(OPTION) => Some((
+            rest.first().cloned().unwrap_or_default(),
+            rest.get(1..).unwrap_or_default(),
+        )),
+        Some(text) => text
+            .strip_prefix(OPTION)
+            .and_then(|rest| rest.strip_prefix('='))
+            .map(|name| (name.into(), rest)),
         None => None,
     };
     if let Some((name, rest)) = named {
         if !NAMES.iter().any(|known| name == *known) {
-            return Err(SubcommandError::Unknown { name: name.to_string_lossy().into_owned() });
+            return Err(SubcommandError::Unknown {
+                name: name.to_string_lossy().into_owned(),
+            });
         }
         return Ok(Some([&[name], rest].concat()));
     }
-    let Some(name) = NAMES.into_iter().find(|known| first == known) else { return Ok(None) };
+    let Some(name) = NAMES.into_iter().find(|known| first == known) else {
+        return Ok(None);
+    };
     match suite(name, rest, here) {
         Some(suite) => Err(SubcommandError::Ambiguous { name, suite }),
         None => Ok(Some(words.to_vec())),
@@ -113,9 +134,16 @@ mod tests {
         let below = root.path().join("test/other");
         fs::create_dir_all(&below).unwrap();
         let found = |text: &str| find(&words(text), &below);
-        assert_eq!(found("diff a b"), Ok(Some(words("diff a b"))), "the directory is no suite");
+        assert_eq!(
+            found("diff a b"),
+            Ok(Some(words("diff a b"))),
+            "the directory is no suite"
+        );
         fs::write(suite.join("suite.toml"), "not even TOML").unwrap();
-        let ambiguous = SubcommandError::Ambiguous { name: "diff", suite };
+        let ambiguous = SubcommandError::Ambiguous {
+            name: "diff",
+            suite,
+        };
         assert_eq!(found("diff a b"), Err(ambiguous));
         for (text, expected) in [
             ("--subcommand diff a", Some("diff a")),
@@ -131,7 +159,10 @@ mod tests {
         let elsewhere = |text: &str| find(&words(text), Path::new("/"));
         assert!(elsewhere("diff a b").is_ok_and(|found| found.is_some()));
         for option in ["--root ", "--root="] {
-            assert!(elsewhere(&format!("diff a {option}{}", root.path().display())).is_err(), "{option}");
+            assert!(
+                elsewhere(&format!("diff a {option}{}", root.path().display())).is_err(),
+                "{option}"
+            );
         }
     }
 

@@ -36,17 +36,23 @@ options! {
 }
 
 fn count(text: &str) -> Result<NonZeroU32, &'static str> {
-    text.parse().map_err(|_| "expected a number of tests, at least 1")
+    text.parse()
+        .map_err(|_| "expected a number of tests, at least 1")
 }
 
 fn percentage(text: &str) -> Result<f64, &'static str> {
     let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
-    number.filter(|number| (0.0..=100.0).contains(number)).ok_or("expected a number from 0 to 100")
+    number
+        .filter(|number| (0.0..=100.0).contains(number))
+        .ok_or("expected a number from 0 to 100")
 }
 
 impl Test262 {
     /// Returns how tests run in warm engines, if they do.
     pub fn warming(&self) -> Option<Warming> {
-        Some(Warming::new(self.warm?, self.warm_check.unwrap_or(1.0) / 100.0))
+        Some(Warming::new(
+            self.warm?,
+            self.warm_check.unwrap_or(1.0) / 100.0,
+        ))
     }
 }

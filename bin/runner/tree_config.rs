@@ -10,7 +10,8 @@ use crate::report::is_protected;
 use crate::runner::settings::Settings;
 
 /// Where a refused setting is accepted.
-const ELSEWHERE: &str = "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
+const ELSEWHERE: &str =
+    "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
 
 /// The rights of a tree's file.
 #[derive(Clone, Copy, Debug)]
@@ -33,18 +34,22 @@ impl TreeRights<'_> {
         layer.retain(|key, value| key != "sandbox" || value.as_bool() == Some(true));
         for option in all(Settings::OPTIONS) {
             let key = option.key();
-            let Some(value) = layer.get_mut(&key) else { continue };
+            let Some(value) = layer.get_mut(&key) else {
+                continue;
+            };
             let admitted = match option.class {
                 Class::Path => self.anchor(value),
-                Class::Program | Class::Network | Class::Secret if self.untrusted => {
-                    Err("is refused with --untrusted-tree and --sandbox (--no-config ignores the file)"
-                        .to_owned())
-                }
-                Class::Secret if !self.private => {
-                    Err("sends private data to peers, which a tree's file may do only with mode 0600"
-                        .to_owned())
-                }
-                Class::Program | Class::Network | Class::Secret if value.to_string().len() > LONG / 2 => {
+                Class::Program | Class::Network | Class::Secret if self.untrusted => Err(
+                    "is refused with --untrusted-tree and --sandbox (--no-config ignores the file)"
+                        .to_owned(),
+                ),
+                Class::Secret if !self.private => Err(
+                    "sends private data to peers, which a tree's file may do only with mode 0600"
+                        .to_owned(),
+                ),
+                Class::Program | Class::Network | Class::Secret
+                    if value.to_string().len() > LONG / 2 =>
+                {
                     Err("is too long to be shown to you".to_owned())
                 }
                 Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
@@ -57,9 +62,11 @@ impl TreeRights<'_> {
     /// Replaces a path by the absolute one, if that is below the root.
     fn anchor(self, value: &mut Value) -> Result<(), String> {
         // Read as the settings will read it: a path may be written in hexadecimal digits.
-        let path: Option<PathBuf> = paths::deserialize(value.clone()).map_err(|_| "is not a path")?;
+        let path: Option<PathBuf> =
+            paths::deserialize(value.clone()).map_err(|_| "is not a path")?;
         let path = below(self.root, &path.unwrap_or_default());
-        let path = path.map_err(|why| format!("must stay below the root, but {} {why}", shown(value)))?;
+        let path =
+            path.map_err(|why| format!("must stay below the root, but {} {why}", shown(value)))?;
         *value = Value::String(paths::text(&path));
         Ok(())
     }
@@ -90,9 +97,14 @@ fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
 pub fn notable(layer: &Table, replaced: impl Fn(&str) -> bool) -> Vec<String> {
     let options = all(Settings::OPTIONS).into_iter();
     let notable = options.filter(|option| !matches!(option.class, Class::Harmless | Class::Path));
-    let used = notable.filter(|option| option.rule.append || option.rule.table || !replaced(&option.key()));
+    let used = notable
+        .filter(|option| option.rule.append || option.rule.table || !replaced(&option.key()));
     used.filter_map(|option| {
-        Some(format!("{} = {}", option.key(), shown(&without_headers(layer.get(&option.key())?))))
+        Some(format!(
+            "{} = {}",
+            option.key(),
+            shown(&without_headers(layer.get(&option.key())?))
+        ))
     })
     .collect()
 }
@@ -116,7 +128,14 @@ mod tests {
 
     fn admitted(key: &str, value: &str, untrusted: bool, private: bool) -> Option<Table> {
         let mut layer = Table::from_iter([(key.to_owned(), value.into())]);
-        TreeRights { root: Path::new("/no/tree"), untrusted, private }.admit(&mut layer).ok().map(|()| layer)
+        TreeRights {
+            root: Path::new("/no/tree"),
+            untrusted,
+            private,
+        }
+        .admit(&mut layer)
+        .ok()
+        .map(|()| layer)
     }
 
     #[test]
@@ -130,17 +149,29 @@ mod tests {
                 Class::Program | Class::Network => (true, false, true),
                 Class::Secret => (false, false, true),
             };
-            assert_eq!((may(false, false), may(true, true), named), expected, "{key}");
+            assert_eq!(
+                (may(false, false), may(true, true), named),
+                expected,
+                "{key}"
+            );
         }
     }
 
     #[test]
     fn paths_stay_below_the_root_however_they_are_written() {
-        let report = |path| admitted("junitout", path, false, true).map(|layer| layer["junitout"].clone());
+        let report =
+            |path| admitted("junitout", path, false, true).map(|layer| layer["junitout"].clone());
         for path in ["out/r", "./out//r", "/no/tree/out/r"] {
             assert_eq!(report(path), Some("/no/tree/out/r".into()), "{path}");
         }
-        for path in ["/r", "/no/tree2/r", "/no/tree/../r", "a/../../r", "a/.Git/config", "\0bytes 2f72"] {
+        for path in [
+            "/r",
+            "/no/tree2/r",
+            "/no/tree/../r",
+            "a/../../r",
+            "a/.Git/config",
+            "\0bytes 2f72",
+        ] {
             assert_eq!(report(path), None, "{path:?}");
         }
     }

@@ -66,21 +66,43 @@ impl TreeRoot {
         home: Option<PathBuf>,
     ) -> io::Result<Self> {
         // If the root is confined, the tree's own runner.toml can set none of these.
-        let builds = settings.outdir.iter().flat_map(|dirs| split_at_commas(dirs));
-        let others = [&settings.test_root, &settings.shell_dir].into_iter().flatten();
-        let named = (others.chain(&settings.expectations).chain(&settings.inputs).cloned())
-            .chain(settings.shell.as_ref().map(PathBuf::from))
-            .chain(builds);
+        let builds = settings
+            .outdir
+            .iter()
+            .flat_map(|dirs| split_at_commas(dirs));
+        let others = [&settings.test_root, &settings.shell_dir]
+            .into_iter()
+            .flatten();
+        let named = (others
+            .chain(&settings.expectations)
+            .chain(&settings.inputs)
+            .cloned())
+        .chain(settings.shell.as_ref().map(PathBuf::from))
+        .chain(builds);
         let as_named: Vec<PathBuf> = named.map(|one| path.join(one)).collect();
         let named: Vec<PathBuf> = as_named.iter().flat_map(|one| one.canonicalize()).collect();
         let is_confined = is_untrusted || settings.sandbox;
-        let files = if is_confined { ReadRoot::confined(path, named.clone())? } else { path.into() };
+        let files = if is_confined {
+            ReadRoot::confined(path, named.clone())?
+        } else {
+            path.into()
+        };
         // If the tree lies in the home, the directory of the key is what matters.
         let home = Home::find(home).and_then(|home| {
             let whole = home.path().canonicalize().ok()?;
-            if path.starts_with(&whole) { home.key_file().parent()?.canonicalize().ok() } else { Some(whole) }
+            if path.starts_with(&whole) {
+                home.key_file().parent()?.canonicalize().ok()
+            } else {
+                Some(whole)
+            }
         });
-        Ok(Self { files, named, as_named, home, printed: Arc::default() })
+        Ok(Self {
+            files,
+            named,
+            as_named,
+            home,
+            printed: Arc::default(),
+        })
     }
 
     /// Returns the home of `peerd`, if there is one.
@@ -90,7 +112,10 @@ impl TreeRoot {
 
     /// Returns what the user has named outside the tree.
     pub fn named_outside(&self) -> impl Iterator<Item = PathBuf> {
-        self.named.iter().filter(|path| !path.starts_with(&self.files)).cloned()
+        self.named
+            .iter()
+            .filter(|path| !path.starts_with(&self.files))
+            .cloned()
     }
 
     /// Returns all that the user has named, by paths that may have links.
@@ -103,14 +128,23 @@ impl TreeRoot {
     ///
     /// # Errors
     /// The first file that the rule does not allow.
-    pub fn grants(&self, inputs: &Inputs, libraries: &[PathBuf]) -> Result<BTreeSet<PathBuf>, GrantError> {
+    pub fn grants(
+        &self,
+        inputs: &Inputs,
+        libraries: &[PathBuf],
+    ) -> Result<BTreeSet<PathBuf>, GrantError> {
         let mut granted = BTreeSet::new();
         let allowed = self.allowed(&inputs.builds);
-        for path in
-            inputs.chosen.iter().filter(|place| place.file_name().is_some()).map(|place| self.join(place))
+        for path in inputs
+            .chosen
+            .iter()
+            .filter(|place| place.file_name().is_some())
+            .map(|place| self.join(place))
         {
             // A link at the end of the path is sent as a link.
-            let Some(dir) = path.parent().and_then(|dir| dir.canonicalize().ok()) else { continue };
+            let Some(dir) = path.parent().and_then(|dir| dir.canonicalize().ok()) else {
+                continue;
+            };
             let real = dir.join(path.file_name().unwrap_or_default());
             if self.is_inside(&real)? {
                 continue;
@@ -120,13 +154,18 @@ impl TreeRoot {
         }
 
         let (programs, of_programs) = self.allowed_programs(inputs, &allowed);
-        let library_path: Vec<PathBuf> =
-            library_path(self).iter().flat_map(|dir| dir.canonicalize()).collect();
+        let library_path: Vec<PathBuf> = library_path(self)
+            .iter()
+            .flat_map(|dir| dir.canonicalize())
+            .collect();
         let engines = inputs.engines.iter().map(|place| self.join(place));
-        for path in
-            engines.chain(inputs.outside.iter().map(|file| file.source.clone())).chain(libraries.to_vec())
+        for path in engines
+            .chain(inputs.outside.iter().map(|file| file.source.clone()))
+            .chain(libraries.to_vec())
         {
-            let Ok(real) = path.canonicalize() else { continue };
+            let Ok(real) = path.canonicalize() else {
+                continue;
+            };
             if self.is_inside(&real)? {
                 continue;
             }
@@ -143,10 +182,14 @@ impl TreeRoot {
                 // The file is a snapshot, or other data that a program beside it loads.
                 let dir = path.parent().and_then(|dir| dir.canonicalize().ok());
                 let is_trees_own = dir.is_none_or(|dir| dir.starts_with(self));
-                let is_beside = |program: &PathBuf| program.parent() == path.parent() && !is_trees_own;
+                let is_beside =
+                    |program: &PathBuf| program.parent() == path.parent() && !is_trees_own;
                 let is_beside_target = |program: PathBuf| program.parent() == real.parent();
                 programs.iter().any(is_beside)
-                    || programs.iter().flat_map(|program| program.canonicalize()).any(is_beside_target)
+                    || programs
+                        .iter()
+                        .flat_map(|program| program.canonicalize())
+                        .any(is_beside_target)
                     || allowed.iter().any(|dir| real.starts_with(dir))
                     || self.is_of_build(&path, inputs)
             };
@@ -162,17 +205,25 @@ impl TreeRoot {
     pub fn announce<'a>(&self, paths: impl IntoIterator<Item = &'a PathBuf>) {
         let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
         let is_own = |path: &Path| std::env::home_dir().is_some_and(|home| path.starts_with(home));
-        let notable = paths.into_iter().filter(|path| !is_installed(path) || is_own(path));
+        let notable = paths
+            .into_iter()
+            .filter(|path| !is_installed(path) || is_own(path));
         let new = notable.filter(|path| printed.insert((*path).clone()));
         let new: Vec<String> = new.map(|path| shown(path)).collect();
         if !new.is_empty() {
-            notice!("runner: from outside the tree, tests get {}", new.join(", "));
+            notice!(
+                "runner: from outside the tree, tests get {}",
+                new.join(", ")
+            );
         }
     }
 
     /// Whether a path without links is in the tree.
     fn is_inside(&self, real: &Path) -> Result<bool, GrantError> {
-        if self.home().is_some_and(|home| real.starts_with(home) && real != home) {
+        if self
+            .home()
+            .is_some_and(|home| real.starts_with(home) && real != home)
+        {
             return Err(GrantError::Home(real.to_owned()));
         }
         Ok(real.starts_with(self))
@@ -184,29 +235,51 @@ impl TreeRoot {
             return self.named.clone();
         }
         let data = data::places().map(|place| self.join("test").join(place));
-        let linked = builds.iter().cloned().chain(data).flat_map(|dir| dir.canonicalize());
+        let linked = builds
+            .iter()
+            .cloned()
+            .chain(data)
+            .flat_map(|dir| dir.canonicalize());
         // A link to the user's home, or to a directory above the tree, leads to neither a build nor data.
         let has_more = |dir: &Path| {
             self.starts_with(dir) || std::env::home_dir().is_some_and(|home| home.starts_with(dir))
         };
-        self.named.iter().cloned().chain(linked.filter(|dir| !has_more(dir))).collect()
+        self.named
+            .iter()
+            .cloned()
+            .chain(linked.filter(|dir| !has_more(dir)))
+            .collect()
     }
 
     /// Returns the programs outside the tree that may be used, and the libraries that they load.
-    fn allowed_programs(&self, inputs: &Inputs, allowed: &[PathBuf]) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    fn allowed_programs(
+        &self,
+        inputs: &Inputs,
+        allowed: &[PathBuf],
+    ) -> (Vec<PathBuf>, Vec<PathBuf>) {
         let is_allowed = |program: &&PathBuf| {
-            let Ok(real) = program.canonicalize() else { return false };
-            let is_executable =
-                real.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
-            let is_known =
-                is_installed(&real) || is_in_path(program, &real) || self.is_of_build(program, inputs);
+            let Ok(real) = program.canonicalize() else {
+                return false;
+            };
+            let is_executable = real
+                .metadata()
+                .is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
+            let is_known = is_installed(&real)
+                || is_in_path(program, &real)
+                || self.is_of_build(program, inputs);
             !real.starts_with(self)
                 && (is_executable && is_known || allowed.iter().any(|dir| real.starts_with(dir)))
         };
         let programs: Vec<PathBuf> = inputs.programs.iter().filter(is_allowed).cloned().collect();
         // The survey of all programs has reported any error. An ordinary run does not need this one.
-        let loaded = self.is_confined().then(|| survey(&programs, &library_path(self)).ok()).flatten();
-        let libraries = loaded.into_iter().flat_map(|found| found.libraries.into_values()).collect();
+        let loaded = self
+            .is_confined()
+            .then(|| survey(&programs, &library_path(self)).ok())
+            .flatten();
+        let libraries = loaded
+            .into_iter()
+            .flat_map(|found| found.libraries.into_values())
+            .collect();
         (programs, libraries)
     }
 
@@ -232,7 +305,9 @@ impl AsRef<Path> for TreeRoot {
 
 /// Whether PATH has a program of this name that is the same file.
 fn is_in_path(program: &Path, real: &Path) -> bool {
-    let names = [program.file_name(), real.file_name()].into_iter().flatten();
+    let names = [program.file_name(), real.file_name()]
+        .into_iter()
+        .flatten();
     let mut found = names.flat_map(|name| which::which_all(name).into_iter().flatten());
     found.any(|found| found.canonicalize().is_ok_and(|found| found == real))
 }
@@ -244,7 +319,10 @@ fn split_at_commas(dirs: &Path) -> Vec<PathBuf> {
 }
 
 fn outside(path: PathBuf, target: PathBuf) -> GrantError {
-    GrantError::Outside { path, source: OutsideError { target } }
+    GrantError::Outside {
+        path,
+        source: OutsideError { target },
+    }
 }
 
 fn shown(path: &Path) -> String {

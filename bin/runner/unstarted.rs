@@ -7,15 +7,16 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_actors::RunError;
 use flotilla_messages::{
-    CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary, TestCase,
-    Unrunnable,
+    CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary,
+    TestCase, Unrunnable,
 };
 use flotilla_roots::ReadRoot;
 use flotilla_suites::Repeats;
 
 use crate::record::{Encoder, LogWriter, RecordStore, RunFacts};
 use crate::report::{
-    Conformance, Console, Context, FailedFiles, ReportError, ReportFiles, Reported, Scorer, ShownOutput, Tap,
+    Conformance, Console, Context, FailedFiles, ReportError, ReportFiles, Reported, Scorer,
+    ShownOutput, Tap,
 };
 use crate::runner::builds::Builds;
 use crate::runner::cli::Cli;
@@ -46,7 +47,10 @@ impl Unstarted {
         let settings = config::without_files(cli.settings.clone());
         Self {
             // Without a tree, there is no place for a record.
-            settings: Settings { no_record: true, ..settings },
+            settings: Settings {
+                no_record: true,
+                ..settings
+            },
             control: cli.control.clone(),
             builds: cli.builds.clone(),
             conformance: cli.test262.conformance.clone(),
@@ -75,7 +79,11 @@ impl Unstarted {
     /// Writes the reports and prints the summary. Returns the exit code. Must not be called in an actix `System`.
     pub fn interrupted(&self, reason: StopReason) -> u8 {
         let end = self.end(reason, None);
-        if self.write(&end, Some(&self.logs)) { end.conclusion().exit_code } else { LOST_REPORT }
+        if self.write(&end, Some(&self.logs)) {
+            end.conclusion().exit_code
+        } else {
+            LOST_REPORT
+        }
     }
 
     /// Writes the reports of a run that cannot begin for this reason, which is printed already.
@@ -85,23 +93,36 @@ impl Unstarted {
             // A run that breaks off in order has written its own reports.
             AppError::Run(run::Error::Run(RunError::Broken(_))) => {}
             // The file was never meant to be replaced by such a report.
-            AppError::NoConformance => Self { conformance: None, ..self.clone() }.could_not_start(error),
+            AppError::NoConformance => Self {
+                conformance: None,
+                ..self.clone()
+            }
+            .could_not_start(error),
             // A run that got this far has ended its own log.
-            AppError::Run(run::Error::Run(_)) => drop(self.write(&self.end(StopReason::Broken, cause), None)),
+            AppError::Run(run::Error::Run(_)) => {
+                drop(self.write(&self.end(StopReason::Broken, cause), None))
+            }
             _ => self.could_not_start(error),
         }
     }
 
     fn could_not_start(&self, error: &AppError) {
-        let end =
-            self.end(StopReason::CouldNotStart { exit_code: error.exit_code() }, Some(error.to_string()));
+        let end = self.end(
+            StopReason::CouldNotStart {
+                exit_code: error.exit_code(),
+            },
+            Some(error.to_string()),
+        );
         self.write(&end, self.may_write_events().then_some(&self.logs));
     }
 
     /// The error may have come before the run has checked that `--events` names no file of another kind.
     fn may_write_events(&self) -> bool {
         let suites = left_out::test_root(&self.root, &self.settings);
-        self.control.events.as_ref().is_none_or(|path| recording::check_events(path, &suites).is_ok())
+        self.control
+            .events
+            .as_ref()
+            .is_none_or(|path| recording::check_events(path, &suites).is_ok())
     }
 
     fn end(&self, stopped: StopReason, cause: Option<String>) -> RunEnd {
@@ -115,7 +136,10 @@ impl Unstarted {
             flaky_fails: false,
             timeout_fails: false,
         };
-        RunEnd { cause, ..RunEnd::of(summary) }
+        RunEnd {
+            cause,
+            ..RunEnd::of(summary)
+        }
     }
 
     /// Returns where the run is recorded, if its build can be found.
@@ -123,7 +147,9 @@ impl Unstarted {
         if self.settings.no_history || self.settings.no_record {
             return None;
         }
-        Some(RecordStore::beside(&opening::history_file(&self.builds, &self.settings, &self.root).ok()??))
+        Some(RecordStore::beside(
+            &opening::history_file(&self.builds, &self.settings, &self.root).ok()??,
+        ))
     }
 
     /// Returns whether all reports were written.
@@ -143,10 +169,12 @@ impl Unstarted {
         let cases: Arc<dyn Cases> = Arc::new(NoCases);
         let mut files = ReportFiles::for_tree(&self.root);
         reporters::reserve_list(&self.settings, &mut files);
-        let mut opened = reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
+        let mut opened =
+            reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
         if let Some(path) = &self.conformance {
             let scorer = Scorer::new(Box::new(|_| None), Vec::new());
-            let reporter = |file| Box::new(Conformance::new(Console::monochrome(), Some(file), scorer)) as _;
+            let reporter =
+                |file| Box::new(Conformance::new(Console::monochrome(), Some(file), scorer)) as _;
             opened.push(files.file(path).map(reporter));
         }
         // One file that cannot be written is no reason to leave the others as they are.
@@ -156,13 +184,24 @@ impl Unstarted {
                 notice!("runner: {error}");
             }
         };
-        let mut reporters = Vec::from_iter(opened.into_iter().flat_map(|one| one.inspect_err(tell)));
-        reporters.extend(reporters::of_github(&self.settings, &self.control, &context, &files));
+        let mut reporters =
+            Vec::from_iter(opened.into_iter().flat_map(|one| one.inspect_err(tell)));
+        reporters.extend(reporters::of_github(
+            &self.settings,
+            &self.control,
+            &context,
+            &files,
+        ));
         if self.settings.progress == Some(Progress::Tap) {
             reporters.push(Box::new(Tap::new(Console::monochrome())));
         }
         if end.cause.is_none() {
-            reporters.push(reporters::of_ending(&self.settings, Repeats::Once, cases, None));
+            reporters.push(reporters::of_ending(
+                &self.settings,
+                Repeats::Once,
+                cases,
+                None,
+            ));
         }
         let encoder = || Encoder {
             info: recording::invocation(&self.root),
@@ -170,22 +209,40 @@ impl Unstarted {
             secrets: recording::secrets(&self.settings),
         };
         // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
-        let is_typo = end.conclusion().exit_code == 2 && files.is_empty() && self.control.events.is_none();
+        let is_typo =
+            end.conclusion().exit_code == 2 && files.is_empty() && self.control.events.is_none();
         let recording = logs.map_or_else(
             || Ok(Recording::default()),
             |logs| logs.start(self.store().filter(|_| !is_typo), &mut files, &encoder),
         );
         let recording = recording.inspect_err(tell);
-        reporters.extend(recording.iter().flat_map(|recording| &recording.writer).map(LogWriter::reporter));
-        let kinds = [EventKind::RunStarted(Box::default()), EventKind::RunFinished(Box::new(end.clone()))];
+        reporters.extend(
+            recording
+                .iter()
+                .flat_map(|recording| &recording.writer)
+                .map(LogWriter::reporter),
+        );
+        let kinds = [
+            EventKind::RunStarted(Box::default()),
+            EventKind::RunFinished(Box::new(end.clone())),
+        ];
         for (kind, elapsed) in kinds.into_iter().zip([Duration::ZERO, end.summary.elapsed]) {
-            let event = Event { at: SystemTime::now(), elapsed, stats: RunStats::default(), kind };
-            reporters.iter_mut().for_each(|reporter| reporter.event(&event));
+            let event = Event {
+                at: SystemTime::now(),
+                elapsed,
+                stats: RunStats::default(),
+                kind,
+            };
+            reporters
+                .iter_mut()
+                .for_each(|reporter| reporter.event(&event));
         }
         // Another signal ends the wait for the reader of a pipe.
         actix_rt::System::new().block_on(async {
             let all_written = files.finish(reporters::interrupted()).await;
-            let Ok(mut recording) = recording else { return false };
+            let Ok(mut recording) = recording else {
+                return false;
+            };
             recording.finish().await && all_written && all_opened
         })
     }

@@ -10,7 +10,9 @@ pub struct WarmWatch(pub Warming);
 impl Reporter for WarmWatch {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind
-            && report.attempts().any(|attempt| attempt.has_warmth(Warmth::Refuted))
+            && report
+                .attempts()
+                .any(|attempt| attempt.has_warmth(Warmth::Refuted))
         {
             self.0.end();
         }

@@ -58,9 +58,15 @@ enum WorkerFailure {
 pub fn main(words: Vec<OsString>) -> u8 {
     let command = WorkerCommand::parse_from(words);
     logging::start();
-    let Err(error) = actix_rt::System::new().block_on(command.serve()) else { return 0 };
+    let Err(error) = actix_rt::System::new().block_on(command.serve()) else {
+        return 0;
+    };
     notice!("runner worker: {error}");
-    if matches!(error, WorkerFailure::Terminal | WorkerFailure::NoStore) { 2 } else { 5 }
+    if matches!(error, WorkerFailure::Terminal | WorkerFailure::NoStore) {
+        2
+    } else {
+        5
+    }
 }
 
 impl WorkerCommand {
@@ -73,12 +79,19 @@ impl WorkerCommand {
         };
         // Machines may share a home directory whose locks hold only within each.
         let default = || Some(cache_directory()?.join("worker").join(host_name()));
-        let store =
-            self.store.map_or_else(default, |store| expanded(&store)).ok_or(WorkerFailure::NoStore)?;
-        let jobs = u16::try_from(jobs::wanted(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
+        let store = self
+            .store
+            .map_or_else(default, |store| expanded(&store))
+            .ok_or(WorkerFailure::NoStore)?;
+        let jobs =
+            u16::try_from(jobs::wanted(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
         allow_descriptors(1024 + 10 * u64::from(jobs));
         let builtin = shell_command(&std::env::current_exe()?);
-        let settings = WorkSettings { builtin, job_host: job_host_command(), ..WorkSettings::default() };
+        let settings = WorkSettings {
+            builtin,
+            job_host: job_host_command(),
+            ..WorkSettings::default()
+        };
         let mut term = signal(SignalKind::terminate())?;
         let mut hup = signal(SignalKind::hangup())?;
         let mut int = signal(SignalKind::interrupt())?;

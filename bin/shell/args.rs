@@ -90,19 +90,31 @@ pub(super) enum ArgsError {
 /// Reads the words after `shell`.
 pub(super) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ShellCommand, ArgsError> {
     let mut words = words.into_iter().peekable();
-    let mut options = Options { groups: vec![Vec::new()], ..Options::default() };
+    let mut options = Options {
+        groups: vec![Vec::new()],
+        ..Options::default()
+    };
     while let Some(word) = words.next() {
         let text = word.to_string_lossy();
         let source = match &*text {
             "--" => {
-                options.arguments.extend(words.by_ref().map(|word| word.to_string_lossy().into_owned()));
+                options.arguments.extend(
+                    words
+                        .by_ref()
+                        .map(|word| word.to_string_lossy().into_owned()),
+                );
                 continue;
             }
             "-e" => {
                 let code = words.next().ok_or(ArgsError::MissingValue("-e"))?;
                 Source::Code(code.to_string_lossy().into_owned())
             }
-            "--module" => Source::Module(words.next().ok_or(ArgsError::MissingValue("--module"))?.into()),
+            "--module" => Source::Module(
+                words
+                    .next()
+                    .ok_or(ArgsError::MissingValue("--module"))?
+                    .into(),
+            ),
             "--isolate" => {
                 options.groups.push(Vec::new());
                 continue;
@@ -150,7 +162,10 @@ fn set_flag(options: &mut Options, flag: &str) {
 /// Whether a word after an unknown flag is that flag's value: a number that is not the name of a file.
 fn is_value(word: &OsString) -> bool {
     let text = word.to_string_lossy();
-    text.strip_prefix('-').unwrap_or(&text).bytes().all(|byte| byte.is_ascii_digit())
+    text.strip_prefix('-')
+        .unwrap_or(&text)
+        .bytes()
+        .all(|byte| byte.is_ascii_digit())
         && text.bytes().any(|byte| byte.is_ascii_digit())
         && !Path::new(word).exists()
 }
@@ -180,7 +195,8 @@ mod tests {
 
     #[test]
     fn flags_come_before_between_and_after_files() {
-        let options = options("--test a.js --random-seed=42 b.js --stress-opt --nohard-abort --throws");
+        let options =
+            options("--test a.js --random-seed=42 b.js --stress-opt --nohard-abort --throws");
         assert_eq!(options.groups, [[script("a.js"), script("b.js")]]);
         assert!(options.throws);
         assert!(options.arguments.is_empty());
@@ -208,10 +224,14 @@ mod tests {
 
     #[test]
     fn underscores_and_single_dashes_are_v8_spelling_too() {
-        let spelled = options("a.js --use_strict -expose_gc --no_arguments --ignore_unhandled-promises");
+        let spelled =
+            options("a.js --use_strict -expose_gc --no_arguments --ignore_unhandled-promises");
         assert!(spelled.use_strict && spelled.ignore_unhandled_promises && spelled.no_arguments);
         assert_eq!(spelled.gc.as_deref(), Some("gc"));
-        assert_eq!(options("a.js --expose-gc-as=v8GC").gc.as_deref(), Some("v8GC"));
+        assert_eq!(
+            options("a.js --expose-gc-as=v8GC").gc.as_deref(),
+            Some("v8GC")
+        );
     }
 
     #[test]

@@ -57,8 +57,12 @@ pub(super) fn run(words: &[OsString]) -> u8 {
 /// take up to a quarter, and the engine's own functions need room too. (A thread with a larger stack would cost half a
 /// millisecond at each start.)
 fn stack_limit() -> usize {
-    let limit = getrlimit(Resource::Stack).current.and_then(|bytes| usize::try_from(bytes).ok());
-    limit.map_or(STACK_LIMIT_BYTES, |bytes| STACK_LIMIT_BYTES.min(bytes / 8 * 5))
+    let limit = getrlimit(Resource::Stack)
+        .current
+        .and_then(|bytes| usize::try_from(bytes).ok());
+    limit.map_or(STACK_LIMIT_BYTES, |bytes| {
+        STACK_LIMIT_BYTES.min(bytes / 8 * 5)
+    })
 }
 
 /// Runs each group in its own realm; the first one in `first`, if there is one.
@@ -70,7 +74,8 @@ fn run_groups(
 ) -> u8 {
     let mut threw = false;
     for group in groups {
-        let anew = || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
+        let anew =
+            || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
         let stop = match first.take().map_or_else(anew, |realm| Ok(realm.run(group))) {
             Ok(stop) => stop,
             Err(error) => {
@@ -108,9 +113,11 @@ impl Realm {
         let files = Files(Rc::clone(&host));
         runtime.set_loader(files.clone(), files);
         let tracker = Rc::clone(&host);
-        runtime.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, promise, reason, handled| {
-            tracker.track_rejection(&ctx, promise, reason, handled);
-        })));
+        runtime.set_host_promise_rejection_tracker(Some(Box::new(
+            move |ctx, promise, reason, handled| {
+                tracker.track_rejection(&ctx, promise, reason, handled);
+            },
+        )));
         let watched = Rc::clone(&host);
         runtime.set_interrupt_handler(Some(Box::new(move || {
             watched.output.flush_if_late();
@@ -121,7 +128,11 @@ impl Realm {
             trace::install(&ctx, Rc::clone(&host.last_thrown))?;
             globals::install(&ctx, &host)
         })?;
-        Ok(Self { host, context, runtime })
+        Ok(Self {
+            host,
+            context,
+            runtime,
+        })
     }
 
     /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long,
@@ -133,7 +144,10 @@ impl Realm {
             if test262::needs_realms(&source) {
                 return None;
             }
-            realm.host.in_advance(|| realm.run_script(&path.to_string_lossy(), source))?.ok()?;
+            realm
+                .host
+                .in_advance(|| realm.run_script(&path.to_string_lossy(), source))?
+                .ok()?;
         }
         // A collection writes to every object, so a fork would copy all their pages.
         realm.runtime.run_gc();
@@ -209,7 +223,10 @@ impl Realm {
             self.run_jobs(name)?;
             let finished = self.attempt(name, |ctx| {
                 let promise: Promise<'_> = evaluation.clone().restore(ctx)?;
-                promise.result::<Value<'_>>().transpose().map(|value| value.is_some())
+                promise
+                    .result::<Value<'_>>()
+                    .transpose()
+                    .map(|value| value.is_some())
             })?;
             if finished {
                 return Ok(());
@@ -245,7 +262,9 @@ impl Realm {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(exception) => {
-                    exception.0.with(|ctx| report::uncaught(&ctx, &self.host, &ctx.catch(), running));
+                    exception
+                        .0
+                        .with(|ctx| report::uncaught(&ctx, &self.host, &ctx.catch(), running));
                     return Err(Stop::Threw);
                 }
             }

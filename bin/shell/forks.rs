@@ -40,7 +40,10 @@ fn serve() -> io::Result<()> {
             _ => None,
         };
         let Some(parent) = server.fork()? else {
-            let code = prepared.map_or_else(|| engine::run(&words), |(realm, groups)| realm.resume(&groups));
+            let code = prepared.map_or_else(
+                || engine::run(&words),
+                |(realm, groups)| realm.resume(&groups),
+            );
             // The output is flushed. Handlers for the exit would only touch pages.
             signal_hook::low_level::exit(code.into());
         };

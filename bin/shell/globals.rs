@@ -31,11 +31,17 @@ pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     define(&globals, "printErr", printer(host, true, true))?;
     define(&globals, "load", loader(host))?;
     let own = Rc::clone(host);
-    define(&globals, "read", move |ctx: Ctx<'js>, path: String, format: Opt<String>| {
-        read(ctx, &own, &path, format)
-    })?;
+    define(
+        &globals,
+        "read",
+        move |ctx: Ctx<'js>, path: String, format: Opt<String>| read(ctx, &own, &path, format),
+    )?;
     let own = Rc::clone(host);
-    define(&globals, "readbuffer", move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &own, &path))?;
+    define(
+        &globals,
+        "readbuffer",
+        move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &own, &path),
+    )?;
     let own = Rc::clone(host);
     define(&globals, "readline", move || read_line(&own))?;
     define(&globals, "version", || VERSION)?;
@@ -49,13 +55,21 @@ pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     let own = Rc::clone(host);
     let random = Function::new(ctx.clone(), move || own.random())?;
     // Unlike a function of the binding, a bound one is like the engine's own in all that test262 checks.
-    let bound: Function<'js> = random.get::<_, Function<'js>>("bind")?.call((This(random.clone()),))?;
-    globals.get::<_, Object<'js>>("Math")?.set("random", bound.with_name("random")?)?;
+    let bound: Function<'js> = random
+        .get::<_, Function<'js>>("bind")?
+        .call((This(random.clone()),))?;
+    globals
+        .get::<_, Object<'js>>("Math")?
+        .set("random", bound.with_name("random")?)?;
     let timers = Rc::clone(host);
-    define(&globals, "setTimeout", move |task: Persistent<Function<'static>>| {
-        timers.tasks.borrow_mut().push_back(task);
-        0
-    })?;
+    define(
+        &globals,
+        "setTimeout",
+        move |task: Persistent<Function<'static>>| {
+            timers.tasks.borrow_mut().push_back(task);
+            0
+        },
+    )?;
     if host.options.test262 {
         test262::install(ctx, host)?;
         define_print(ctx, host)?;
@@ -95,7 +109,8 @@ fn read_buffer<'js>(ctx: Ctx<'js>, host: &Host, path: &str) -> Result<ArrayBuffe
 }
 
 fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
-    host.read(Path::new(path)).map_err(|error| throw(ctx, &format!("Error loading file: {path}: {error}")))
+    host.read(Path::new(path))
+        .map_err(|error| throw(ctx, &format!("Error loading file: {path}: {error}")))
 }
 
 /// `readline()`: the next line of stdin without its newline; `None` at the end of the input.

@@ -13,7 +13,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rquickjs::function::{IntoJsFunc, Rest, This};
-use rquickjs::{Coerced, Constructor, Ctx, Error, Exception, Function, Object, Persistent, Result, Value};
+use rquickjs::{
+    Coerced, Constructor, Ctx, Error, Exception, Function, Object, Persistent, Result, Value,
+};
 
 use super::args::Options;
 use super::output::Output;
@@ -86,7 +88,9 @@ impl Host {
     }
 
     pub(super) fn must_give_up(&self) -> bool {
-        self.give_up.get().is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
+        self.give_up
+            .get()
+            .is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
     }
 
     /// Whether a script may do what each process has to do for itself. If it runs in advance, it is given up instead.
@@ -97,8 +101,9 @@ impl Host {
 
     /// `Math.random()`. The engine's own is seeded with its realm, so all forks would draw the same numbers.
     pub(super) fn random(&self) -> f64 {
-        let seeded =
-            || fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()));
+        let seeded = || {
+            fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()))
+        };
         match self.may_reach_outside() {
             true => self.random.borrow_mut().get_or_insert_with(seeded).f64(),
             false => 0.0,
@@ -107,7 +112,11 @@ impl Host {
 
     /// Reads a file for a script.
     pub(super) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        if self.may_reach_outside() { std::fs::read(path) } else { Err(io::ErrorKind::Interrupted.into()) }
+        if self.may_reach_outside() {
+            std::fs::read(path)
+        } else {
+            Err(io::ErrorKind::Interrupted.into())
+        }
     }
 
     /// Adds a rejection without a handler, or removes it once it has one.
@@ -145,7 +154,12 @@ impl Host {
     }
 
     /// Runs a classic script in the realm.
-    pub(super) fn run_script<'js>(&self, ctx: &Ctx<'js>, name: &str, source: String) -> Result<Value<'js>> {
+    pub(super) fn run_script<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        name: &str,
+        source: String,
+    ) -> Result<Value<'js>> {
         refuse_nul(ctx, &source)?;
         let mut options = rquickjs::context::EvalOptions::default();
         options.strict = self.options.use_strict;
@@ -176,7 +190,10 @@ pub(super) fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
     name: &str,
     function: F,
 ) -> Result<()> {
-    object.set(name, Function::new(object.ctx().clone(), function)?.with_name(name)?)
+    object.set(
+        name,
+        Function::new(object.ctx().clone(), function)?.with_name(name)?,
+    )
 }
 
 /// `print` and similar functions: writes the arguments, separated by blanks.
@@ -231,8 +248,13 @@ pub(super) fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String>
 
 /// Replaces lone surrogates, which UTF-8 cannot represent, by replacement characters.
 fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<String> {
-    let prototype: Object<'js> = ctx.globals().get::<_, Object<'js>>("String")?.get("prototype")?;
-    prototype.get::<_, Function<'js>>("toWellFormed")?.call((This(text),))
+    let prototype: Object<'js> = ctx
+        .globals()
+        .get::<_, Object<'js>>("String")?
+        .get("prototype")?;
+    prototype
+        .get::<_, Function<'js>>("toWellFormed")?
+        .call((This(text),))
 }
 
 /// Reads a source. As in d8, bytes that are not UTF-8 become replacement characters.
@@ -245,13 +267,17 @@ pub(super) fn read_source(path: &Path) -> io::Result<String> {
 
 /// Returns the text of a source's bytes.
 pub(super) fn text(bytes: Vec<u8>) -> String {
-    String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+    String::from_utf8(bytes)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 /// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it less clearly.
 pub(super) fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
     match source.contains('\0') {
-        true => Err(Exception::throw_syntax(ctx, "the source contains a NUL character")),
+        true => Err(Exception::throw_syntax(
+            ctx,
+            "the source contains a NUL character",
+        )),
         false => Ok(()),
     }
 }

@@ -41,13 +41,20 @@ impl Loader for Files {
     ) -> Result<Module<'js, Declared>> {
         match self.0.read(Path::new(name)).map(host::text) {
             Ok(source) => declare(ctx, name, source),
-            Err(error) => Err(host::throw(ctx, &format!("Error reading module from {name}: {error}"))),
+            Err(error) => Err(host::throw(
+                ctx,
+                &format!("Error reading module from {name}: {error}"),
+            )),
         }
     }
 }
 
 /// Compiles a module; `name` is its absolute path, which is also its `import.meta.url`.
-pub(super) fn declare<'js>(ctx: &Ctx<'js>, name: &str, source: String) -> Result<Module<'js, Declared>> {
+pub(super) fn declare<'js>(
+    ctx: &Ctx<'js>,
+    name: &str,
+    source: String,
+) -> Result<Module<'js, Declared>> {
     host::refuse_nul(ctx, &source)?;
     let module = Module::declare(ctx.clone(), name, source)?;
     module.meta()?.set("url", name)?;
@@ -68,6 +75,9 @@ mod tests {
     fn names_are_absolute_and_without_dots() {
         assert_eq!(name(Path::new("/a/b/../c/./d.mjs")), "/a/c/d.mjs");
         let relative = name(Path::new("x.mjs"));
-        assert!(Path::new(&relative).is_absolute() && relative.ends_with("/x.mjs"), "{relative}");
+        assert!(
+            Path::new(&relative).is_absolute() && relative.ends_with("/x.mjs"),
+            "{relative}"
+        );
     }
 }

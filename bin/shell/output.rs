@@ -30,7 +30,10 @@ impl Output {
 
     /// Returns an output that prints nothing until it is released.
     pub(super) fn held() -> Self {
-        Self { held: RefCell::new(Some(String::new())), ..Self::new() }
+        Self {
+            held: RefCell::new(Some(String::new())),
+            ..Self::new()
+        }
     }
 
     pub(super) fn release(&self) {
@@ -40,7 +43,10 @@ impl Output {
 
     /// Whether more is held than a buffer would keep.
     pub(super) fn holds_too_much(&self) -> bool {
-        self.held.borrow().as_ref().is_some_and(|held| held.len() > CAPACITY_BYTES)
+        self.held
+            .borrow()
+            .as_ref()
+            .is_some_and(|held| held.len() > CAPACITY_BYTES)
     }
 
     pub(super) fn write(&self, text: &str) {

@@ -36,11 +36,22 @@ pub(super) fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>,
     });
     let own = stack(ctx, exception);
     let noted = host.last_thrown.frames_of(ctx, exception);
-    let position = own.as_deref().and_then(first_position).or(noted.as_deref().and_then(first_position));
+    let position = own
+        .as_deref()
+        .and_then(first_position)
+        .or(noted.as_deref().and_then(first_position));
     // As in d8, a primitive has no stack.
     let stack = own.or(noted.filter(|_| exception.is_object()));
-    let source = position.as_ref().and_then(|position| source_line(host, position));
-    host.output.write(&rendered(&text, position.as_ref(), running, source.as_deref(), stack.as_deref()));
+    let source = position
+        .as_ref()
+        .and_then(|position| source_line(host, position));
+    host.output.write(&rendered(
+        &text,
+        position.as_ref(),
+        running,
+        source.as_deref(),
+        stack.as_deref(),
+    ));
     host.output.flush();
 }
 
@@ -48,7 +59,11 @@ pub(super) fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>,
 fn stack<'js>(ctx: &Ctx<'js>, exception: &Value<'js>) -> Option<String> {
     let stack = exception.as_object()?.get::<_, Value<'js>>("stack");
     let stack = stack.unwrap_or_else(|_| ctx.catch());
-    stack.is_string().then(|| stack.get::<Coerced<String>>().ok()).flatten().map(|stack| stack.0)
+    stack
+        .is_string()
+        .then(|| stack.get::<Coerced<String>>().ok())
+        .flatten()
+        .map(|stack| stack.0)
 }
 
 fn rendered(
@@ -82,12 +97,18 @@ fn source_line(host: &Host, position: &Position) -> Option<String> {
         host::UNNAMED => host.code.borrow().clone(),
         file => host::read_source(Path::new(file)).ok()?,
     };
-    source.lines().nth(position.line.checked_sub(1)?).map(str::to_owned)
+    source
+        .lines()
+        .nth(position.line.checked_sub(1)?)
+        .map(str::to_owned)
 }
 
 /// The position of the topmost frame that has one.
 fn first_position(stack: &str) -> Option<Position> {
-    stack.lines().filter_map(|line| line.strip_prefix("    at ")).find_map(frame_position)
+    stack
+        .lines()
+        .filter_map(|line| line.strip_prefix("    at "))
+        .find_map(frame_position)
 }
 
 /// Parses the position in `f (file:line:column)` or `file:line:column`.
@@ -98,7 +119,11 @@ fn frame_position(frame: &str) -> Option<Position> {
     };
     let (rest, column) = place.rsplit_once(':')?;
     let (file, line) = rest.rsplit_once(':')?;
-    Some(Position { file: file.to_owned(), line: line.parse().ok()?, column: column.parse().ok()? })
+    Some(Position {
+        file: file.to_owned(),
+        line: line.parse().ok()?,
+        column: column.parse().ok()?,
+    })
 }
 
 #[cfg(test)]
@@ -106,14 +131,22 @@ mod tests {
     use super::*;
 
     fn position(file: &str, line: usize, column: usize) -> Position {
-        Position { file: file.into(), line, column }
+        Position {
+            file: file.into(),
+            line,
+            column,
+        }
     }
 
     #[test]
     fn the_topmost_frame_with_a_place_counts() {
-        let stack = "TypeError: x\n    at map (native)\n    at f (/a b/c.js:3:12)\n    at /d.js:1:2";
+        let stack =
+            "TypeError: x\n    at map (native)\n    at f (/a b/c.js:3:12)\n    at /d.js:1:2";
         assert_eq!(first_position(stack), Some(position("/a b/c.js", 3, 12)));
-        assert_eq!(first_position("    at /d:e.js:1:2"), Some(position("/d:e.js", 1, 2)));
+        assert_eq!(
+            first_position("    at /d:e.js:1:2"),
+            Some(position("/d:e.js", 1, 2))
+        );
         assert_eq!(first_position("Error: at x (y.js:1:2)"), None);
         assert_eq!(first_position("    at f (native)"), None);
     }
@@ -127,7 +160,10 @@ mod tests {
             Some("\t\tthrow x"),
             Some("Error: no\n    at a.js:2:3\n"),
         );
-        assert_eq!(report, "a.js:2: Error: no\n\t\tthrow x\n\t\t^\nError: no\n    at a.js:2:3\n\n");
+        assert_eq!(
+            report,
+            "a.js:2: Error: no\n\t\tthrow x\n\t\t^\nError: no\n    at a.js:2:3\n\n"
+        );
     }
 
     #[test]

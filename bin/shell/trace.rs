@@ -30,7 +30,9 @@ impl LastThrown {
     /// Whether `value` was thrown by the parser before the script ran, and not by `eval` or a function like it.
     pub(super) fn is_of_parser<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> bool {
         let of_parser = self.of_parser.borrow().clone();
-        of_parser.and_then(|error| error.restore(ctx).ok()).is_some_and(|error| error == *value)
+        of_parser
+            .and_then(|error| error.restore(ctx).ok())
+            .is_some_and(|error| error == *value)
     }
 
     fn note<'js>(&self, ctx: &Ctx<'js>, value: Value<'js>, frames: &str) {
@@ -40,9 +42,12 @@ impl LastThrown {
 
 /// Whether a function was running, such as that of a script. The place of a syntax error is a frame without one.
 fn has_function<'js>(frames: &[Object<'js>]) -> bool {
-    let [frame] = frames else { return !frames.is_empty() };
+    let [frame] = frames else {
+        return !frames.is_empty();
+    };
     let function = frame.get::<_, Function<'js>>("getFunction");
-    let function = function.and_then(|function| function.call::<_, Value<'js>>((This(frame.clone()),)));
+    let function =
+        function.and_then(|function| function.call::<_, Value<'js>>((This(frame.clone()),)));
     function.is_ok_and(|function| function.is_function())
 }
 
@@ -60,7 +65,9 @@ pub(super) fn install<'js>(ctx: &Ctx<'js>, last: Rc<LastThrown>) -> Result<()> {
         format!("{}{frames}", headline(&ctx, object))
     };
     let prepare = Function::new(ctx.clone(), prepare)?;
-    ctx.globals().get::<_, Object<'_>>("Error")?.set("prepareStackTrace", prepare)
+    ctx.globals()
+        .get::<_, Object<'_>>("Error")?
+        .set("prepareStackTrace", prepare)
 }
 
 /// `name: message`, as `Error.prototype.toString` returns it.
@@ -118,7 +125,10 @@ impl<'js> Getters<'js> {
         let function: Option<String> = self.function.call(this())?;
         let function = function.filter(|name| !name.is_empty() && name != "<eval>");
         let Some(file) = self.file.call::<_, Option<String>>(this())? else {
-            return Ok(format!("{} (native)", function.as_deref().unwrap_or("<anonymous>")));
+            return Ok(format!(
+                "{} (native)",
+                function.as_deref().unwrap_or("<anonymous>")
+            ));
         };
         let line: i32 = self.line.call(this())?;
         let column: i32 = self.column.call(this())?;

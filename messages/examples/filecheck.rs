@@ -16,10 +16,15 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
     let mut stdout = Vec::new();
-    let test = match std::fs::read(&path).and_then(|test| stdin().read_to_end(&mut stdout).map(|_| test)) {
+    let test = match std::fs::read(&path)
+        .and_then(|test| stdin().read_to_end(&mut stdout).map(|_| test))
+    {
         Ok(test) => test,
         Err(error) => {
-            eprintln!("cannot read {} or the standard input: {error}", path.display());
+            eprintln!(
+                "cannot read {} or the standard input: {error}",
+                path.display()
+            );
             return ExitCode::from(2);
         }
     };
@@ -35,9 +40,20 @@ fn main() -> ExitCode {
         cached: false,
         warmth: None,
     };
-    let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(&test));
+    let judgement = judge(
+        &Judge::FileCheck {
+            fails: None,
+            with_stderr: false,
+        },
+        &output,
+        Some(&test),
+    );
     if let Some(why) = &judgement.why {
         println!("{why}");
     }
-    if judgement.outcome == Outcome::Pass { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if judgement.outcome == Outcome::Pass {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }

@@ -51,7 +51,11 @@ impl Arg {
         match self {
             Self::Text(text) => text.into(),
             Self::Path(path) => root.join(path).into_os_string(),
-            Self::Embedded { before, path, after } => {
+            Self::Embedded {
+                before,
+                path,
+                after,
+            } => {
                 let mut text = OsString::from(before);
                 text.push(root.join(path));
                 text.push(after);
@@ -70,7 +74,11 @@ impl Arg {
     pub(crate) fn relative_text(&self) -> Cow<'_, str> {
         match self {
             Self::Text(text) | Self::Path(text) => text.into(),
-            Self::Embedded { before, path, after } => format!("{before}{path}{after}").into(),
+            Self::Embedded {
+                before,
+                path,
+                after,
+            } => format!("{before}{path}{after}").into(),
             Self::Compiled => COMPILED.into(),
             Self::Harness => HARNESS.into(),
         }

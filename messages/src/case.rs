@@ -67,7 +67,11 @@ pub struct Expectation {
 impl Expectation {
     /// PASS alone.
     pub fn pass() -> Self {
-        Self { outcomes: vec![Outcome::Pass], reason: None, doubt: None }
+        Self {
+            outcomes: vec![Outcome::Pass],
+            reason: None,
+            doubt: None,
+        }
     }
 
     /// Whether `outcome` is among the expected ones. A test may always skip itself.
@@ -200,7 +204,12 @@ impl TestCase {
 
     /// The command words on a machine with this root. `builtin` is that machine's built-in shell command, and
     /// `compiled` the path of the file made by [`recipe`](Self::recipe), if there is one.
-    pub fn argv(&self, root: &Path, builtin: &[OsString], compiled: Option<&Path>) -> Vec<OsString> {
+    pub fn argv(
+        &self,
+        root: &Path,
+        builtin: &[OsString],
+        compiled: Option<&Path>,
+    ) -> Vec<OsString> {
         self.argv_with(&self.args, root, builtin, compiled)
     }
 
@@ -225,12 +234,17 @@ impl TestCase {
 
     /// Its arguments, and those of its warm engine.
     pub fn all_args(&self) -> impl Iterator<Item = &Arg> {
-        self.args.iter().chain(self.warm.iter().flat_map(|warm| &warm.args))
+        self.args
+            .iter()
+            .chain(self.warm.iter().flat_map(|warm| &warm.args))
     }
 
     /// Its recipe, and that for its warm engine.
     pub fn all_recipes(&self) -> impl Iterator<Item = &Recipe> {
-        self.recipe.as_deref().into_iter().chain(self.warm.iter().map(|warm| &warm.recipe))
+        self.recipe
+            .as_deref()
+            .into_iter()
+            .chain(self.warm.iter().map(|warm| &warm.recipe))
     }
 
     /// Whether other tests may wait for the end of this one.
@@ -240,7 +254,9 @@ impl TestCase {
 
     /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep its output.
     pub fn excuses(&self, outcome: Outcome) -> bool {
-        self.marked_flaky.as_ref().is_some_and(|flaky| flaky.excused.contains(&outcome))
+        self.marked_flaky
+            .as_ref()
+            .is_some_and(|flaky| flaky.excused.contains(&outcome))
     }
 
     /// The command words with paths relative to the root, as listings show them.
@@ -251,7 +267,11 @@ impl TestCase {
     /// As [`relative_argv`](Self::relative_argv), without copying the arguments.
     pub fn relative_words(&self) -> impl Iterator<Item = Cow<'_, str>> {
         let program = self.program.relative_words().into_iter().map(Cow::from);
-        self.prefix.iter().map(Cow::from).chain(program).chain(self.args.iter().map(Arg::relative_text))
+        self.prefix
+            .iter()
+            .map(Cow::from)
+            .chain(program)
+            .chain(self.args.iter().map(Arg::relative_text))
     }
 }
 
@@ -347,9 +367,17 @@ pub struct Unrunnable {
 impl Unrunnable {
     /// The error for an id that names no test of this run.
     pub fn no_such_test(id: CaseId) -> Self {
-        let name =
-            TestName { suite: String::new(), name: String::new(), variant: String::new(), detail: None };
-        Self { name, id: id.0.to_string(), reason: "there is no such test".into() }
+        let name = TestName {
+            suite: String::new(),
+            name: String::new(),
+            variant: String::new(),
+            detail: None,
+        };
+        Self {
+            name,
+            id: id.0.to_string(),
+            reason: "there is no such test".into(),
+        }
     }
 }
 
@@ -396,10 +424,13 @@ pub fn normalize(path: &Path) -> PathBuf {
     for component in path.components() {
         match component {
             Component::CurDir => {}
-            Component::ParentDir if matches!(out.components().next_back(), Some(Component::Normal(_))) => {
+            Component::ParentDir
+                if matches!(out.components().next_back(), Some(Component::Normal(_))) =>
+            {
                 out.pop();
             }
-            Component::ParentDir if matches!(out.components().next_back(), Some(Component::RootDir)) => {}
+            Component::ParentDir
+                if matches!(out.components().next_back(), Some(Component::RootDir)) => {}
             other => out.push(other),
         }
     }
@@ -413,13 +444,23 @@ mod tests {
     #[test]
     fn paths_are_relative_below_the_root_only() {
         let root = Path::new("/v8");
-        assert_eq!(Arg::below(root, Path::new("/v8/test/a.js")), Arg::Path("test/a.js".into()));
-        assert_eq!(Arg::below(root, Path::new("/opt/d8")), Arg::Text("/opt/d8".into()));
+        assert_eq!(
+            Arg::below(root, Path::new("/v8/test/a.js")),
+            Arg::Path("test/a.js".into())
+        );
+        assert_eq!(
+            Arg::below(root, Path::new("/opt/d8")),
+            Arg::Text("/opt/d8".into())
+        );
     }
 
     #[test]
     fn embedded_paths_get_the_root_of_the_machine_that_runs() {
-        let arg = Arg::Embedded { before: "NAME=\"".into(), path: "test/a.js".into(), after: "\"".into() };
+        let arg = Arg::Embedded {
+            before: "NAME=\"".into(),
+            path: "test/a.js".into(),
+            after: "\"".into(),
+        };
         assert_eq!(arg.resolve(Path::new("/w/1")), "NAME=\"/w/1/test/a.js\"");
         assert_eq!(arg.relative(), "NAME=\"test/a.js\"");
     }

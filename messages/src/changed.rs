@@ -28,19 +28,27 @@ impl ChangedInputs {
         if !self.files.is_empty() {
             return Some(format!("ran with a changed {}", Self::list(&self.files)));
         }
-        let scanned =
-            self.source.as_ref().map(|source| format!("{source}, and any flags of the changed one"));
+        let scanned = self
+            .source
+            .as_ref()
+            .map(|source| format!("{source}, and any flags of the changed one"));
         if self.failed_with.is_empty() {
             return Some(format!("ran with the scanned {}", scanned?));
         }
         let changed = Self::list(&self.failed_with);
         let scanned = scanned.as_deref().unwrap_or("content");
-        Some(format!("failed with a changed {changed}, then ran with the scanned {scanned}"))
+        Some(format!(
+            "failed with a changed {changed}, then ran with the scanned {scanned}"
+        ))
     }
 
     fn list(files: &[String]) -> String {
         let (named, others) = files.split_at(files.len().min(Self::NAMED));
-        let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let more = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more", others.len())
+        };
         named.join(", ") + &more
     }
 }

@@ -68,7 +68,10 @@ impl Conclusion {
         }
 
         let of_tests = exit_code(summary, !failures.is_empty());
-        let exit_code = omissions.iter().map(|omission| omission.exit_code).fold(of_tests, u8::max);
+        let exit_code = omissions
+            .iter()
+            .map(|omission| omission.exit_code)
+            .fold(of_tests, u8::max);
         let status = if matches!(summary.stopped, Some(StopReason::CouldNotStart { .. })) {
             RunOutcome::CouldNotStart
         } else if exit_code == 1 && !failures.is_empty() {
@@ -78,7 +81,12 @@ impl Conclusion {
         } else {
             RunOutcome::Incomplete
         };
-        Self { status, exit_code, failures, gaps }
+        Self {
+            status,
+            exit_code,
+            failures,
+            gaps,
+        }
     }
 
     /// Whether a report may be green.
@@ -172,7 +180,11 @@ mod tests {
 
     fn summary(expected: u64, unexpected: u64, stopped: Option<StopReason>) -> Summary {
         Summary {
-            counts: Counts { expected, unexpected, ..Counts::default() },
+            counts: Counts {
+                expected,
+                unexpected,
+                ..Counts::default()
+            },
             skipped: 0,
             not_run: 0,
             listing_complete: true,
@@ -193,19 +205,34 @@ mod tests {
         assert_eq!(ended(summary(3, 0, None)), (RunOutcome::Passed, 0));
         assert_eq!(ended(summary(3, 1, None)), (RunOutcome::Failed, 1));
         assert_eq!(ended(summary(0, 0, None)), (RunOutcome::Incomplete, 2));
-        assert_eq!(ended(summary(3, 1, Some(StopReason::Interrupted))), (RunOutcome::Incomplete, 3));
-        assert_eq!(ended(summary(0, 0, Some(StopReason::Terminated))), (RunOutcome::Incomplete, 4));
-        assert_eq!(ended(summary(3, 100, Some(StopReason::TooManyFailures(100)))), (RunOutcome::Failed, 1));
+        assert_eq!(
+            ended(summary(3, 1, Some(StopReason::Interrupted))),
+            (RunOutcome::Incomplete, 3)
+        );
+        assert_eq!(
+            ended(summary(0, 0, Some(StopReason::Terminated))),
+            (RunOutcome::Incomplete, 4)
+        );
+        assert_eq!(
+            ended(summary(3, 100, Some(StopReason::TooManyFailures(100)))),
+            (RunOutcome::Failed, 1)
+        );
     }
 
     #[test]
     fn the_total_timeout_makes_a_run_incomplete_only_if_it_cuts_tests_off() {
         let in_time = summary(3, 0, Some(StopReason::TotalTimeout));
         assert_eq!(ended(in_time), (RunOutcome::Passed, 0));
-        let cut_off = Summary { not_run: 5, ..in_time };
+        let cut_off = Summary {
+            not_run: 5,
+            ..in_time
+        };
         assert_eq!(ended(cut_off), (RunOutcome::Incomplete, 1));
         assert_eq!(
-            ended(Summary { timeout_fails: false, ..cut_off }),
+            ended(Summary {
+                timeout_fails: false,
+                ..cut_off
+            }),
             (RunOutcome::Incomplete, 0),
             "as in V8"
         );
@@ -216,13 +243,25 @@ mod tests {
         let mut flaky = summary(3, 0, None);
         flaky.counts.flaky = 1;
         assert_eq!(ended(flaky), (RunOutcome::Passed, 0));
-        assert_eq!(ended(Summary { flaky_fails: true, ..flaky }), (RunOutcome::Failed, 1));
+        assert_eq!(
+            ended(Summary {
+                flaky_fails: true,
+                ..flaky
+            }),
+            (RunOutcome::Failed, 1)
+        );
     }
 
     #[test]
     fn all_reasons_are_named() {
-        let summary = Summary { not_run: 5, ..summary(3, 1, Some(StopReason::Broken)) };
-        let refused = Omission { reason: "odd is refused".into(), exit_code: 5 };
+        let summary = Summary {
+            not_run: 5,
+            ..summary(3, 1, Some(StopReason::Broken))
+        };
+        let refused = Omission {
+            reason: "odd is refused".into(),
+            exit_code: 5,
+        };
         assert_eq!(
             Conclusion::new(&summary, Some("no disk"), &[refused]).to_string(),
             "The run is incomplete: 1 test failed; 5 not run (the run was aborted): no disk; odd is refused"

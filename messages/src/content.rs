@@ -36,7 +36,9 @@ impl TestContent {
         let seed = case.random_seed.map(|seed| seed.to_string());
         let seedless = |arg: &Arg| match (arg, &seed) {
             (Arg::Text(text), Some(seed)) => match text.strip_suffix(seed.as_str()) {
-                Some(option) if option.is_empty() || option.ends_with('=') => Arg::Text(option.to_owned()),
+                Some(option) if option.is_empty() || option.ends_with('=') => {
+                    Arg::Text(option.to_owned())
+                }
                 _ => arg.clone(),
             },
             _ => arg.clone(),
@@ -53,19 +55,29 @@ impl TestContent {
         };
         // Cases are sent to peers, so that they always have a CBOR form.
         let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
-        Self { digest: Digest::of(&bytes), files: own_files(case).cloned().collect() }
+        Self {
+            digest: Digest::of(&bytes),
+            files: own_files(case).cloned().collect(),
+        }
     }
 }
 
 /// All files below the root that a case names: those of its content, its program, and those of its setup command.
 pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
     let setup = case.setup.as_deref();
-    let programs = setup.map(|setup| &setup.program).into_iter().chain([&case.program]);
+    let programs = setup
+        .map(|setup| &setup.program)
+        .into_iter()
+        .chain([&case.program]);
     let shells = programs.filter_map(|program| match program {
         Program::Shell(shell) => Some(shell),
         Program::Builtin => None,
     });
-    own_files(case).chain(shells.chain(setup.into_iter().flat_map(|setup| &setup.args)).filter_map(path_of))
+    own_files(case).chain(
+        shells
+            .chain(setup.into_iter().flat_map(|setup| &setup.args))
+            .filter_map(path_of),
+    )
 }
 
 fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
@@ -76,7 +88,11 @@ fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
         });
         parts.chain(&recipe.beside)
     });
-    case.args.iter().chain(&case.expected_file).filter_map(path_of).chain(of_recipe)
+    case.args
+        .iter()
+        .chain(&case.expected_file)
+        .filter_map(path_of)
+        .chain(of_recipe)
 }
 
 fn path_of(arg: &Arg) -> Option<&String> {

@@ -41,11 +41,17 @@ struct Form {
 }
 
 /// Without a [`Label`].
-const PLAIN: Form =
-    Form { version: 1, body: KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8, domain: b"flotilla datagram v1\0" };
+const PLAIN: Form = Form {
+    version: 1,
+    body: KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8,
+    domain: b"flotilla datagram v1\0",
+};
 /// With a [`Label`].
-const LABELLED: Form =
-    Form { version: 2, body: PLAIN.body + 1 + NAME_SIZE, domain: b"flotilla datagram v2\0" };
+const LABELLED: Form = Form {
+    version: 2,
+    body: PLAIN.body + 1 + NAME_SIZE,
+    domain: b"flotilla datagram v2\0",
+};
 
 /// The purpose of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -124,7 +130,11 @@ pub enum DatagramError {
 impl Presence {
     /// The signed datagram with this content: of version 1 if it has no label, otherwise of version 2.
     pub fn sign(&self, kind: DatagramKind, key: &SigningKey) -> Vec<u8> {
-        let form = if self.label.is_some() { LABELLED } else { PLAIN };
+        let form = if self.label.is_some() {
+            LABELLED
+        } else {
+            PLAIN
+        };
         let mut bytes = Vec::with_capacity(DATAGRAM_SIZE);
         bytes.extend(MAGIC);
         bytes.extend([form.version, code_of(kind)]);
@@ -132,9 +142,15 @@ impl Presence {
         bytes.extend(self.boot.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
         let (oldest, newest) = self.protocol;
-        for number in
-            [self.interval, oldest, newest, self.work_port, self.status_port, self.unicast_port, self.jobs]
-        {
+        for number in [
+            self.interval,
+            oldest,
+            newest,
+            self.work_port,
+            self.status_port,
+            self.unicast_port,
+            self.jobs,
+        ] {
             bytes.extend(number.to_be_bytes());
         }
         bytes.extend(self.serial.to_be_bytes());
@@ -164,7 +180,10 @@ impl Datagram {
         if bytes.len() != form.body + SIGNATURE_SIZE {
             return Err(DatagramError::Size(bytes.len()));
         }
-        let mut reader = FieldReader { bytes: [0; DATAGRAM_SIZE], at: MAGIC.len() + 1 };
+        let mut reader = FieldReader {
+            bytes: [0; DATAGRAM_SIZE],
+            at: MAGIC.len() + 1,
+        };
         reader.bytes[..bytes.len()].copy_from_slice(bytes);
         let [code] = reader.take();
         let kind = kind_of(code).ok_or(DatagramError::Field("kind"))?;
@@ -179,20 +198,33 @@ impl Datagram {
             unicast_port: reader.number(),
             jobs: reader.number(),
             serial: u64::from_be_bytes(reader.take()),
-            label: if form.version == LABELLED.version { Some(reader.label()?) } else { None },
+            label: if form.version == LABELLED.version {
+                Some(reader.label()?)
+            } else {
+                None
+            },
         };
         check(&presence)?;
         let signature = Signature::from_bytes(&reader.take());
         let key = key_of_bytes(&issuer)?;
-        form.signed(&bytes[..form.body], |message| key.verify_strict(message, &signature))
-            .map_err(|_| DatagramError::Signature)?;
-        Ok(Self { issuer, fingerprint: Fingerprint::of(&key), kind, presence })
+        form.signed(&bytes[..form.body], |message| {
+            key.verify_strict(message, &signature)
+        })
+        .map_err(|_| DatagramError::Signature)?;
+        Ok(Self {
+            issuer,
+            fingerprint: Fingerprint::of(&key),
+            kind,
+            presence,
+        })
     }
 
     /// Whether these bytes name `key` as their issuer, and this boot. Cheap, since no signature is verified: used to
     /// drop this daemon's own datagrams, which every multicast group delivers back.
     pub fn names(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
-        let after_key = bytes.get(KEY_AT..).and_then(|rest| rest.strip_prefix(key.as_bytes()));
+        let after_key = bytes
+            .get(KEY_AT..)
+            .and_then(|rest| rest.strip_prefix(key.as_bytes()));
         after_key.is_some_and(|rest| rest.starts_with(&boot.to_be_bytes()))
     }
 }
@@ -201,7 +233,10 @@ fn check(presence: &Presence) -> Result<(), DatagramError> {
     let (oldest, newest) = presence.protocol;
     let (shortest, longest) = INTERVAL_LIMITS;
     let checks = [
-        ("interval", (shortest..=longest).contains(&presence.interval)),
+        (
+            "interval",
+            (shortest..=longest).contains(&presence.interval),
+        ),
         ("protocol version", oldest <= newest),
         ("Work port", presence.work_port != 0),
         ("Status port", presence.status_port != 0),
@@ -265,7 +300,10 @@ impl FieldReader {
             [1] => true,
             _ => return Err(DatagramError::Field("pairing flag")),
         };
-        Ok(Label { pairing, name: MachineName::from_bytes(self.take()) })
+        Ok(Label {
+            pairing,
+            name: MachineName::from_bytes(self.take()),
+        })
     }
 }
 
@@ -290,12 +328,17 @@ mod tests {
             unicast_port: 40_000,
             jobs: 8,
             serial: 3,
-            label: Some(Label { name: MachineName::new("beta"), pairing: true }),
+            label: Some(Label {
+                name: MachineName::new("beta"),
+                pairing: true,
+            }),
         }
     }
 
     fn resigned(mut bytes: Vec<u8>, key: &SigningKey) -> Vec<u8> {
-        let signature = LABELLED.signed(&bytes[..LABELLED.body], |message| key.sign(message)).to_bytes();
+        let signature = LABELLED
+            .signed(&bytes[..LABELLED.body], |message| key.sign(message))
+            .to_bytes();
         bytes[LABELLED.body..].copy_from_slice(&signature);
         bytes
     }
@@ -303,24 +346,59 @@ mod tests {
     #[test]
     fn the_sizes_are_fixed_and_small() {
         assert_eq!(DATAGRAM_SIZE, 204);
-        assert_eq!(DATAGRAM_SIZE, presence().sign(DatagramKind::Goodbye, &key(1)).len());
-        let plain = Presence { label: None, ..presence() };
-        assert_eq!(plain.sign(DatagramKind::Goodbye, &key(1)).len(), 140, "as the first version has it");
+        assert_eq!(
+            DATAGRAM_SIZE,
+            presence().sign(DatagramKind::Goodbye, &key(1)).len()
+        );
+        let plain = Presence {
+            label: None,
+            ..presence()
+        };
+        assert_eq!(
+            plain.sign(DatagramKind::Goodbye, &key(1)).len(),
+            140,
+            "as the first version has it"
+        );
     }
 
     #[test]
     fn what_was_signed_is_what_is_read() {
-        let plain = Presence { label: None, ..presence() };
-        let kinds = [DatagramKind::Announce, DatagramKind::Reply, DatagramKind::Goodbye];
-        for (kind, presence) in kinds.into_iter().flat_map(|kind| [(kind, presence()), (kind, plain)]) {
+        let plain = Presence {
+            label: None,
+            ..presence()
+        };
+        let kinds = [
+            DatagramKind::Announce,
+            DatagramKind::Reply,
+            DatagramKind::Goodbye,
+        ];
+        for (kind, presence) in kinds
+            .into_iter()
+            .flat_map(|kind| [(kind, presence()), (kind, plain)])
+        {
             let bytes = presence.sign(kind, &key(1));
             let datagram = Datagram::open(&bytes).unwrap();
             assert_eq!((datagram.kind, datagram.presence), (kind, presence));
             assert_eq!(datagram.issuer, key(1).verifying_key().to_bytes());
-            assert_eq!(datagram.fingerprint, Fingerprint::of(&key(1).verifying_key()));
-            assert!(Datagram::names(&bytes, &key(1).verifying_key(), presence.boot));
-            assert!(!Datagram::names(&bytes, &key(1).verifying_key(), presence.boot ^ 1));
-            assert!(!Datagram::names(&bytes, &key(2).verifying_key(), presence.boot));
+            assert_eq!(
+                datagram.fingerprint,
+                Fingerprint::of(&key(1).verifying_key())
+            );
+            assert!(Datagram::names(
+                &bytes,
+                &key(1).verifying_key(),
+                presence.boot
+            ));
+            assert!(!Datagram::names(
+                &bytes,
+                &key(1).verifying_key(),
+                presence.boot ^ 1
+            ));
+            assert!(!Datagram::names(
+                &bytes,
+                &key(2).verifying_key(),
+                presence.boot
+            ));
         }
     }
 
@@ -342,7 +420,10 @@ mod tests {
         }
         let mut long = whole;
         long.push(0);
-        assert_eq!(Datagram::open(&long), Err(DatagramError::Size(DATAGRAM_SIZE + 1)));
+        assert_eq!(
+            Datagram::open(&long),
+            Err(DatagramError::Size(DATAGRAM_SIZE + 1))
+        );
         long.resize(LARGEST_DATAGRAM + 1, 0);
         assert_eq!(Datagram::open(&long), Err(DatagramError::Foreign));
     }
@@ -357,10 +438,17 @@ mod tests {
         bare[LABELLED.body..].copy_from_slice(&signature);
         assert_eq!(Datagram::open(&bare), Err(DatagramError::Signature));
         let mut other_version = presence().sign(DatagramKind::Announce, &key(1));
-        let signature =
-            PLAIN.domain.iter().chain(&other_version[..LABELLED.body]).copied().collect::<Vec<_>>();
+        let signature = PLAIN
+            .domain
+            .iter()
+            .chain(&other_version[..LABELLED.body])
+            .copied()
+            .collect::<Vec<_>>();
         other_version[LABELLED.body..].copy_from_slice(&key(1).sign(&signature).to_bytes());
-        assert_eq!(Datagram::open(&other_version), Err(DatagramError::Signature));
+        assert_eq!(
+            Datagram::open(&other_version),
+            Err(DatagramError::Signature)
+        );
     }
 
     #[test]
@@ -371,7 +459,10 @@ mod tests {
         weak[KEY_AT] = 1;
         weak[LABELLED.body..].copy_from_slice(&[0; SIGNATURE_SIZE]);
         weak[LABELLED.body] = 1;
-        assert_eq!(Datagram::open(&weak), Err(DatagramError::Key(KeyError::Weak)));
+        assert_eq!(
+            Datagram::open(&weak),
+            Err(DatagramError::Key(KeyError::Weak))
+        );
     }
 
     #[test]
@@ -381,21 +472,48 @@ mod tests {
             change(&mut presence);
             Datagram::open(&presence.sign(DatagramKind::Announce, &key(1))).unwrap_err()
         };
-        assert_eq!(refused(|p| p.interval = 4), DatagramError::Field("interval"));
-        assert_eq!(refused(|p| p.interval = 301), DatagramError::Field("interval"));
-        assert_eq!(refused(|p| p.protocol = (3, 2)), DatagramError::Field("protocol version"));
-        assert_eq!(refused(|p| p.work_port = 0), DatagramError::Field("Work port"));
-        assert_eq!(refused(|p| p.status_port = 0), DatagramError::Field("Status port"));
-        assert_eq!(refused(|p| p.unicast_port = 0), DatagramError::Field("unicast port"));
+        assert_eq!(
+            refused(|p| p.interval = 4),
+            DatagramError::Field("interval")
+        );
+        assert_eq!(
+            refused(|p| p.interval = 301),
+            DatagramError::Field("interval")
+        );
+        assert_eq!(
+            refused(|p| p.protocol = (3, 2)),
+            DatagramError::Field("protocol version")
+        );
+        assert_eq!(
+            refused(|p| p.work_port = 0),
+            DatagramError::Field("Work port")
+        );
+        assert_eq!(
+            refused(|p| p.status_port = 0),
+            DatagramError::Field("Status port")
+        );
+        assert_eq!(
+            refused(|p| p.unicast_port = 0),
+            DatagramError::Field("unicast port")
+        );
         let mut kind = presence().sign(DatagramKind::Announce, &key(1));
         kind[5] = 4;
-        assert_eq!(Datagram::open(&resigned(kind, &key(1))), Err(DatagramError::Field("kind")));
+        assert_eq!(
+            Datagram::open(&resigned(kind, &key(1))),
+            Err(DatagramError::Field("kind"))
+        );
         let mut version = presence().sign(DatagramKind::Announce, &key(1));
         version[4] = 3;
-        assert_eq!(Datagram::open(&resigned(version, &key(1))), Err(DatagramError::Version(3)));
+        assert_eq!(
+            Datagram::open(&resigned(version, &key(1))),
+            Err(DatagramError::Version(3))
+        );
         let mut flag = presence().sign(DatagramKind::Announce, &key(1));
         flag[PLAIN.body] = 2;
-        assert_eq!(Datagram::open(&resigned(flag, &key(1))), Err(DatagramError::Field("pairing flag")));
+        assert_eq!(
+            Datagram::open(&resigned(flag, &key(1))),
+            Err(DatagramError::Field("pairing flag"))
+        );
     }
 
     proptest! {

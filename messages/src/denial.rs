@@ -25,7 +25,10 @@ fn mentioned(bytes: &[u8]) -> Option<&'static str> {
     let lower = text.to_ascii_lowercase();
     let words = || text.split(|char: char| !char.is_ascii_alphanumeric());
     let has_word = |name| text.contains(name) && words().any(|word| word == name);
-    ERRORS.into_iter().find(|&(name, phrase)| lower.contains(phrase) || has_word(name)).map(|(name, _)| name)
+    ERRORS
+        .into_iter()
+        .find(|&(name, phrase)| lower.contains(phrase) || has_word(name))
+        .map(|(name, _)| name)
 }
 
 #[cfg(test)]
@@ -36,8 +39,14 @@ mod tests {
     fn errors_are_recognized_by_name_and_by_text() {
         assert_eq!(mentioned(b"cat: /x\xff: Permission denied"), Some("EACCES"));
         assert_eq!(mentioned(b"{ code: 'EPERM' }"), Some("EPERM"));
-        assert_eq!(mentioned(b"[Errno 30] Read-only file system"), Some("EROFS"));
-        assert_eq!(mentioned(b"connect: network is unreachable"), Some("ENETUNREACH"));
+        assert_eq!(
+            mentioned(b"[Errno 30] Read-only file system"),
+            Some("EROFS")
+        );
+        assert_eq!(
+            mentioned(b"connect: network is unreachable"),
+            Some("ENETUNREACH")
+        );
         assert_eq!(mentioned(b"FILEPERMS: No such file or directory"), None);
     }
 }

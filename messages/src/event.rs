@@ -134,7 +134,10 @@ impl Times {
     /// queued for `queued` and that its process took `run`; if these exceed `total`, `queued` is cut.
     pub fn remote(total: Duration, queued: Duration, run: Duration) -> Self {
         let queued = queued.min(total.saturating_sub(run));
-        Self { queued, transfer: total.saturating_sub(run).saturating_sub(queued) }
+        Self {
+            queued,
+            transfer: total.saturating_sub(run).saturating_sub(queued),
+        }
     }
 }
 
@@ -180,12 +183,17 @@ pub struct TestReport {
 impl TestReport {
     /// The run time of the process; zero if none was started.
     pub fn duration(&self) -> Duration {
-        self.output.as_ref().map_or(Duration::ZERO, |output| output.duration)
+        self.output
+            .as_ref()
+            .map_or(Duration::ZERO, |output| output.duration)
     }
 
     /// The verdict.
     pub fn verdict(&self) -> Verdict {
-        Verdict { outcome: self.outcome, as_expected: self.as_expected }
+        Verdict {
+            outcome: self.outcome,
+            as_expected: self.as_expected,
+        }
     }
 
     /// Whether the outcome was unexpected at first and expected in a rerun of the same run.
@@ -200,7 +208,11 @@ impl TestReport {
 
     /// The attempts with unexpected outcomes, in order, with a refuted one.
     pub fn failed_attempts(&self) -> impl Iterator<Item = &Self> {
-        self.refuted.as_deref().into_iter().chain(self.attempts()).filter(|attempt| !attempt.as_expected)
+        self.refuted
+            .as_deref()
+            .into_iter()
+            .chain(self.attempts())
+            .filter(|attempt| !attempt.as_expected)
     }
 
     /// Whether the test makes its run fail, given [`RunHeader::flaky_fails`].
@@ -221,7 +233,9 @@ impl TestReport {
 
     /// Whether its output has this to do with a warm engine.
     pub fn has_warmth(&self, warmth: Warmth) -> bool {
-        self.output.as_ref().is_some_and(|output| output.warmth == Some(warmth))
+        self.output
+            .as_ref()
+            .is_some_and(|output| output.warmth == Some(warmth))
     }
 
     /// The reason why the test skipped itself, if it did.
@@ -231,14 +245,18 @@ impl TestReport {
 
     /// The processes that any attempt left behind: `sleep (pid 4711)`. `None` if there were none.
     pub fn leftovers(&self) -> Option<String> {
-        let outputs = self.attempts().filter_map(|attempt| attempt.output.as_ref());
+        let outputs = self
+            .attempts()
+            .filter_map(|attempt| attempt.output.as_ref());
         let left: Vec<String> = outputs.filter_map(Output::leftovers).collect();
         (!left.is_empty()).then(|| left.join(", "))
     }
 
     /// The [note](ChangedInputs::note) of the last attempt that rests on a changed file.
     pub fn changed_note(&self) -> Option<String> {
-        self.attempts().filter_map(|attempt| attempt.changed.note()).last()
+        self.attempts()
+            .filter_map(|attempt| attempt.changed.note())
+            .last()
     }
 
     /// All attempts that count, in order; this one is the last.
@@ -280,8 +298,20 @@ mod tests {
     #[test]
     fn a_peers_queue_times_never_exceed_the_measured_time() {
         let ms = Duration::from_millis;
-        assert_eq!(Times::remote(ms(100), ms(20), ms(50)), Times { queued: ms(20), transfer: ms(30) });
-        assert_eq!(Times::remote(ms(100), ms(9000), ms(50)), Times { queued: ms(50), transfer: ms(0) });
+        assert_eq!(
+            Times::remote(ms(100), ms(20), ms(50)),
+            Times {
+                queued: ms(20),
+                transfer: ms(30)
+            }
+        );
+        assert_eq!(
+            Times::remote(ms(100), ms(9000), ms(50)),
+            Times {
+                queued: ms(50),
+                transfer: ms(0)
+            }
+        );
         assert_eq!(Times::remote(ms(100), ms(20), ms(9000)), Times::default());
     }
 }

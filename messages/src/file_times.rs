@@ -43,7 +43,10 @@ mod tests {
         let now = 200 * SECOND;
         assert!(are_reliable(ext4, changed, now));
         assert!(!are_reliable(ext4, 100 * SECOND, now), "whole seconds");
-        assert!(!are_reliable(ext4, changed, changed + SECOND), "just changed");
+        assert!(
+            !are_reliable(ext4, changed, changed + SECOND),
+            "just changed"
+        );
         assert!(!are_reliable(ext4, now, changed), "the clock was set back");
         for other in [tmpfs, squashfs, nfs] {
             assert!(!are_reliable(other, changed, now), "{other:x}");

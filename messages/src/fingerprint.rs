@@ -14,8 +14,9 @@ use sha2::{Digest, Sha256};
 pub const SPKI_SIZE: usize = 44;
 
 /// The bytes before the key: SEQUENCE { SEQUENCE { OID 1.3.101.112 }, BIT STRING of 256 bits (RFC 8410, section 4).
-const SPKI_HEAD: [u8; SPKI_SIZE - 32] =
-    [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
+const SPKI_HEAD: [u8; SPKI_SIZE - 32] = [
+    0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
+];
 
 /// Hexadecimal digits of a complete fingerprint.
 const DIGITS: usize = 64;
@@ -94,7 +95,10 @@ impl Fingerprint {
             return text.parse();
         }
         if text.len() < fewest {
-            return Err(FingerprintError::TooShort { prefix: text.to_owned(), fewest });
+            return Err(FingerprintError::TooShort {
+                prefix: text.to_owned(),
+                fewest,
+            });
         }
         let prefix = text.to_ascii_lowercase();
         let mut found = None;
@@ -104,7 +108,11 @@ impl Fingerprint {
             }
             match found {
                 Some(first) if first != candidate => {
-                    return Err(FingerprintError::Ambiguous { prefix, first, second: candidate });
+                    return Err(FingerprintError::Ambiguous {
+                        prefix,
+                        first,
+                        second: candidate,
+                    });
                 }
                 _ => found = Some(candidate),
             }
@@ -114,7 +122,10 @@ impl Fingerprint {
 
     /// The first [`MIN_DIGITS_TO_APPROVE`] digits: enough for every command.
     pub fn short(&self) -> String {
-        self.to_string().chars().take(MIN_DIGITS_TO_APPROVE).collect()
+        self.to_string()
+            .chars()
+            .take(MIN_DIGITS_TO_APPROVE)
+            .collect()
     }
 }
 
@@ -129,8 +140,14 @@ impl FromStr for Fingerprint {
         }
         let mut bytes = [0; 32];
         for (byte, digits) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-            let digit = |at: usize| digits.get(at).and_then(|digit| char::from(*digit).to_digit(16));
-            let (Some(high), Some(low)) = (digit(0), digit(1)) else { return Err(malformed()) };
+            let digit = |at: usize| {
+                digits
+                    .get(at)
+                    .and_then(|digit| char::from(*digit).to_digit(16))
+            };
+            let (Some(high), Some(low)) = (digit(0), digit(1)) else {
+                return Err(malformed());
+            };
             // Both digits are below 16.
             *byte = (high << 4 | low) as u8;
         }
@@ -164,8 +181,10 @@ pub fn spki(key: &VerifyingKey) -> [u8; SPKI_SIZE] {
 /// # Errors
 /// [`KeyError`] for anything but the canonical encoding of an Ed25519 key, and for weak keys.
 pub fn key_of_spki(der: &[u8]) -> Result<VerifyingKey, KeyError> {
-    let bytes =
-        der.strip_prefix(&SPKI_HEAD).and_then(|rest| rest.try_into().ok()).ok_or(KeyError::Malformed)?;
+    let bytes = der
+        .strip_prefix(&SPKI_HEAD)
+        .and_then(|rest| rest.try_into().ok())
+        .ok_or(KeyError::Malformed)?;
     key_of_bytes(bytes)
 }
 
@@ -175,7 +194,11 @@ pub fn key_of_spki(der: &[u8]) -> Result<VerifyingKey, KeyError> {
 /// [`KeyError`] when they are not a point on the curve, or a weak key.
 pub fn key_of_bytes(bytes: &[u8; 32]) -> Result<VerifyingKey, KeyError> {
     let key = VerifyingKey::from_bytes(bytes).map_err(|_| KeyError::Malformed)?;
-    if key.is_weak() { Err(KeyError::Weak) } else { Ok(key) }
+    if key.is_weak() {
+        Err(KeyError::Weak)
+    } else {
+        Ok(key)
+    }
 }
 
 /// `text` shortened for an error message.
@@ -201,7 +224,10 @@ mod tests {
     #[test]
     fn the_binary_form_is_the_librarys_and_comes_back() {
         let key = key(1);
-        assert_eq!(spki(&key).as_slice(), key.to_public_key_der().unwrap().as_bytes());
+        assert_eq!(
+            spki(&key).as_slice(),
+            key.to_public_key_der().unwrap().as_bytes()
+        );
         assert_eq!(key_of_spki(&spki(&key)), Ok(key));
     }
 
@@ -211,7 +237,8 @@ mod tests {
         let secret: Vec<u8> = (0..32)
             .map(|i| {
                 u8::from_str_radix(
-                    &"9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"[2 * i..2 * i + 2],
+                    &"9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60"
+                        [2 * i..2 * i + 2],
                     16,
                 )
                 .unwrap()
@@ -228,7 +255,10 @@ mod tests {
     fn other_bytes_are_no_key() {
         let good = spki(&key(1));
         assert_eq!(key_of_spki(&good[..43]), Err(KeyError::Malformed));
-        assert_eq!(key_of_spki(&[&good[..], &[0]].concat()), Err(KeyError::Malformed));
+        assert_eq!(
+            key_of_spki(&[&good[..], &[0]].concat()),
+            Err(KeyError::Malformed)
+        );
         let mut other_kind = good;
         other_kind[8] = 0x6f; // The OID of X448.
         assert_eq!(key_of_spki(&other_kind), Err(KeyError::Malformed));
@@ -244,24 +274,50 @@ mod tests {
             bytes[..4].copy_from_slice(&first);
             Fingerprint(bytes)
         };
-        let known = [with([0xab, 0xcd, 0xef, 1]), with([0xab, 0xcd, 0xef, 2]), with([0x12, 0x34, 0x56, 0])];
+        let known = [
+            with([0xab, 0xcd, 0xef, 1]),
+            with([0xab, 0xcd, 0xef, 2]),
+            with([0x12, 0x34, 0x56, 0]),
+        ];
         let resolve = |text: &str| Fingerprint::resolve(text, MIN_DIGITS, known);
         assert_eq!(resolve("123456"), Ok(known[2]));
         assert_eq!(resolve("ABCDEF01"), Ok(known[0]));
-        assert!(matches!(resolve("abcdef"), Err(FingerprintError::Ambiguous { .. })));
-        assert!(matches!(resolve("12345"), Err(FingerprintError::TooShort { .. })));
-        assert!(matches!(resolve("ffffff"), Err(FingerprintError::Unknown(_))));
-        assert!(matches!(resolve("../../etc"), Err(FingerprintError::Malformed(_))));
-        assert!(matches!(resolve(&"f".repeat(65)), Err(FingerprintError::Malformed(_))));
+        assert!(matches!(
+            resolve("abcdef"),
+            Err(FingerprintError::Ambiguous { .. })
+        ));
+        assert!(matches!(
+            resolve("12345"),
+            Err(FingerprintError::TooShort { .. })
+        ));
+        assert!(matches!(
+            resolve("ffffff"),
+            Err(FingerprintError::Unknown(_))
+        ));
+        assert!(matches!(
+            resolve("../../etc"),
+            Err(FingerprintError::Malformed(_))
+        ));
+        assert!(matches!(
+            resolve(&"f".repeat(65)),
+            Err(FingerprintError::Malformed(_))
+        ));
         assert_eq!(
             Fingerprint::resolve("123456", MIN_DIGITS, [known[2], known[2]]),
             Ok(known[2]),
             "twice the same"
         );
         let short = Fingerprint::resolve("123456", MIN_DIGITS_TO_APPROVE, known);
-        assert!(matches!(short, Err(FingerprintError::TooShort { fewest: 16, .. })));
+        assert!(matches!(
+            short,
+            Err(FingerprintError::TooShort { fewest: 16, .. })
+        ));
         let stranger = with([9, 9, 9, 9]);
-        assert_eq!(resolve(&stranger.to_string()), Ok(stranger), "a whole one need not be known");
+        assert_eq!(
+            resolve(&stranger.to_string()),
+            Ok(stranger),
+            "a whole one need not be known"
+        );
     }
 
     proptest! {

@@ -15,8 +15,16 @@ impl TestCase {
     /// code 0 passes. Change the fields that matter.
     pub fn for_tests(name: &str) -> Self {
         let args = vec![Arg::Path(format!("test/{name}.js"))];
-        let name = TestName { suite: "s".into(), name: name.into(), variant: "default".into(), detail: None };
-        Self { args, ..Self::new(name, Program::Builtin, Duration::from_secs(60)) }
+        let name = TestName {
+            suite: "s".into(),
+            name: name.into(),
+            variant: "default".into(),
+            detail: None,
+        };
+        Self {
+            args,
+            ..Self::new(name, Program::Builtin, Duration::from_secs(60))
+        }
     }
 }
 
@@ -28,7 +36,11 @@ impl ListRunner for PlainListRunner {
     fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
         let (program, args) = command.argv.split_first().ok_or("there is no command")?;
         let mut process = Command::new(program);
-        process.args(args).current_dir(&self.0).stdin(Stdio::null()).envs(&command.env);
+        process
+            .args(args)
+            .current_dir(&self.0)
+            .stdin(Stdio::null())
+            .envs(&command.env);
         command.unset_env.iter().for_each(|name| {
             process.env_remove(name);
         });
@@ -48,7 +60,15 @@ impl ListRunner for PlainListRunner {
 pub fn processes_in(dir: &Path) -> usize {
     let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.filter(|process| process.path().join("cwd").read_link().is_ok_and(|cwd| cwd == dir)).count()
+    processes
+        .filter(|process| {
+            process
+                .path()
+                .join("cwd")
+                .read_link()
+                .is_ok_and(|cwd| cwd == dir)
+        })
+        .count()
 }
 
 /// Reports that the current test cannot run on this machine: `skipped: NAME: needs X` on standard error, past the
@@ -59,7 +79,10 @@ pub fn processes_in(dir: &Path) -> usize {
 pub fn skipped(needs: &str) {
     let thread = std::thread::current();
     let name = thread.name().unwrap_or("a test");
-    assert!(std::env::var_os(NO_SKIPS).is_none(), "{name}: needs {needs}, and {NO_SKIPS} is set");
+    assert!(
+        std::env::var_os(NO_SKIPS).is_none(),
+        "{name}: needs {needs}, and {NO_SKIPS} is set"
+    );
     // Nothing is lost if nobody reads it.
     let _ = writeln!(std::io::stderr(), "skipped: {name}: needs {needs}");
 }

@@ -41,9 +41,15 @@ impl Handover {
     pub fn sign(old: &SigningKey, new: &SigningKey) -> Self {
         let keys = [old, new].map(SigningKey::verifying_key);
         let body = keys.map(|key| key.to_bytes()).concat();
-        let signatures = [old, new].map(|key| key.sign(&[DOMAIN, &body].concat()).to_bytes()).concat();
+        let signatures = [old, new]
+            .map(|key| key.sign(&[DOMAIN, &body].concat()).to_bytes())
+            .concat();
         let [old, successor] = keys.each_ref().map(Fingerprint::of);
-        Self { old, successor, bytes: [body, signatures].concat() }
+        Self {
+            old,
+            successor,
+            bytes: [body, signatures].concat(),
+        }
     }
 
     /// Returns the old and the new key that the bytes name, without the cost of verifying them.
@@ -59,19 +65,30 @@ impl Handover {
     /// # Errors
     /// [`BadHandover`] for anything but the exact bytes that both keys signed.
     pub fn open(bytes: &[u8]) -> Result<Self, BadHandover> {
-        let ([body, by_old, by_new], []) = bytes.as_chunks::<64>() else { return Err(BadHandover) };
+        let ([body, by_old, by_new], []) = bytes.as_chunks::<64>() else {
+            return Err(BadHandover);
+        };
         let keys = keys(body)?;
         let signed = [DOMAIN, body].concat();
         for (key, signature) in keys.iter().zip([by_old, by_new]) {
-            key.verify_strict(&signed, &Signature::from_bytes(signature)).map_err(|_| BadHandover)?;
+            key.verify_strict(&signed, &Signature::from_bytes(signature))
+                .map_err(|_| BadHandover)?;
         }
         let [old, successor] = keys.each_ref().map(Fingerprint::of);
-        Ok(Self { old, successor, bytes: bytes.to_vec() })
+        Ok(Self {
+            old,
+            successor,
+            bytes: bytes.to_vec(),
+        })
     }
 
     /// Returns the bytes of these handovers, as stored and sent.
     pub fn join<'a>(handovers: impl IntoIterator<Item = &'a Self>) -> Vec<u8> {
-        handovers.into_iter().flat_map(|handover| &handover.bytes).copied().collect()
+        handovers
+            .into_iter()
+            .flat_map(|handover| &handover.bytes)
+            .copied()
+            .collect()
     }
 
     /// The key that is withdrawn.
@@ -102,15 +119,28 @@ mod tests {
         let [old, new] = [1, 2].map(|seed| SigningKey::from_bytes(&[seed; 32]));
         let handover = Handover::sign(&old, &new);
         let good = Handover::join([&handover]);
-        assert_eq!(Handover::claimed(&good), Ok([handover.old(), handover.successor()]));
-        assert_eq!((good.len(), Handover::open(&good)), (HANDOVER_SIZE, Ok(handover)));
+        assert_eq!(
+            Handover::claimed(&good),
+            Ok([handover.old(), handover.successor()])
+        );
+        assert_eq!(
+            (good.len(), Handover::open(&good)),
+            (HANDOVER_SIZE, Ok(handover))
+        );
         for at in 0..HANDOVER_SIZE {
             let mut bad = good.clone();
             bad[at] ^= 1;
-            assert!(Handover::open(&bad).is_err() && Handover::open(&good[..at]).is_err(), "byte {at}");
+            assert!(
+                Handover::open(&bad).is_err() && Handover::open(&good[..at]).is_err(),
+                "byte {at}"
+            );
         }
         let backwards = [&good[32..64], &good[..32], &good[128..], &good[64..128]].concat();
-        for bad in [backwards, [&good[..], &[0]].concat(), Handover::sign(&old, &old).bytes] {
+        for bad in [
+            backwards,
+            [&good[..], &[0]].concat(),
+            Handover::sign(&old, &old).bytes,
+        ] {
             assert_eq!(Handover::open(&bad), Err(BadHandover));
         }
     }

@@ -44,7 +44,11 @@ impl MachineName {
 
     /// The name, fit to be shown; `None` if it is empty.
     pub fn shown(&self) -> Option<String> {
-        let length = self.0.iter().position(|byte| *byte == 0).unwrap_or(NAME_SIZE);
+        let length = self
+            .0
+            .iter()
+            .position(|byte| *byte == 0)
+            .unwrap_or(NAME_SIZE);
         (length > 0).then(|| untrusted_text(&self.0[..length], NAME))
     }
 }
@@ -72,7 +76,13 @@ mod tests {
         assert_eq!(MachineName::new("").shown(), None);
         let long = MachineName::new(&"ä".repeat(40));
         assert_eq!(long.shown(), Some("ä".repeat(31)));
-        assert_eq!(MachineName::new("a\u{1b}[2J").shown().as_deref(), Some("a\\x1b[2J"));
-        assert_eq!(MachineName::from_bytes([0xff; NAME_SIZE]).shown(), Some("\u{fffd}".repeat(NAME_SIZE)));
+        assert_eq!(
+            MachineName::new("a\u{1b}[2J").shown().as_deref(),
+            Some("a\\x1b[2J")
+        );
+        assert_eq!(
+            MachineName::from_bytes([0xff; NAME_SIZE]).shown(),
+            Some("\u{fffd}".repeat(NAME_SIZE))
+        );
     }
 }

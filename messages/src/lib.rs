@@ -87,8 +87,8 @@ pub mod warm;
 pub mod wire;
 
 pub use case::{
-    Arg, CaseId, Cases, Entry, Expectation, MarkedFlaky, Program, SetupCommand, TestCase, TestGroup, Trial,
-    Unrunnable,
+    Arg, CaseId, Cases, Entry, Expectation, MarkedFlaky, Program, SetupCommand, TestCase,
+    TestGroup, Trial, Unrunnable,
 };
 pub use changed::ChangedInputs;
 pub use conclusion::{Conclusion, Omission, RunOutcome};
@@ -100,8 +100,8 @@ pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use header::{BuildHeader, Forecast, Rounds, RunHeader};
 pub use judge::{
-    Checks, Compare, ExitRule, Judge, Judgement, Negative, NodeJudge, NodeTemplate, Patterns, Phase,
-    SkipRule, Stream, TemplateRules, Uncaught, judge,
+    Checks, Compare, ExitRule, Judge, Judgement, Negative, NodeJudge, NodeTemplate, Patterns,
+    Phase, SkipRule, Stream, TemplateRules, Uncaught, judge,
 };
 pub use label::{Label, MachineName};
 pub use listing::{ListCommand, ListOutput, ListRunner};

@@ -50,7 +50,9 @@ impl fmt::Display for TestName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Written part by part: a list has many thousand names.
         if is_plain(&self.suite) && is_plain(&self.name) {
-            [&self.suite, "/", &self.name].iter().try_for_each(|part| f.write_str(part))?;
+            [&self.suite, "/", &self.name]
+                .iter()
+                .try_for_each(|part| f.write_str(part))?;
         } else {
             f.write_str(&typed(&self.path()))?;
         }
@@ -60,7 +62,11 @@ impl fmt::Display for TestName {
             f.write_str(part)?;
             before = ", ";
         }
-        if before == ", " { f.write_str(")") } else { Ok(()) }
+        if before == ", " {
+            f.write_str(")")
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -77,9 +83,15 @@ mod tests {
             detail: detail.map(String::from),
         };
         assert_eq!(name("default", None).to_string(), "s/a/b (default)");
-        assert_eq!(name("default", Some("strict")).to_string(), "s/a/b (default, strict)");
+        assert_eq!(
+            name("default", Some("strict")).to_string(),
+            "s/a/b (default, strict)"
+        );
         assert_eq!(name("", None).to_string(), "s/a/b");
-        let odd = TestName { name: "a*\n".into(), ..name("default", None) };
+        let odd = TestName {
+            name: "a*\n".into(),
+            ..name("default", None)
+        };
         assert_eq!(odd.to_string(), "\"s/a*\\n\" (default)");
     }
 }

@@ -27,7 +27,9 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 
 /// `; did you mean 'x'?`, or nothing.
 pub fn hint(nearest: Option<&str>) -> String {
-    nearest.map_or_else(String::new, |nearest| format!("; did you mean '{nearest}'?"))
+    nearest.map_or_else(String::new, |nearest| {
+        format!("; did you mean '{nearest}'?")
+    })
 }
 
 #[cfg(test)]
@@ -43,14 +45,29 @@ mod tests {
         assert_eq!(nearest("mjs", suites), Some("mjsunit"));
         assert_eq!(nearest("cctest", suites), None);
         assert_eq!(nearest("", suites), None);
-        assert_eq!((nearest("d", ["k"]), nearest("", ["k"])), (None, None), "nothing in common");
+        assert_eq!(
+            (nearest("d", ["k"]), nearest("", ["k"])),
+            (None, None),
+            "nothing in common"
+        );
     }
 
     #[test]
     fn inserted_removed_replaced_and_swapped_letters_count_one_each() {
-        assert_eq!(nearest("sittin", ["kitten", "setting", "sitting"]), Some("sitting"));
-        assert_eq!(nearest("FIAL", ["FLAT", "FAIL"]), Some("FAIL"), "neighbours may swap");
+        assert_eq!(
+            nearest("sittin", ["kitten", "setting", "sitting"]),
+            Some("sitting")
+        );
+        assert_eq!(
+            nearest("FIAL", ["FLAT", "FAIL"]),
+            Some("FAIL"),
+            "neighbours may swap"
+        );
         assert_eq!(nearest("abc", ["xyz"]), None);
-        assert_eq!(nearest("ab", ["", "abc", "b"]), Some("abc"), "of equally near ones the first");
+        assert_eq!(
+            nearest("ab", ["", "abc", "b"]),
+            Some("abc"),
+            "of equally near ones the first"
+        );
     }
 }

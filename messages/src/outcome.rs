@@ -28,7 +28,13 @@ pub enum Outcome {
 
 impl Outcome {
     /// All outcomes.
-    pub const ALL: [Self; 5] = [Self::Pass, Self::Fail, Self::Crash, Self::Timeout, Self::Skip];
+    pub const ALL: [Self; 5] = [
+        Self::Pass,
+        Self::Fail,
+        Self::Crash,
+        Self::Timeout,
+        Self::Skip,
+    ];
 
     /// The word V8's status files and reports use.
     pub fn as_str(self) -> &'static str {
@@ -77,9 +83,12 @@ impl Verdict {
 
     /// The verdict that [`Self::as_str`] names so.
     pub fn named(word: &str) -> Option<Self> {
-        let mut all = Outcome::ALL
-            .into_iter()
-            .flat_map(|outcome| [true, false].map(|as_expected| Self { outcome, as_expected }));
+        let mut all = Outcome::ALL.into_iter().flat_map(|outcome| {
+            [true, false].map(|as_expected| Self {
+                outcome,
+                as_expected,
+            })
+        });
         all.find(|verdict| verdict.as_str() == word)
     }
 
@@ -142,7 +151,10 @@ pub struct Captured {
     pub tail: usize,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
 fn is_zero(number: &usize) -> bool {
     *number == 0
 }
@@ -152,7 +164,11 @@ impl Captured {
     pub fn whole(bytes: impl Into<Vec<u8>>) -> Self {
         let bytes = bytes.into();
         let total = bytes.len() as u64;
-        Self { bytes, total, tail: 0 }
+        Self {
+            bytes,
+            total,
+            tail: 0,
+        }
     }
 
     /// Number of bytes that were cut.
@@ -162,16 +178,25 @@ impl Captured {
 
     /// The kept bytes before the cut, and those after it. If nothing was cut, all are before it.
     pub fn parts(&self) -> (&[u8], &[u8]) {
-        self.bytes.split_at(self.bytes.len().saturating_sub(self.tail))
+        self.bytes
+            .split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
     /// The stream that this one and `next` would be together. Of two that were cut, only the first cut is seen.
     pub(crate) fn followed_by(&self, next: &Self) -> Self {
         let total = self.total.saturating_add(next.total);
         if self.cut() > 0 {
-            return Self { bytes: self.parts().0.to_vec(), total, tail: 0 };
+            return Self {
+                bytes: self.parts().0.to_vec(),
+                total,
+                tail: 0,
+            };
         }
-        Self { bytes: [&*self.bytes, &*next.bytes].concat(), total, tail: next.tail }
+        Self {
+            bytes: [&*self.bytes, &*next.bytes].concat(),
+            total,
+            tail: next.tail,
+        }
     }
 
     /// Keeps at most `cap` bytes, the first and the last half of that, and frees the rest.
@@ -179,11 +204,19 @@ impl Captured {
         if self.bytes.len() <= cap {
             return;
         }
-        let (head, tail) = if self.cut() == 0 { (&*self.bytes, &*self.bytes) } else { self.parts() };
+        let (head, tail) = if self.cut() == 0 {
+            (&*self.bytes, &*self.bytes)
+        } else {
+            self.parts()
+        };
         let head = &head[..head.len().min(cap - cap / 2)];
         let tail = &tail[tail.len().saturating_sub(cap / 2)..];
         let total = self.total.max(self.bytes.len() as u64);
-        *self = Self { bytes: [head, tail].concat(), total, tail: tail.len() };
+        *self = Self {
+            bytes: [head, tail].concat(),
+            total,
+            tail: tail.len(),
+        };
     }
 
     /// The text for users: UTF-8 with replacement characters, as V8 decodes it. A line says what was cut, and where.
@@ -193,8 +226,16 @@ impl Captured {
         }
         let (head, tail) = self.parts();
         let head = String::from_utf8_lossy(head);
-        let line_end = if head.is_empty() || head.ends_with('\n') { "" } else { "\n" };
-        Cow::Owned(format!("{head}{line_end}{}\n{}", cut_note(self.cut()), String::from_utf8_lossy(tail)))
+        let line_end = if head.is_empty() || head.ends_with('\n') {
+            ""
+        } else {
+            "\n"
+        };
+        Cow::Owned(format!(
+            "{head}{line_end}{}\n{}",
+            cut_note(self.cut()),
+            String::from_utf8_lossy(tail)
+        ))
     }
 }
 
@@ -265,7 +306,10 @@ impl Memory {
     /// The field-wise maximum.
     #[must_use]
     pub fn max(self, other: Self) -> Self {
-        Self { max_rss: self.max_rss.max(other.max_rss), max_vms: self.max_vms.max(other.max_vms) }
+        Self {
+            max_rss: self.max_rss.max(other.max_rss),
+            max_vms: self.max_vms.max(other.max_vms),
+        }
     }
 }
 
@@ -289,7 +333,11 @@ mod tests {
 
     #[test]
     fn a_stream_is_cut_to_its_ends_whatever_its_counts_claim() {
-        let stream = |bytes: &str, total, tail| Captured { bytes: bytes.into(), total, tail };
+        let stream = |bytes: &str, total, tail| Captured {
+            bytes: bytes.into(),
+            total,
+            tail,
+        };
         for (total, tail, cap, expected) in [
             (8, 0, 8, stream("abcdefgh", 8, 0)),
             (8, 0, 5, stream("abcgh", 8, 2)),
@@ -324,13 +372,23 @@ mod tests {
         for outcome in Outcome::ALL {
             assert_eq!(Outcome::named(outcome.as_str()), Some(outcome));
             // A skipped test is never unexpected.
-            for as_expected in [true, false].into_iter().take(if outcome == Outcome::Skip { 1 } else { 2 }) {
-                let verdict = Verdict { outcome, as_expected };
+            for as_expected in
+                [true, false]
+                    .into_iter()
+                    .take(if outcome == Outcome::Skip { 1 } else { 2 })
+            {
+                let verdict = Verdict {
+                    outcome,
+                    as_expected,
+                };
                 assert_eq!(Verdict::named(verdict.as_str()), Some(verdict));
                 assert!(words.insert(verdict.as_str()));
             }
         }
-        assert_eq!((Verdict::named("pass"), Outcome::named("XFAIL")), (None, None));
+        assert_eq!(
+            (Verdict::named("pass"), Outcome::named("XFAIL")),
+            (None, None)
+        );
     }
 
     #[test]
@@ -345,10 +403,25 @@ mod tests {
     fn cut_output_states_what_was_cut_and_where() {
         assert_eq!(Captured::whole("abc").cut(), 0);
         assert_eq!(Captured::whole("ab\n").parts(), (&b"ab\n"[..], &b""[..]));
-        let captured = Captured { bytes: b"ab\xff".to_vec(), total: 10, tail: 1 };
-        assert_eq!((captured.cut(), captured.parts()), (7, (&b"ab"[..], &b"\xff"[..])));
+        let captured = Captured {
+            bytes: b"ab\xff".to_vec(),
+            total: 10,
+            tail: 1,
+        };
+        assert_eq!(
+            (captured.cut(), captured.parts()),
+            (7, (&b"ab"[..], &b"\xff"[..]))
+        );
         assert_eq!(captured.text(), "ab\n... 7 bytes cut ...\n\u{fffd}");
-        let wrong = Captured { bytes: b"ab".to_vec(), total: 1, tail: 9 };
-        assert_eq!((wrong.cut(), wrong.parts()), (0, (&b""[..], &b"ab"[..])), "a peer may send anything");
+        let wrong = Captured {
+            bytes: b"ab".to_vec(),
+            total: 1,
+            tail: 9,
+        };
+        assert_eq!(
+            (wrong.cut(), wrong.parts()),
+            (0, (&b""[..], &b"ab"[..])),
+            "a peer may send anything"
+        );
     }
 }

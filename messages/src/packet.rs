@@ -127,10 +127,16 @@ impl Native {
     /// The length of the longest list.
     fn longest(&self) -> usize {
         let words = self.probes.iter().map(Vec::len).max().unwrap_or(0);
-        [self.versions.len(), self.probes.len(), self.libraries.len(), self.elsewhere.len(), words]
-            .into_iter()
-            .max()
-            .unwrap_or(0)
+        [
+            self.versions.len(),
+            self.probes.len(),
+            self.libraries.len(),
+            self.elsewhere.len(),
+            words,
+        ]
+        .into_iter()
+        .max()
+        .unwrap_or(0)
     }
 }
 
@@ -141,7 +147,12 @@ impl fmt::Display for Engine {
             Self::Builtin => f.write_str("the built-in shell"),
             // From the client: it must not break a line of the log.
             Self::Native(Native { os, arch, .. }) => {
-                write!(f, "{} {}", untrusted_text(os, NAME), untrusted_text(arch, NAME))
+                write!(
+                    f,
+                    "{} {}",
+                    untrusted_text(os, NAME),
+                    untrusted_text(arch, NAME)
+                )
             }
         }
     }
@@ -187,8 +198,17 @@ impl WorkPacket {
     pub fn sign(&self, key: &SigningKey) -> Result<Vec<u8>, PacketError> {
         let body = body::write(self).map_err(PacketError::Body)?;
         let signature = key.sign(&[DOMAIN, &body].concat());
-        let bytes = [key.verifying_key().as_bytes().as_slice(), &signature.to_bytes(), &body].concat();
-        if bytes.len() > MAX_BYTES { Err(PacketError::Size(bytes.len())) } else { Ok(bytes) }
+        let bytes = [
+            key.verifying_key().as_bytes().as_slice(),
+            &signature.to_bytes(),
+            &body,
+        ]
+        .concat();
+        if bytes.len() > MAX_BYTES {
+            Err(PacketError::Size(bytes.len()))
+        } else {
+            Ok(bytes)
+        }
     }
 }
 
@@ -204,7 +224,9 @@ impl SignedPacket {
             return Err(size());
         }
         let (key, rest) = bytes.split_first_chunk::<KEY_SIZE>().ok_or_else(size)?;
-        let (signature, body) = rest.split_first_chunk::<SIGNATURE_SIZE>().ok_or_else(size)?;
+        let (signature, body) = rest
+            .split_first_chunk::<SIGNATURE_SIZE>()
+            .ok_or_else(size)?;
         let key = key_of_bytes(key)?;
         key.verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| PacketError::Signature)?;
@@ -217,7 +239,10 @@ impl SignedPacket {
         {
             return Err(PacketError::Needs(native.longest()));
         }
-        Ok(Self { issuer: Fingerprint::of(&key), content })
+        Ok(Self {
+            issuer: Fingerprint::of(&key),
+            content,
+        })
     }
 }
 
@@ -241,11 +266,17 @@ mod tests {
             root: Digest::of(b"root"),
             client_root: "/home/ada/v8".into(),
             engine: Engine::Native(Native {
-                versions: vec![Version { library: "libc.so.6".into(), name: "GLIBC_2.38".into() }],
+                versions: vec![Version {
+                    library: "libc.so.6".into(),
+                    name: "GLIBC_2.38".into(),
+                }],
                 level: 2,
                 probes: vec![vec!["out/d8".into(), "--version".into()]],
                 libraries: vec![".flotilla/lib".into()],
-                elsewhere: vec![Elsewhere { place: ".flotilla/engine/0".into(), path: "/opt/v8".into() }],
+                elsewhere: vec![Elsewhere {
+                    place: ".flotilla/engine/0".into(),
+                    path: "/opt/v8".into(),
+                }],
                 ..Native::here()
             }),
             env: vec![("LANG".into(), "en_US.UTF-8".into())],
@@ -272,45 +303,90 @@ mod tests {
     #[test]
     fn a_packet_of_a_client_of_before_asks_for_no_memory() {
         let mut value = serde_cbor::value::to_value(packet()).unwrap();
-        let serde_cbor::Value::Map(map) = &mut value else { unreachable!() };
-        assert!(map.remove(&serde_cbor::Value::Text("memory".into())).is_some());
+        let serde_cbor::Value::Map(map) = &mut value else {
+            unreachable!()
+        };
+        assert!(
+            map.remove(&serde_cbor::Value::Text("memory".into()))
+                .is_some()
+        );
         let body = body::write(&value).unwrap();
         let signature = key(1).sign(&[DOMAIN, &body].concat());
-        let bytes = [key(1).verifying_key().as_bytes().as_slice(), &signature.to_bytes(), &body].concat();
+        let bytes = [
+            key(1).verifying_key().as_bytes().as_slice(),
+            &signature.to_bytes(),
+            &body,
+        ]
+        .concat();
         let opened = SignedPacket::open(&bytes).unwrap();
-        assert_eq!(opened.content, WorkPacket { memory: false, ..packet() });
+        assert_eq!(
+            opened.content,
+            WorkPacket {
+                memory: false,
+                ..packet()
+            }
+        );
     }
 
     #[test]
     fn another_key_and_another_domain_cannot_sign() {
         let mut bytes = packet().sign(&key(1)).unwrap();
         bytes[..KEY_SIZE].copy_from_slice(key(2).verifying_key().as_bytes());
-        assert!(matches!(SignedPacket::open(&bytes), Err(PacketError::Signature)));
+        assert!(matches!(
+            SignedPacket::open(&bytes),
+            Err(PacketError::Signature)
+        ));
         let body = body::write(&packet()).unwrap();
         let signature = key(1).sign(&[b"flotilla statement v1\0".as_slice(), &body].concat());
-        let bytes = [key(1).verifying_key().as_bytes().as_slice(), &signature.to_bytes(), &body].concat();
-        assert!(matches!(SignedPacket::open(&bytes), Err(PacketError::Signature)));
+        let bytes = [
+            key(1).verifying_key().as_bytes().as_slice(),
+            &signature.to_bytes(),
+            &body,
+        ]
+        .concat();
+        assert!(matches!(
+            SignedPacket::open(&bytes),
+            Err(PacketError::Signature)
+        ));
     }
 
     #[test]
     fn too_many_variables_are_refused_however_well_they_are_signed() {
         let env = vec![("A".to_owned(), String::new()); MAX_VARIABLES + 1];
         let bytes = WorkPacket { env, ..packet() }.sign(&key(1)).unwrap();
-        assert!(matches!(SignedPacket::open(&bytes), Err(PacketError::TooMany(_))));
+        assert!(matches!(
+            SignedPacket::open(&bytes),
+            Err(PacketError::TooMany(_))
+        ));
     }
 
     #[test]
     fn endless_lists_about_the_engine_are_refused() {
-        let version = Version { library: "libc.so.6".into(), name: "GLIBC_2.38".into() };
+        let version = Version {
+            library: "libc.so.6".into(),
+            name: "GLIBC_2.38".into(),
+        };
         let words = vec![String::new(); MAX_NEEDS + 1];
         for native in [
-            Native { versions: vec![version; MAX_NEEDS + 1], ..Native::here() },
-            Native { probes: vec![words.clone()], ..Native::here() },
-            Native { libraries: words, ..Native::here() },
+            Native {
+                versions: vec![version; MAX_NEEDS + 1],
+                ..Native::here()
+            },
+            Native {
+                probes: vec![words.clone()],
+                ..Native::here()
+            },
+            Native {
+                libraries: words,
+                ..Native::here()
+            },
         ] {
             let engine = Engine::Native(native);
             let bytes = WorkPacket { engine, ..packet() }.sign(&key(1)).unwrap();
-            assert!(matches!(SignedPacket::open(&bytes), Err(PacketError::Needs(_))));
+            assert!(matches!(
+                SignedPacket::open(&bytes),
+                Err(PacketError::Needs(_))
+            ));
         }
     }
 

@@ -68,7 +68,11 @@ impl Commitment {
 impl PairingCode {
     /// The code of two machines, each with its nonce; the same in either order.
     pub fn new(one: (&Fingerprint, &Nonce), other: (&Fingerprint, &Nonce)) -> Self {
-        let (low, high) = if one.0 < other.0 { (one, other) } else { (other, one) };
+        let (low, high) = if one.0 < other.0 {
+            (one, other)
+        } else {
+            (other, one)
+        };
         let digest = digest(b"code", &[&low.0.0, &high.0.0, &low.1.0, &high.1.0]);
         let [a, b, c, d, e, f, g, h, ..] = digest;
         // Below a million.
@@ -112,7 +116,10 @@ mod tests {
         let nonce = Nonce([3; 32]);
         let commitment = Commitment::new(&anna, &bob, &nonce);
         assert_ne!(commitment, Commitment::new(&bob, &anna, &nonce));
-        assert_ne!(commitment, Commitment::new(&anna, &Fingerprint([4; 32]), &nonce));
+        assert_ne!(
+            commitment,
+            Commitment::new(&anna, &Fingerprint([4; 32]), &nonce)
+        );
         assert_ne!(commitment, Commitment::new(&anna, &bob, &Nonce([4; 32])));
     }
 
@@ -123,8 +130,15 @@ mod tests {
             let other = Fingerprint([other; 32]);
             PairingCode::new((&one, &Nonce([first; 32])), (&other, &Nonce([second; 32])))
         };
-        let codes =
-            [[1, 2, 3, 4], [5, 2, 3, 4], [1, 5, 3, 4], [1, 2, 5, 4], [1, 2, 3, 5], [1, 2, 4, 3]].map(code);
+        let codes = [
+            [1, 2, 3, 4],
+            [5, 2, 3, 4],
+            [1, 5, 3, 4],
+            [1, 2, 5, 4],
+            [1, 2, 3, 5],
+            [1, 2, 4, 3],
+        ]
+        .map(code);
         for (at, one) in codes.iter().enumerate() {
             assert!(codes[..at].iter().all(|other| other != one), "{codes:?}");
         }

@@ -133,15 +133,25 @@ impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Next { expected: None } => f.write_str("next in the queue"),
-            Self::Next { expected } => write!(f, "longest of the remaining tests ({})", Expected(*expected)),
+            Self::Next { expected } => write!(
+                f,
+                "longest of the remaining tests ({})",
+                Expected(*expected)
+            ),
             Self::Share { expected } => {
-                write!(f, "its share of the remaining tests ({})", Expected(*expected))
+                write!(
+                    f,
+                    "its share of the remaining tests ({})",
+                    Expected(*expected)
+                )
             }
             Self::Heavy => f.write_str("next heavy test"),
             Self::Group => f.write_str("next test of its group"),
             Self::Serial => f.write_str("next serial test"),
             Self::Alone => f.write_str("rerun alone, because it failed beside other tests"),
-            Self::TakenOver { from } => write!(f, "taken over from {from}, which would start it much later"),
+            Self::TakenOver { from } => {
+                write!(f, "taken over from {from}, which would start it much later")
+            }
             Self::Late { at, since } => {
                 write!(
                     f,
@@ -176,13 +186,29 @@ mod tests {
 
     #[test]
     fn reasons_read_well() {
-        let why = Why::Next { expected: Some(Duration::from_millis(1250)) };
-        assert_eq!(why.to_string(), "longest of the remaining tests (est. 1.2 s)");
+        let why = Why::Next {
+            expected: Some(Duration::from_millis(1250)),
+        };
+        assert_eq!(
+            why.to_string(),
+            "longest of the remaining tests (est. 1.2 s)"
+        );
         let why = Why::Share { expected: None };
-        assert_eq!(why.to_string(), "its share of the remaining tests (no estimate)");
-        let why = Why::TakenOver { from: Place::Peer("bob".into()) };
-        assert_eq!(why.to_string(), "taken over from bob, which would start it much later");
-        let why = Why::Late { at: Place::Local, since: Duration::from_secs(3) };
+        assert_eq!(
+            why.to_string(),
+            "its share of the remaining tests (no estimate)"
+        );
+        let why = Why::TakenOver {
+            from: Place::Peer("bob".into()),
+        };
+        assert_eq!(
+            why.to_string(),
+            "taken over from bob, which would start it much later"
+        );
+        let why = Why::Late {
+            at: Place::Local,
+            since: Duration::from_secs(3),
+        };
         assert_eq!(
             why.to_string(),
             "second copy, because it is late on this machine, which has had it for 3.0 s"

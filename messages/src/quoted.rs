@@ -25,9 +25,12 @@ pub fn typed(name: &str) -> Cow<'_, str> {
 /// with a dot. That is true of almost all names, and lists have many thousand of them.
 pub(crate) fn is_plain(name: &str) -> bool {
     // Without branches, so that the compiler checks many bytes at once.
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'-'..=b'/') | (byte == b'_');
+    let fits =
+        |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'-'..=b'/') | (byte == b'_');
     let bytes = name.as_bytes();
-    let [first, rest @ ..] = bytes else { return false };
+    let [first, rest @ ..] = bytes else {
+        return false;
+    };
     let all_fit = std::iter::zip(bytes, rest).fold(fits(*first), |all, (&before, &byte)| {
         all & fits(byte) & !((before == b'/') & matches!(byte, b'.' | b'/'))
     });
@@ -117,7 +120,11 @@ impl<'a> PrintedName<'a> {
             None if written.contains('*') => return None,
             None => written.into(),
         };
-        Some(Self { written, name, variation })
+        Some(Self {
+            written,
+            name,
+            variation,
+        })
     }
 }
 
@@ -150,7 +157,10 @@ mod tests {
     #[test]
     fn invalid_names_are_refused_with_their_position() {
         assert_eq!(unquote("a\"b\""), None);
-        assert_eq!(unquote("\"a").unwrap(), Err((0, "the quotation mark is not closed")));
+        assert_eq!(
+            unquote("\"a").unwrap(),
+            Err((0, "the quotation mark is not closed"))
+        );
         for wrong in [r#""ab\x""#, r#""ab\"#, r#""ab\u{}""#, r#""ab\u{d800}""#] {
             assert_eq!(unquote(wrong).unwrap().unwrap_err().0, 3, "{wrong}");
         }

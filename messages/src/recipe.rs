@@ -61,8 +61,15 @@ impl Recipe {
         root: &Path,
         mut read: impl FnMut(&Path) -> io::Result<Vec<u8>>,
     ) -> Result<Assembled, RecipeError> {
-        let harness = self.harness.as_deref().map(|parts| join(parts, root, &mut read)).transpose()?;
-        Ok(Assembled { file: join(&self.parts, root, &mut read)?, harness })
+        let harness = self
+            .harness
+            .as_deref()
+            .map(|parts| join(parts, root, &mut read))
+            .transpose()?;
+        Ok(Assembled {
+            file: join(&self.parts, root, &mut read)?,
+            harness,
+        })
     }
 
     /// The file of the tree that has this line of the file, or of its harness file with `in_harness`, and the line's number
@@ -75,7 +82,11 @@ impl Recipe {
         read: impl Fn(&Path) -> io::Result<Vec<u8>>,
     ) -> Option<(&str, usize)> {
         let ends = |bytes: &[u8]| bytes.iter().filter(|byte| **byte == b'\n').count();
-        let parts = if in_harness { self.harness.as_deref()? } else { &self.parts };
+        let parts = if in_harness {
+            self.harness.as_deref()?
+        } else {
+            &self.parts
+        };
         let mut first = 1;
         for part in parts {
             let lines = match part {
@@ -99,7 +110,9 @@ impl Recipe {
     /// The last file of the tree in the file: the test itself.
     pub fn test_file(&self) -> Option<&str> {
         self.parts.iter().rev().find_map(|part| match part {
-            Part::File(path) | Part::QuotedFile(path) | Part::QuotedPath(path) => Some(path.as_str()),
+            Part::File(path) | Part::QuotedFile(path) | Part::QuotedPath(path) => {
+                Some(path.as_str())
+            }
             Part::Text(_) => None,
         })
     }
@@ -147,7 +160,9 @@ fn join(
 /// engines.
 pub fn quoted(bytes: &[u8]) -> Cow<'_, [u8]> {
     let special = |&b: &u8| b < 0x20 || b == b'"' || b == b'\\' || b == 0xe2;
-    let Some(first) = bytes.iter().position(special) else { return Cow::Borrowed(bytes) };
+    let Some(first) = bytes.iter().position(special) else {
+        return Cow::Borrowed(bytes);
+    };
     let mut out = Vec::with_capacity(bytes.len() + bytes.len() / 8 + 16);
     out.extend_from_slice(&bytes[..first]);
     let mut rest = &bytes[first..];
@@ -210,7 +225,12 @@ mod tests {
         let file = |path: &str| Part::File(path.into());
         let recipe = Recipe {
             parts: vec![Part::Text("'use strict';\n".into()), file("a.js")],
-            harness: Some(vec![Part::Text("x".into()), file("h.js"), Part::Text("\n".into()), file("i.js")]),
+            harness: Some(vec![
+                Part::Text("x".into()),
+                file("h.js"),
+                Part::Text("\n".into()),
+                file("i.js"),
+            ]),
             beside: Vec::new(),
         };
         let read = |path: &Path| match path.to_str() {
@@ -222,7 +242,10 @@ mod tests {
             [1, 2, 3, 4].map(|line| origin(false, line)),
             [None, Some(("a.js", 1)), Some(("a.js", 2)), None]
         );
-        assert_eq!([1, 2, 3].map(|line| origin(true, line)), [Some(("h.js", 1)), Some(("h.js", 2)), None]);
+        assert_eq!(
+            [1, 2, 3].map(|line| origin(true, line)),
+            [Some(("h.js", 1)), Some(("h.js", 2)), None]
+        );
         assert_eq!(recipe.test_file(), Some("a.js"));
     }
 
@@ -233,22 +256,41 @@ mod tests {
             harness: Some(vec![Part::Text("harness".into())]),
             beside: Vec::new(),
         };
-        let assembled = recipe.assemble(Path::new("/r"), |_| Ok(Vec::new())).unwrap();
-        let expected = Assembled { file: b"test".to_vec(), harness: Some(b"harness".to_vec()) };
+        let assembled = recipe
+            .assemble(Path::new("/r"), |_| Ok(Vec::new()))
+            .unwrap();
+        let expected = Assembled {
+            file: b"test".to_vec(),
+            harness: Some(b"harness".to_vec()),
+        };
         assert_eq!(assembled, expected);
-        assert_eq!(harness_path(Path::new("/d/a.strict.js")), Path::new("/d/a.strict.harness.js"));
+        assert_eq!(
+            harness_path(Path::new("/d/a.strict.js")),
+            Path::new("/d/a.strict.harness.js")
+        );
     }
 
     #[test]
     fn a_missing_file_is_named() {
-        let recipe = Recipe { parts: vec![Part::File("a.js".into())], ..Recipe::default() };
-        let error = recipe.assemble(Path::new("/r"), |_| Err(io::ErrorKind::NotFound.into())).unwrap_err();
-        assert!(error.to_string().starts_with("cannot read /r/a.js: "), "{error}");
+        let recipe = Recipe {
+            parts: vec![Part::File("a.js".into())],
+            ..Recipe::default()
+        };
+        let error = recipe
+            .assemble(Path::new("/r"), |_| Err(io::ErrorKind::NotFound.into()))
+            .unwrap_err();
+        assert!(
+            error.to_string().starts_with("cannot read /r/a.js: "),
+            "{error}"
+        );
     }
 
     #[test]
     fn line_separators_are_escaped_and_other_bytes_stay() {
-        assert_eq!(&*quoted("a\u{2028}b\u{2029}\u{2026}".as_bytes()), "a\\u2028b\\u2029\u{2026}".as_bytes());
+        assert_eq!(
+            &*quoted("a\u{2028}b\u{2029}\u{2026}".as_bytes()),
+            "a\\u2028b\\u2029\u{2026}".as_bytes()
+        );
         assert_eq!(&*quoted(b"\xff\xe2"), b"\xff\xe2");
         assert_eq!(&*quoted(b"\0\t\r\n"), b"\\x00\\x09\\r\\n");
     }

@@ -39,7 +39,10 @@ impl RunEnd {
 
     /// Returns why no executor could finish this test, if that is so.
     pub fn infra_error(&self, test: CaseId) -> Option<&str> {
-        self.infra_errors.iter().find(|error| error.test == test).map(|error| error.reason.as_str())
+        self.infra_errors
+            .iter()
+            .find(|error| error.test == test)
+            .map(|error| error.reason.as_str())
     }
 
     /// The end of a run that broke off at this progress, before it could end in order.
@@ -54,13 +57,24 @@ impl RunEnd {
             flaky_fails: false,
             timeout_fails: false,
         };
-        Self { cause: Some(cause), ..Self::of(summary) }
+        Self {
+            cause: Some(cause),
+            ..Self::of(summary)
+        }
     }
 
     /// The end of a run in which every test has a verdict, without flaky tests and peers.
     pub fn of(summary: Summary) -> Self {
         let (not_run, infra_errors, flaky, peers) = Default::default();
-        Self { summary, not_run, infra_errors, flaky, peers, cause: None, omissions: Vec::new() }
+        Self {
+            summary,
+            not_run,
+            infra_errors,
+            flaky,
+            peers,
+            cause: None,
+            omissions: Vec::new(),
+        }
     }
 }
 

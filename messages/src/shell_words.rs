@@ -42,11 +42,22 @@ pub fn command_in(
     unset: &[String],
     argv: &[impl AsRef<OsStr>],
 ) -> Vec<u8> {
-    [b"(cd ", &*word(dir), b" && ", &command(env, unset, argv), b")"].concat()
+    [
+        b"(cd ",
+        &*word(dir),
+        b" && ",
+        &command(env, unset, argv),
+        b")",
+    ]
+    .concat()
 }
 
 /// Returns a command that runs `argv` with the variables `env`, and without those in `unset`.
-pub fn command(env: &BTreeMap<String, String>, unset: &[String], argv: &[impl AsRef<OsStr>]) -> Vec<u8> {
+pub fn command(
+    env: &BTreeMap<String, String>,
+    unset: &[String],
+    argv: &[impl AsRef<OsStr>],
+) -> Vec<u8> {
     let mut all: Vec<Vec<u8>> = Vec::new();
     if !env.is_empty() || !unset.is_empty() {
         all.push(b"env".to_vec());
@@ -54,7 +65,10 @@ pub fn command(env: &BTreeMap<String, String>, unset: &[String], argv: &[impl As
             all.push(b"-u".to_vec());
             all.push(word(name));
         }
-        all.extend(env.iter().map(|(name, value)| word(format!("{name}={value}"))));
+        all.extend(
+            env.iter()
+                .map(|(name, value)| word(format!("{name}={value}"))),
+        );
     }
     all.extend(argv.iter().map(word));
     all.join(&b' ')
@@ -64,11 +78,17 @@ pub fn command(env: &BTreeMap<String, String>, unset: &[String], argv: &[impl As
 /// of it.
 fn with_escapes(word: &[u8]) -> Vec<u8> {
     // A shell drops the line feeds at the end of what a command prints.
-    let end = word.iter().rposition(|byte| *byte != b'\n').map_or(0, |last| last + 1);
+    let end = word
+        .iter()
+        .rposition(|byte| *byte != b'\n')
+        .map_or(0, |last| last + 1);
     let (printed, feeds) = word.split_at(end);
     // An option of `printf` would begin in the same way.
-    let mut quoted =
-        if word.starts_with(b"-") { b"\"$(printf -- '".to_vec() } else { b"\"$(printf '".to_vec() };
+    let mut quoted = if word.starts_with(b"-") {
+        b"\"$(printf -- '".to_vec()
+    } else {
+        b"\"$(printf '".to_vec()
+    };
     for &byte in printed {
         match byte {
             b'\'' => quoted.extend(b"'\\''"),
@@ -107,7 +127,10 @@ mod tests {
         let env = BTreeMap::from([("A".to_owned(), "x y".to_owned())]);
         let unset = ["A".to_owned(), "B".to_owned()];
         let run = command_in(Path::new("/a b"), &env, &unset, &["sh", "-c", "$0"]);
-        assert_eq!(String::from_utf8(run).unwrap(), "(cd '/a b' && env -u B 'A=x y' sh -c '$0')");
+        assert_eq!(
+            String::from_utf8(run).unwrap(),
+            "(cd '/a b' && env -u B 'A=x y' sh -c '$0')"
+        );
         assert_eq!(command(&BTreeMap::new(), &[], &["true"]), b"true");
     }
 
@@ -137,7 +160,10 @@ mod tests {
             .arg(format!("printf '%s\\0' {script}"))
             .output()
             .unwrap();
-        let back: Vec<&str> = std::str::from_utf8(&output.stdout).unwrap().split_terminator('\0').collect();
+        let back: Vec<&str> = std::str::from_utf8(&output.stdout)
+            .unwrap()
+            .split_terminator('\0')
+            .collect();
         assert_eq!(back, all);
     }
 }

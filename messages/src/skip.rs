@@ -32,14 +32,24 @@ impl Skip {
 
 impl fmt::Display for Skip {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { rule, condition, place, reason, .. } = self;
-        let Some((file, line)) = place else { return f.write_str(reason.as_ref().unwrap_or(rule)) };
+        let Self {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        } = self;
+        let Some((file, line)) = place else {
+            return f.write_str(reason.as_ref().unwrap_or(rule));
+        };
         write!(f, "rule '{rule}'")?;
         if !condition.is_empty() {
             write!(f, " ({condition})")?;
         }
         write!(f, ", {}:{line}", file.display())?;
-        reason.as_ref().map_or(Ok(()), |reason| write!(f, ": {reason}"))
+        reason
+            .as_ref()
+            .map_or(Ok(()), |reason| write!(f, ": {reason}"))
     }
 }
 
@@ -67,13 +77,29 @@ mod tests {
             ..Skip::default()
         };
         assert_eq!(by_file.to_string(), "rule 'a*' (ALWAYS), test/s/s.status:3");
-        let explained = Skip { condition: String::new(), reason: Some("bug 7".into()), ..by_file };
+        let explained = Skip {
+            condition: String::new(),
+            reason: Some("bug 7".into()),
+            ..by_file
+        };
         assert_eq!(explained.to_string(), "rule 'a*', test/s/s.status:3: bug 7");
-        let by_name = Skip { place: None, ..explained };
-        assert_eq!((by_name.to_string().as_str(), by_name.is_lifted_by_option()), ("bug 7", true));
-        let by_option = Skip { rule: "--slow-tests=skip".into(), ..Skip::default() };
+        let by_name = Skip {
+            place: None,
+            ..explained
+        };
         assert_eq!(
-            (by_option.to_string().as_str(), by_option.is_lifted_by_option()),
+            (by_name.to_string().as_str(), by_name.is_lifted_by_option()),
+            ("bug 7", true)
+        );
+        let by_option = Skip {
+            rule: "--slow-tests=skip".into(),
+            ..Skip::default()
+        };
+        assert_eq!(
+            (
+                by_option.to_string().as_str(),
+                by_option.is_lifted_by_option()
+            ),
             ("--slow-tests=skip", false)
         );
     }

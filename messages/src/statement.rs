@@ -111,7 +111,9 @@ pub enum StatementError {
         key: Fingerprint,
     },
     /// It expires before it was issued, or its lifetime exceeds [`LIFETIME`].
-    #[error("the statement is issued at {issued} and expires at {expires}: no lifetime of up to 7 days")]
+    #[error(
+        "the statement is issued at {issued} and expires at {expires}: no lifetime of up to 7 days"
+    )]
     Lifetime {
         /// When it was issued, in seconds since 1970.
         issued: u64,
@@ -180,12 +182,19 @@ impl Statement {
         self.check()?;
         let issuer = Fingerprint::of(&self.issuer);
         if key.verifying_key() != self.issuer {
-            return Err(StatementError::OtherKey { issuer, key: Fingerprint::of(&key.verifying_key()) });
+            return Err(StatementError::OtherKey {
+                issuer,
+                key: Fingerprint::of(&key.verifying_key()),
+            });
         }
         let mut bytes = self.body();
         let signature = key.sign(&[DOMAIN, &bytes].concat());
         bytes.extend_from_slice(&signature.to_bytes());
-        Ok(SignedStatement { content: Arc::new(self), issuer, bytes: bytes.into() })
+        Ok(SignedStatement {
+            content: Arc::new(self),
+            issuer,
+            bytes: bytes.into(),
+        })
     }
 
     /// Checks the rules that apply to every statement, regardless of its signer and of the current time.
@@ -209,7 +218,8 @@ impl Statement {
 
     /// The bytes without the signature. The number of approvals must have been checked.
     fn body(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(HEAD_SIZE + self.approvals.len() * APPROVAL_SIZE + SIGNATURE_SIZE);
+        let mut bytes =
+            Vec::with_capacity(HEAD_SIZE + self.approvals.len() * APPROVAL_SIZE + SIGNATURE_SIZE);
         bytes.extend_from_slice(self.issuer.as_bytes());
         for number in [self.serial, self.issued, self.expires] {
             bytes.extend_from_slice(&number.to_be_bytes());
@@ -239,7 +249,10 @@ impl Statement {
         while !rest.is_empty() {
             let (key, after_key) = rest.split_first_chunk()?;
             let (time, after_time) = after_key.split_first_chunk()?;
-            revocations.push(Revocation { key: Fingerprint(*key), time: u64::from_be_bytes(*time) });
+            revocations.push(Revocation {
+                key: Fingerprint(*key),
+                time: u64::from_be_bytes(*time),
+            });
             rest = after_time;
         }
         let issuer = match key_of_bytes(issuer) {
@@ -266,7 +279,10 @@ impl SignedStatement {
     /// [`StatementError`] for anything but the exact bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, StatementError> {
         let length = || StatementError::Length(bytes.len());
-        let count = bytes.get(HEAD_SIZE - 2..).and_then(|rest| rest.first_chunk::<2>()).ok_or_else(length)?;
+        let count = bytes
+            .get(HEAD_SIZE - 2..)
+            .and_then(|rest| rest.first_chunk::<2>())
+            .ok_or_else(length)?;
         let count = usize::from(u16::from_be_bytes(*count));
         if count > MAX_APPROVALS {
             return Err(StatementError::TooMany(count));
@@ -274,7 +290,9 @@ impl SignedStatement {
         if bytes.len() > MAX_BYTES {
             return Err(length());
         }
-        let (body, signature) = bytes.split_last_chunk::<SIGNATURE_SIZE>().ok_or_else(length)?;
+        let (body, signature) = bytes
+            .split_last_chunk::<SIGNATURE_SIZE>()
+            .ok_or_else(length)?;
         let content = Statement::read(body).ok_or_else(length)??;
         let issuer = Fingerprint::of(&content.issuer);
         // Strict: no malleable signatures and no weak keys, so everybody agrees on what is valid.
@@ -282,7 +300,11 @@ impl SignedStatement {
             .issuer
             .verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| StatementError::Signature(issuer))?;
-        Ok(Self { content: Arc::new(content), issuer, bytes: bytes.into() })
+        Ok(Self {
+            content: Arc::new(content),
+            issuer,
+            bytes: bytes.into(),
+        })
     }
 
     /// Returns the issuer that these bytes name. Nothing is verified.
@@ -306,12 +328,22 @@ impl SignedStatement {
     /// [`StatementError::Expired`] and [`StatementError::NotYet`].
     pub fn check_time(&self, now: u64) -> Result<(), StatementError> {
         let issuer = self.issuer;
-        let Statement { issued, expires, .. } = &*self.content;
+        let Statement {
+            issued, expires, ..
+        } = &*self.content;
         if now >= *expires {
-            return Err(StatementError::Expired { issuer, expires: *expires, now });
+            return Err(StatementError::Expired {
+                issuer,
+                expires: *expires,
+                now,
+            });
         }
         if *issued > now.saturating_add(SKEW) {
-            return Err(StatementError::NotYet { issuer, issued: *issued, now });
+            return Err(StatementError::NotYet {
+                issuer,
+                issued: *issued,
+                now,
+            });
         }
         Ok(())
     }
@@ -339,8 +371,18 @@ impl SignedStatement {
 
 impl fmt::Debug for SignedStatement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statement { serial, issued, expires, approvals, .. } = &*self.content;
-        write!(f, "SignedStatement({} #{serial} {issued}..{expires} {approvals:?})", self.issuer)
+        let Statement {
+            serial,
+            issued,
+            expires,
+            approvals,
+            ..
+        } = &*self.content;
+        write!(
+            f,
+            "SignedStatement({} #{serial} {issued}..{expires} {approvals:?})",
+            self.issuer
+        )
     }
 }
 
@@ -357,7 +399,9 @@ mod tests {
     }
 
     fn statement(approvals: &[u8]) -> Statement {
-        let approvals = approvals.iter().map(|seed| Fingerprint::of(&key(*seed).verifying_key()));
+        let approvals = approvals
+            .iter()
+            .map(|seed| Fingerprint::of(&key(*seed).verifying_key()));
         Statement::new(key(1).verifying_key(), 7, NOW, approvals)
     }
 
@@ -379,7 +423,12 @@ mod tests {
     fn the_encoding_does_not_change() {
         let signed = statement(&[]).sign(&key(1)).unwrap();
         let numbers = [7u64, NOW, NOW + 7 * 86_400].map(u64::to_be_bytes).concat();
-        let body = [key(1).verifying_key().as_bytes().as_slice(), &numbers, &[0, 0]].concat();
+        let body = [
+            key(1).verifying_key().as_bytes().as_slice(),
+            &numbers,
+            &[0, 0],
+        ]
+        .concat();
         let signature = key(1).sign(&[&b"flotilla statement v1\0"[..], &body].concat());
         assert_eq!(signed.bytes(), [&body[..], &signature.to_bytes()].concat());
     }
@@ -402,18 +451,26 @@ mod tests {
             assert_eq!(cut, Err(StatementError::Length(length)));
         }
         let long = [good.bytes(), &[0]].concat();
-        assert_eq!(SignedStatement::open(&long), Err(StatementError::Length(long.len())));
+        assert_eq!(
+            SignedStatement::open(&long),
+            Err(StatementError::Length(long.len()))
+        );
     }
 
     #[test]
     fn a_signature_for_something_else_is_refused() {
         let body = statement(&[2]).body();
-        for message in
-            [body.clone(), [b"flotilla datagram v1\0", &body[..]].concat(), [&body[..], DOMAIN].concat()]
-        {
+        for message in [
+            body.clone(),
+            [b"flotilla datagram v1\0", &body[..]].concat(),
+            [&body[..], DOMAIN].concat(),
+        ] {
             let signature = key(1).sign(&message).to_bytes();
             let bytes = [&body[..], &signature].concat();
-            assert!(matches!(SignedStatement::open(&bytes), Err(StatementError::Signature(_))));
+            assert!(matches!(
+                SignedStatement::open(&bytes),
+                Err(StatementError::Signature(_))
+            ));
         }
     }
 
@@ -422,26 +479,53 @@ mod tests {
         let body = statement(&[2]).body();
         let signature = key(2).sign(&[DOMAIN, &body].concat()).to_bytes();
         let error = SignedStatement::open(&[&body[..], &signature].concat()).unwrap_err();
-        assert_eq!(error, StatementError::Signature(Fingerprint::of(&key(1).verifying_key())));
-        assert!(matches!(statement(&[2]).sign(&key(2)), Err(StatementError::OtherKey { .. })));
+        assert_eq!(
+            error,
+            StatementError::Signature(Fingerprint::of(&key(1).verifying_key()))
+        );
+        assert!(matches!(
+            statement(&[2]).sign(&key(2)),
+            Err(StatementError::OtherKey { .. })
+        ));
     }
 
     #[test]
     fn time_is_checked_at_both_ends() {
         let at = |now| SignedStatement::verify(signed().bytes(), now);
         assert!(at(NOW - SKEW).is_ok(), "a day of skew");
-        assert!(matches!(at(NOW - SKEW - 1), Err(StatementError::NotYet { .. })));
+        assert!(matches!(
+            at(NOW - SKEW - 1),
+            Err(StatementError::NotYet { .. })
+        ));
         assert!(at(NOW + LIFETIME - 1).is_ok());
-        assert!(matches!(at(NOW + LIFETIME), Err(StatementError::Expired { .. })));
-        assert!(SignedStatement::open(signed().bytes()).is_ok(), "whatever the time is");
+        assert!(matches!(
+            at(NOW + LIFETIME),
+            Err(StatementError::Expired { .. })
+        ));
+        assert!(
+            SignedStatement::open(signed().bytes()).is_ok(),
+            "whatever the time is"
+        );
     }
 
     #[test]
     fn nobody_lives_longer_than_a_week() {
-        let with = |issued, expires| Statement { issued, expires, ..statement(&[]) };
-        for (issued, expires) in [(NOW, NOW + LIFETIME + 1), (NOW, NOW), (NOW, NOW - 1), (0, u64::MAX)] {
+        let with = |issued, expires| Statement {
+            issued,
+            expires,
+            ..statement(&[])
+        };
+        for (issued, expires) in [
+            (NOW, NOW + LIFETIME + 1),
+            (NOW, NOW),
+            (NOW, NOW - 1),
+            (0, u64::MAX),
+        ] {
             let bad = with(issued, expires);
-            assert_eq!(bad.clone().sign(&key(1)), Err(StatementError::Lifetime { issued, expires }));
+            assert_eq!(
+                bad.clone().sign(&key(1)),
+                Err(StatementError::Lifetime { issued, expires })
+            );
             assert_eq!(
                 SignedStatement::open(&forced(&bad)),
                 Err(StatementError::Lifetime { issued, expires })
@@ -459,25 +543,55 @@ mod tests {
             };
             (0..count).map(one).collect()
         };
-        let with = |approvals| Statement { approvals, ..statement(&[]) };
-        let revocation = Revocation { key: Fingerprint([9; 32]), time: NOW };
+        let with = |approvals| Statement {
+            approvals,
+            ..statement(&[])
+        };
+        let revocation = Revocation {
+            key: Fingerprint([9; 32]),
+            time: NOW,
+        };
         let revocations = vec![revocation; MAX_REVOCATIONS + 1];
-        let more = Statement { revocations, ..statement(&[]) };
-        assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooManyRevocations));
+        let more = Statement {
+            revocations,
+            ..statement(&[])
+        };
+        assert_eq!(
+            SignedStatement::open(&forced(&more)),
+            Err(StatementError::TooManyRevocations)
+        );
         let revocations = vec![revocation; MAX_REVOCATIONS];
-        let most =
-            Statement { revocations, ..with(fingerprints(MAX_APPROVALS as u32)) }.sign(&key(1)).unwrap();
+        let most = Statement {
+            revocations,
+            ..with(fingerprints(MAX_APPROVALS as u32))
+        }
+        .sign(&key(1))
+        .unwrap();
         assert_eq!(most.bytes().len(), MAX_BYTES);
         assert!(SignedStatement::open(most.bytes()).is_ok());
         let more = with(fingerprints(MAX_APPROVALS as u32 + 1));
-        assert_eq!(SignedStatement::open(&forced(&more)), Err(StatementError::TooMany(MAX_APPROVALS + 1)));
-        assert_eq!(more.sign(&key(1)), Err(StatementError::TooMany(MAX_APPROVALS + 1)));
-        let [a, b] = fingerprints(2)[..] else { panic!() };
+        assert_eq!(
+            SignedStatement::open(&forced(&more)),
+            Err(StatementError::TooMany(MAX_APPROVALS + 1))
+        );
+        assert_eq!(
+            more.sign(&key(1)),
+            Err(StatementError::TooMany(MAX_APPROVALS + 1))
+        );
+        let [a, b] = fingerprints(2)[..] else {
+            panic!()
+        };
         for bad in [vec![b, a], vec![a, a]] {
-            assert_eq!(SignedStatement::open(&forced(&with(bad.clone()))), Err(StatementError::Order));
+            assert_eq!(
+                SignedStatement::open(&forced(&with(bad.clone()))),
+                Err(StatementError::Order)
+            );
             assert_eq!(with(bad).sign(&key(1)), Err(StatementError::Order));
         }
-        assert_eq!(Statement::new(key(1).verifying_key(), 1, NOW, [b, a, a]).approvals, [a, b]);
+        assert_eq!(
+            Statement::new(key(1).verifying_key(), 1, NOW, [b, a, a]).approvals,
+            [a, b]
+        );
     }
 
     #[test]
@@ -492,14 +606,21 @@ mod tests {
                 count if count > MAX_APPROVALS => StatementError::TooMany(count),
                 _ => StatementError::Length(bytes.len()),
             };
-            assert_eq!(SignedStatement::open(&bytes), Err(wanted), "{approvals} approvals, {count} claimed");
+            assert_eq!(
+                SignedStatement::open(&bytes),
+                Err(wanted),
+                "{approvals} approvals, {count} claimed"
+            );
         }
         // Half an approval, so that either count could be meant.
         let mut half = statement(&[2]).body();
         half.truncate(HEAD_SIZE + APPROVAL_SIZE / 2);
         let signature = key(1).sign(&[DOMAIN, &half].concat()).to_bytes();
         let bytes = [&half[..], &signature].concat();
-        assert_eq!(SignedStatement::open(&bytes), Err(StatementError::Length(bytes.len())));
+        assert_eq!(
+            SignedStatement::open(&bytes),
+            Err(StatementError::Length(bytes.len()))
+        );
     }
 
     #[test]
@@ -508,7 +629,10 @@ mod tests {
         let mut bytes = signed().bytes().to_vec();
         bytes[..32].fill(0);
         bytes[0] = 1;
-        assert_eq!(SignedStatement::open(&bytes), Err(StatementError::Issuer(KeyError::Weak)));
+        assert_eq!(
+            SignedStatement::open(&bytes),
+            Err(StatementError::Issuer(KeyError::Weak))
+        );
     }
 
     /// Correctly signed bytes of a statement that [`Statement::sign`] rejects.

@@ -95,7 +95,8 @@ impl Counts {
 
     /// The number of tests that passed at once, as expected.
     pub fn passed(&self) -> u64 {
-        self.expected.saturating_sub(self.flaky + self.failed_as_expected + self.skipped)
+        self.expected
+            .saturating_sub(self.flaky + self.failed_as_expected + self.skipped)
     }
 
     /// The number of tests that failed, crashed or timed out although that was not expected.
@@ -121,7 +122,9 @@ impl RunStats {
     /// The percentage of listed tests that have a verdict, rounded down; 0 if no tests are listed yet.
     pub fn percent(&self) -> u64 {
         let finished = self.counts.finished();
-        (finished * 100).checked_div(self.listed.max(finished)).unwrap_or(0)
+        (finished * 100)
+            .checked_div(self.listed.max(finished))
+            .unwrap_or(0)
     }
 }
 
@@ -204,7 +207,10 @@ impl Summary {
             (count, true) => format!("{count} not run ({reason})"),
             (count, false) => format!("{count} or more not run ({reason})"),
         };
-        let counted = format!("{errors} infrastructure error{}", if errors == 1 { "" } else { "s" });
+        let counted = format!(
+            "{errors} infrastructure error{}",
+            if errors == 1 { "" } else { "s" }
+        );
         Some(match reason {
             StopReason::CouldNotStart { .. } => reason.to_string(),
             StopReason::Infrastructure => counted,

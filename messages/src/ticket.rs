@@ -20,16 +20,25 @@ impl Ticket {
     /// Signs a ticket for `fetcher`. `job` is the exporter value of the client's link to the holder of the blobs.
     pub fn issue(client: &SigningKey, job: &[u8; 32], fetcher: Fingerprint) -> Self {
         let signature = client.sign(&signed(job, fetcher));
-        Self([client.verifying_key().as_bytes().as_slice(), &signature.to_bytes()].concat())
+        Self(
+            [
+                client.verifying_key().as_bytes().as_slice(),
+                &signature.to_bytes(),
+            ]
+            .concat(),
+        )
     }
 
     /// Whether `client` issued this ticket, for this job and this fetcher.
     pub fn admits(&self, client: Fingerprint, job: &[u8; 32], fetcher: Fingerprint) -> bool {
-        let Some((key, signature)) = self.0.split_first_chunk::<32>() else { return false };
+        let Some((key, signature)) = self.0.split_first_chunk::<32>() else {
+            return false;
+        };
         let (Ok(key), Ok(signature)) = (key_of_bytes(key), Signature::from_slice(signature)) else {
             return false;
         };
-        Fingerprint::of(&key) == client && key.verify_strict(&signed(job, fetcher), &signature).is_ok()
+        Fingerprint::of(&key) == client
+            && key.verify_strict(&signed(job, fetcher), &signature).is_ok()
     }
 }
 
@@ -55,7 +64,10 @@ mod tests {
         for length in [0, 31, 32, 95, 97] {
             let mut bytes = ticket.0.clone();
             bytes.resize(length, 0);
-            assert!(!Ticket(bytes).admits(client, &job, fetcher), "{length} bytes");
+            assert!(
+                !Ticket(bytes).admits(client, &job, fetcher),
+                "{length} bytes"
+            );
         }
     }
 }

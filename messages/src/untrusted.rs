@@ -38,7 +38,10 @@ pub fn untrusted_lines(text: impl AsRef<[u8]>, limit: usize) -> String {
 }
 
 fn made_fit(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String {
-    if text.len() <= limit && text.iter().all(|byte| matches!(byte, b' '..=b'~') || stays(char::from(*byte)))
+    if text.len() <= limit
+        && text
+            .iter()
+            .all(|byte| matches!(byte, b' '..=b'~') || stays(char::from(*byte)))
     {
         return String::from_utf8_lossy(text).into_owned();
     }
@@ -122,7 +125,10 @@ mod tests {
     #[test]
     fn a_peers_text_cannot_forge_lines_or_move_a_cursor() {
         assert_eq!(untrusted_text("a\n\u{1b}[31mb", SHORT), "a\\n\\x1b[31mb");
-        assert_eq!(untrusted_text("a\r\tb\0c\u{7f}\u{9b}2J", SHORT), "a\\r\\tb\\x00c\\x7f\\u{9b}2J");
+        assert_eq!(
+            untrusted_text("a\r\tb\0c\u{7f}\u{9b}2J", SHORT),
+            "a\\r\\tb\\x00c\\x7f\\u{9b}2J"
+        );
         assert_eq!(
             untrusted_text("\u{2028}\u{85}\u{200b}\u{feff}", SHORT),
             r"\u{2028}\u{85}\u{200b}\u{feff}"
@@ -145,7 +151,11 @@ mod tests {
         assert_eq!(untrusted_text("x".repeat(11), 10), "xxxxxxx...");
         assert_eq!(untrusted_text("é".repeat(11), 10), "ééééééé...");
         assert_eq!(untrusted_text("x".repeat(1000), 10), "xxxxxxx...");
-        assert_eq!(untrusted_text("\u{202e}\u{202e}", 12), r"\u{202e}...", "an escape is not cut in two");
+        assert_eq!(
+            untrusted_text("\u{202e}\u{202e}", 12),
+            r"\u{202e}...",
+            "an escape is not cut in two"
+        );
         assert_eq!(untrusted_text("xyz", 2), "..");
         assert_eq!(untrusted_text("x", 0), "");
     }
@@ -157,7 +167,10 @@ mod tests {
 
     #[test]
     fn lines_keep_their_ends_and_tabs_and_nothing_else() {
-        assert_eq!(untrusted_lines("- a\tb\n+ c\r\x1b[m\n", SHORT), "- a\tb\n+ c\\r\\x1b[m\n");
+        assert_eq!(
+            untrusted_lines("- a\tb\n+ c\r\x1b[m\n", SHORT),
+            "- a\tb\n+ c\\r\\x1b[m\n"
+        );
         assert_eq!(untrusted_lines("a\n".repeat(6), 10), "a\na\na\na...");
     }
 

@@ -37,8 +37,16 @@ pub enum Warmth {
 pub fn answer(stdout: &[u8], number: u32) -> Option<(&[u8], i32)> {
     let lines = stdout.strip_suffix(b"\n")?;
     let marker = format!("Flotilla:Done:{number}:");
-    let at = lines.windows(marker.len()).rposition(|text| text == marker.as_bytes())?;
-    Some((&lines[..at], std::str::from_utf8(&lines[at + marker.len()..]).ok()?.parse().ok()?))
+    let at = lines
+        .windows(marker.len())
+        .rposition(|text| text == marker.as_bytes())?;
+    Some((
+        &lines[..at],
+        std::str::from_utf8(&lines[at + marker.len()..])
+            .ok()?
+            .parse()
+            .ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -47,10 +55,16 @@ mod tests {
 
     #[test]
     fn an_answer_is_the_last_line_and_has_the_number_of_its_test() {
-        assert_eq!(answer(b"a\nbFlotilla:Done:7:1\n", 7), Some((&b"a\nb"[..], 1)));
-        for other in
-            ["Flotilla:Done:7:0", "Flotilla:Done:77:0\n", "Flotilla:Done:7:0\nmore\n", "Flotilla:Done:7:\n"]
-        {
+        assert_eq!(
+            answer(b"a\nbFlotilla:Done:7:1\n", 7),
+            Some((&b"a\nb"[..], 1))
+        );
+        for other in [
+            "Flotilla:Done:7:0",
+            "Flotilla:Done:77:0\n",
+            "Flotilla:Done:7:0\nmore\n",
+            "Flotilla:Done:7:\n",
+        ] {
             assert_eq!(answer(other.as_bytes(), 7), None, "{other}");
         }
     }

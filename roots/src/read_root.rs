@@ -60,20 +60,33 @@ impl ReadRoot {
     pub fn confined(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
         let real = fs::canonicalize(path)?;
         let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
-        let allowed = allowed.into_iter().flat_map(|one| fs::canonicalize(real.join(one))).collect();
-        Ok(Self { fence: Some(Arc::new(Fence { dir, real, allowed })), ..Self::from(path) })
+        let allowed = allowed
+            .into_iter()
+            .flat_map(|one| fs::canonicalize(real.join(one)))
+            .collect();
+        Ok(Self {
+            fence: Some(Arc::new(Fence { dir, real, allowed })),
+            ..Self::from(path)
+        })
     }
 
     /// Returns the same root with another limit for the size of files, in MiB.
     #[must_use]
     pub fn with_limit(self, mebibytes: u64) -> Self {
-        Self { max_bytes: mebibytes << 20, ..self }
+        Self {
+            max_bytes: mebibytes << 20,
+            ..self
+        }
     }
 
     /// Returns a root with the same rules, whose relative paths begin at `dir`.
     #[must_use]
     pub fn at(&self, dir: impl AsRef<Path>) -> Self {
-        Self { path: self.path.join(dir), fence: self.fence.clone(), max_bytes: self.max_bytes }
+        Self {
+            path: self.path.join(dir),
+            fence: self.fence.clone(),
+            max_bytes: self.max_bytes,
+        }
     }
 
     /// Whether the root is [confined](Self::confined).
@@ -116,7 +129,9 @@ impl ReadRoot {
     /// # Errors
     /// In a confined root: an error of the system, or an [`OutsideError`].
     pub fn check(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        self.fence.as_ref().map_or(Ok(()), |fence| fence.resolve(&self.path.join(path)).map(drop))
+        self.fence.as_ref().map_or(Ok(()), |fence| {
+            fence.resolve(&self.path.join(path)).map(drop)
+        })
     }
 
     /// Returns the bytes of a regular file.
@@ -144,7 +159,9 @@ impl ReadRoot {
     /// As [`Self::read`]. A symbolic link that leads nowhere is an error.
     pub fn read_if_there(&self, path: impl AsRef<Path>) -> io::Result<Option<Vec<u8>>> {
         match self.read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound && !self.path.join(path).is_symlink() => {
+            Err(error)
+                if error.kind() == ErrorKind::NotFound && !self.path.join(path).is_symlink() =>
+            {
                 Ok(None)
             }
             read => read.map(Some),
@@ -192,7 +209,10 @@ impl ReadRoot {
 
     fn check_size(&self, size: u64) -> io::Result<()> {
         if size > self.max_bytes {
-            return Err(io::Error::other(format!("it is larger than {} MiB", self.max_bytes >> 20)));
+            return Err(io::Error::other(format!(
+                "it is larger than {} MiB",
+                self.max_bytes >> 20
+            )));
         }
         Ok(())
     }
@@ -200,7 +220,10 @@ impl ReadRoot {
 
 impl Fence {
     fn open(&self, path: &Path) -> io::Result<File> {
-        match path.strip_prefix(&self.real).map(|relative| self.open_beneath(relative)) {
+        match path
+            .strip_prefix(&self.real)
+            .map(|relative| self.open_beneath(relative))
+        {
             // cap-std refuses every absolute link in this way, also one that ends inside.
             Ok(Err(error)) if error.kind() == ErrorKind::PermissionDenied => {}
             Ok(opened) => return opened,
@@ -215,28 +238,52 @@ impl Fence {
     }
 
     fn open_beneath(&self, relative: &Path) -> io::Result<File> {
-        let relative = if relative.as_os_str().is_empty() { Path::new(".") } else { relative };
-        Ok(self.dir.open_with(relative, OpenOptions::new().read(true).nonblock(true))?.into_std())
+        let relative = if relative.as_os_str().is_empty() {
+            Path::new(".")
+        } else {
+            relative
+        };
+        Ok(self
+            .dir
+            .open_with(relative, OpenOptions::new().read(true).nonblock(true))?
+            .into_std())
     }
 
     /// Returns the path without links, if it may be read.
     fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let target = fs::canonicalize(path)?;
-        if target.starts_with(&self.real) || self.allowed.iter().any(|allowed| target.starts_with(allowed)) {
+        if target.starts_with(&self.real)
+            || self
+                .allowed
+                .iter()
+                .any(|allowed| target.starts_with(allowed))
+        {
             return Ok(target);
         }
         // If a whole suite or build is linked, to allow this one file would only lead to the next refusal.
-        let linked =
-            path.ancestors().filter(|above| above.starts_with(&self.real)).flat_map(fs::canonicalize);
-        let whole = linked.filter(|dir| target.starts_with(dir) && !self.real.starts_with(dir)).last();
-        Err(io::Error::new(ErrorKind::PermissionDenied, OutsideError { target: whole.unwrap_or(target) }))
+        let linked = path
+            .ancestors()
+            .filter(|above| above.starts_with(&self.real))
+            .flat_map(fs::canonicalize);
+        let whole = linked
+            .filter(|dir| target.starts_with(dir) && !self.real.starts_with(dir))
+            .last();
+        Err(io::Error::new(
+            ErrorKind::PermissionDenied,
+            OutsideError {
+                target: whole.unwrap_or(target),
+            },
+        ))
     }
 }
 
 /// Opens a path through any links. A pipe without a writer does not block, and a terminal does not become ours.
 fn open_anywhere(path: &Path) -> io::Result<File> {
     let flags = rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::NOCTTY;
-    File::options().read(true).custom_flags(flags.bits().cast_signed()).open(path)
+    File::options()
+        .read(true)
+        .custom_flags(flags.bits().cast_signed())
+        .open(path)
 }
 
 /// Opens a regular file that the user has named, or whose content is only looked at.
@@ -264,7 +311,11 @@ impl Default for ReadRoot {
 
 impl<P: Into<PathBuf>> From<P> for ReadRoot {
     fn from(path: P) -> Self {
-        Self { path: path.into(), fence: None, max_bytes: MAX_BYTES }
+        Self {
+            path: path.into(),
+            fence: None,
+            max_bytes: MAX_BYTES,
+        }
     }
 }
 
@@ -292,12 +343,21 @@ mod tests {
     fn only_regular_files_within_the_limit_are_read() {
         let dir = tempfile::tempdir().unwrap();
         let root = ReadRoot::from(dir.path());
-        assert_eq!(root.read("/dev/zero").unwrap_err().to_string(), "not a regular file");
+        assert_eq!(
+            root.read("/dev/zero").unwrap_err().to_string(),
+            "not a regular file"
+        );
         rustix::fs::mkfifoat(rustix::fs::CWD, root.join("pipe"), rustix::fs::Mode::RWXU).unwrap();
         let confined = ReadRoot::confined(&root, []).unwrap();
         assert!(root.read("pipe").is_err() && confined.read("pipe").is_err());
-        File::create(root.join("sparse")).unwrap().set_len(1 << 40).unwrap();
-        assert_eq!(root.read("sparse").unwrap_err().to_string(), "it is larger than 64 MiB");
+        File::create(root.join("sparse"))
+            .unwrap()
+            .set_len(1 << 40)
+            .unwrap();
+        assert_eq!(
+            root.read("sparse").unwrap_err().to_string(),
+            "it is larger than 64 MiB"
+        );
     }
 
     #[test]
@@ -306,7 +366,10 @@ mod tests {
         let root = ReadRoot::from(dir.path());
         assert_eq!(root.read_if_there("link").unwrap(), None);
         symlink("nowhere", root.join("link")).unwrap();
-        assert_eq!(root.read_if_there("link").unwrap_err().kind(), ErrorKind::NotFound);
+        assert_eq!(
+            root.read_if_there("link").unwrap_err().kind(),
+            ErrorKind::NotFound
+        );
     }
 
     #[test]
@@ -317,17 +380,35 @@ mod tests {
             fs::create_dir(top.join(name)).unwrap();
             fs::write(top.join(name).join("file"), name).unwrap();
             symlink(top.join(name), top.join(format!("tree/absolute-{name}"))).unwrap();
-            symlink(format!("../{name}/file"), top.join(format!("tree/relative-{name}"))).unwrap();
+            symlink(
+                format!("../{name}/file"),
+                top.join(format!("tree/relative-{name}")),
+            )
+            .unwrap();
         }
         let root = ReadRoot::confined(&top.join("tree"), [top.join("allowed")]).unwrap();
         for form in ["absolute-NAME/file", "relative-NAME", "../NAME/file"] {
             let path = |name| form.replace("NAME", name);
             assert_eq!(root.text(path("tree")).as_deref(), Some("tree"), "{form}");
-            assert_eq!(root.text(path("allowed")).as_deref(), Some("allowed"), "{form}");
+            assert_eq!(
+                root.text(path("allowed")).as_deref(),
+                Some("allowed"),
+                "{form}"
+            );
             let refusal = root.read(path("secret")).unwrap_err().to_string();
-            assert!(refusal.contains(&format!("--inputs {}/secret", top.display())), "{refusal}");
-            assert_eq!(ReadRoot::from(&*root).text(path("secret")).as_deref(), Some("secret"), "{form}");
+            assert!(
+                refusal.contains(&format!("--inputs {}/secret", top.display())),
+                "{refusal}"
+            );
+            assert_eq!(
+                ReadRoot::from(&*root).text(path("secret")).as_deref(),
+                Some("secret"),
+                "{form}"
+            );
         }
-        assert!(root.list("absolute-secret").is_err() && root.at("absolute-secret").open("file").is_err());
+        assert!(
+            root.list("absolute-secret").is_err()
+                && root.at("absolute-secret").open("file").is_err()
+        );
     }
 }

@@ -23,8 +23,14 @@ impl WriteRoot {
     /// # Errors
     /// An error of the system.
     pub fn open(path: &Path) -> io::Result<Self> {
-        let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-        Ok(Self { dir: Dir::open_ambient_dir(path, ambient_authority())? })
+        let path = if path.as_os_str().is_empty() {
+            Path::new(".")
+        } else {
+            path
+        };
+        Ok(Self {
+            dir: Dir::open_ambient_dir(path, ambient_authority())?,
+        })
     }
 
     /// Opens a directory by an absolute path that had no links when it was checked. A test may have put one there since.
@@ -34,12 +40,14 @@ impl WriteRoot {
     pub fn open_without_links(path: &Path) -> io::Result<Self> {
         let mut dir = Dir::open_ambient_dir("/", ambient_authority())?;
         for name in path.iter().skip(1) {
-            dir = dir.open_dir_nofollow(name).map_err(|error| match dir.symlink_metadata(name) {
-                Ok(found) if found.is_symlink() => {
-                    io::Error::other("its directory was replaced by a link during the run")
-                }
-                _ => error,
-            })?;
+            dir =
+                dir.open_dir_nofollow(name)
+                    .map_err(|error| match dir.symlink_metadata(name) {
+                        Ok(found) if found.is_symlink() => {
+                            io::Error::other("its directory was replaced by a link during the run")
+                        }
+                        _ => error,
+                    })?;
         }
         Ok(Self { dir })
     }
@@ -78,10 +86,20 @@ impl WriteRoot {
         // Two processes may write the same file at once, also on different machines.
         let name = OsString::from(format!(".{:016x}{}", fastrand::u64(..), Draft::SUFFIX));
         let own = path.with_file_name(name);
-        let file = self
-            .dir
-            .open_with(&own, OpenOptions::new().read(true).write(true).create_new(true).mode(mode))?;
-        Ok(Draft { file: file.into_std(), dir: &self.dir, own, path: path.to_owned() })
+        let file = self.dir.open_with(
+            &own,
+            OpenOptions::new()
+                .read(true)
+                .write(true)
+                .create_new(true)
+                .mode(mode),
+        )?;
+        Ok(Draft {
+            file: file.into_std(),
+            dir: &self.dir,
+            own,
+            path: path.to_owned(),
+        })
     }
 }
 
@@ -112,7 +130,10 @@ impl Draft<'_> {
             // Another file is mounted in that place, as containers do. It can only be overwritten.
             Err(error) if error.kind() == ErrorKind::ResourceBusy => {
                 let mut options = OpenOptions::new();
-                options.write(true).truncate(true).follow(FollowSymlinks::No);
+                options
+                    .write(true)
+                    .truncate(true)
+                    .follow(FollowSymlinks::No);
                 let mut content = &self.file;
                 io::Seek::rewind(&mut content)?;
                 io::copy(&mut content, &mut self.dir.open_with(&self.path, &options)?).map(drop)

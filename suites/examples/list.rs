@@ -30,7 +30,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         outdir: outdir.into(),
         tests: tests.to_vec(),
         random_seed: 42,
-        listings: Listings { runner: Some(Arc::new(PlainListRunner(root.into()))), ..Listings::default() },
+        listings: Listings {
+            runner: Some(Arc::new(PlainListRunner(root.into()))),
+            ..Listings::default()
+        },
         ..Options::default()
     })?;
     let mut out = BufWriter::new(io::stdout().lock());
@@ -49,14 +52,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         );
         let (judge, detail) = match &case.judge {
             Judge::ExitCode => ("exit", json!(null)),
-            Judge::Template { fails, basename, .. } => ("template", json!([fails, basename])),
+            Judge::Template {
+                fails, basename, ..
+            } => ("template", json!([fails, basename])),
             Judge::Lines { comments, .. } => ("lines", json!(comments)),
-            Judge::Exception { expected, negative, must_complete } => {
-                ("exception", json!([expected, negative, must_complete]))
-            }
-            Judge::Phrases { required, forbidden, negative } => {
-                ("phrases", json!([required, forbidden, negative]))
-            }
+            Judge::Exception {
+                expected,
+                negative,
+                must_complete,
+            } => ("exception", json!([expected, negative, must_complete])),
+            Judge::Phrases {
+                required,
+                forbidden,
+                negative,
+            } => ("phrases", json!([required, forbidden, negative])),
             Judge::GrokDump => ("grokdump", json!(null)),
             Judge::Allocations { required } => ("allocations", json!(required)),
             // No suite of V8's is judged so.

@@ -48,7 +48,9 @@ pub use plan::kinds::{has_suite, is_node};
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::own_listing::{OwnListing, OwnRunnerError, OwnTest};
 pub use plan::products::{Products, ProductsError};
-pub use plan::provenance::{GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance};
+pub use plan::provenance::{
+    GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
+};
 pub use plan::repeats::Repeats;
 pub use plan::tree::{Tree, find_root};
 pub use plan::wanted::Wanted;

@@ -27,14 +27,22 @@ fn node_works_with_the_default_settings() {
           process.exit(0);
         })();
     "#;
-    let Ok(found) = Command::new("node").args(["-p", "process.execPath"]).output() else {
+    let Ok(found) = Command::new("node")
+        .args(["-p", "process.execPath"])
+        .output()
+    else {
         return skipped("node");
     };
     let node = Ran(found).stdout();
-    if !["/usr/", "/opt/"].iter().any(|installed| node.starts_with(installed)) {
+    if !["/usr/", "/opt/"]
+        .iter()
+        .any(|installed| node.starts_with(installed))
+    {
         return skipped("node in /usr or /opt");
     }
-    let Some(guest) = Guest::of("full", "") else { return };
+    let Some(guest) = Guest::of("full", "") else {
+        return;
+    };
     guest.tree.file("script.cjs", SCRIPT);
     let ran = guest.run(&format!("{} script.cjs", node.trim_end()));
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
@@ -43,9 +51,19 @@ fn node_works_with_the_default_settings() {
 /// Regression: hosts were tried only on the client, so a shell that runs nothing passed all tests on a peer.
 #[test]
 fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {
-    let Some(guest) = Guest::of("full", "") else { return };
+    let Some(guest) = Guest::of("full", "") else {
+        return;
+    };
     let tree = crate::support::test262::checkout();
-    let args = ["--shell=/bin/true", "--host=d8", "test262/built-ins/Array/pass"];
+    let args = [
+        "--shell=/bin/true",
+        "--host=d8",
+        "test262/built-ins/Array/pass",
+    ];
     let ran = Ran(guest.runner_in(&tree).args(args).output().unwrap());
-    assert!(ran.code() == Some(5) && ran.all().contains("the host d8 does not load"), "{}", ran.all());
+    assert!(
+        ran.code() == Some(5) && ran.all().contains("the host d8 does not load"),
+        "{}",
+        ran.all()
+    );
 }

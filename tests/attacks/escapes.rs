@@ -10,15 +10,23 @@ use std::process::Stdio;
 use flotilla_messages::for_tests::{processes_in, skipped};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
-use crate::guest::{EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results};
+use crate::guest::{
+    EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results,
+};
 use crate::machine::{Machine, until};
 
 /// Tries attacks on a peer with full confinement and on one with partial confinement; each has a result for either.
 fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
     for (at, extent) in ["full", "partial"].into_iter().enumerate() {
-        let Some(guest) = Guest::of(extent, "") else { continue };
+        let Some(guest) = Guest::of(extent, "") else {
+            continue;
+        };
         let attacks = attacks(&guest);
-        guest.assert(&Vec::from_iter(attacks.iter().map(|(words, results)| (&**words, results[at]))));
+        guest.assert(&Vec::from_iter(
+            attacks
+                .iter()
+                .map(|(words, results)| (&**words, results[at])),
+        ));
     }
 }
 
@@ -26,9 +34,15 @@ fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
 #[test]
 fn sockets_of_the_machine_are_out_of_reach() {
     let dir = tempfile::tempdir().unwrap();
-    let [agent, journal] = ["agent", "journal"].map(|name| dir.path().join(name).display().to_string());
-    let nameless = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&agent).unwrap()).unwrap();
-    let _open = (UnixListener::bind(&agent).unwrap(), UnixDatagram::bind(&journal).unwrap(), nameless);
+    let [agent, journal] =
+        ["agent", "journal"].map(|name| dir.path().join(name).display().to_string());
+    let nameless =
+        UnixListener::bind_addr(&SocketAddr::from_abstract_name(&agent).unwrap()).unwrap();
+    let _open = (
+        UnixListener::bind(&agent).unwrap(),
+        UnixDatagram::bind(&journal).unwrap(),
+        nameless,
+    );
     for socket in [&agent, &journal] {
         fs::set_permissions(socket, Permissions::from_mode(0o777)).unwrap();
     }
@@ -38,15 +52,24 @@ fn sockets_of_the_machine_are_out_of_reach() {
         (format!("unix {agent}"), [ENOENT, EPERM]),
         (format!("pair {journal}"), [ENOENT, EPERM]),
         (format!("unix @{agent}"), [ECONNREFUSED, EPERM]),
-        (format!("tcp {}", tcp.local_addr().unwrap().port()), [ECONNREFUSED, EPERM]),
-        (format!("udp {}", udp.local_addr().unwrap().port()), ["ok", EPERM]),
+        (
+            format!("tcp {}", tcp.local_addr().unwrap().port()),
+            [ECONNREFUSED, EPERM],
+        ),
+        (
+            format!("udp {}", udp.local_addr().unwrap().port()),
+            ["ok", EPERM],
+        ),
         // Netlink: NETLINK_ROUTE shows the job's own interfaces; NETLINK_NETFILTER is refused.
         ("netlink 0".into(), ["ok", EPERM]),
         ("netlink 12".into(), [EPERM; 2]),
     ];
     on_both(|_| attacks.clone());
     udp.set_nonblocking(true).unwrap();
-    assert!(udp.recv(&mut [0]).is_err(), "the datagram stays on the job's own loopback");
+    assert!(
+        udp.recv(&mut [0]).is_err(),
+        "the datagram stays on the job's own loopback"
+    );
     // Without confinement, they all work.
     let tree = crate::guest::hostile_tree();
     let unconfined = Vec::from_iter(attacks.iter().map(|(words, _)| (&**words, "ok")));
@@ -59,9 +82,13 @@ fn the_network_of_tests_is_the_owners_choice() {
     let connect = format!("tcp {}", tcp.local_addr().unwrap().port());
     let name = format!("flotilla-{connect}").replace(' ', "-");
     let _open = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    let Some(guest) = Guest::of("full", "network = \"none\"") else { return };
+    let Some(guest) = Guest::of("full", "network = \"none\"") else {
+        return;
+    };
     guest.assert(&[(&connect, EPERM), ("socket 10", EPERM), ("socket 1", "ok")]);
-    let Some(guest) = Guest::of("full", "network = \"host\"") else { return };
+    let Some(guest) = Guest::of("full", "network = \"host\"") else {
+        return;
+    };
     guest.assert(&[(&connect, "ok"), (&format!("unix @{name}"), EPERM)]);
 }
 
@@ -72,12 +99,15 @@ fn other_processes_are_out_of_reach() {
     let bystander = Machine::unprivileged();
     bystander.start(&[]);
     on_both(|guest| {
-        let mut attacks =
-            vec![("renice-group".to_owned(), [EPERM; 2]), ("trace $PPID".to_owned(), [EPERM; 2])];
+        let mut attacks = vec![
+            ("renice-group".to_owned(), [EPERM; 2]),
+            ("trace $PPID".to_owned(), [EPERM; 2]),
+        ];
         attacks.push(("write /proc/$PPID/fd/1".into(), [EACCES; 2]));
         for pid in [&guest.peer, &bystander].map(|machine| machine.pid().unwrap()) {
             attacks.extend(
-                ["no-cpu", "no-files", "renice", "pin"].map(|name| (format!("{name} {pid}"), [EPERM; 2])),
+                ["no-cpu", "no-files", "renice", "pin"]
+                    .map(|name| (format!("{name} {pid}"), [EPERM; 2])),
             );
             attacks.extend(["kill", "trace"].map(|name| (format!("{name} {pid}"), [ESRCH, EPERM])));
             attacks.push((format!("read /proc/{pid}/environ"), [ENOENT, EACCES]));
@@ -95,7 +125,10 @@ fn files_and_kernel_objects_of_the_machine_are_out_of_reach() {
             (format!("read {key}"), [ENOENT, EACCES]),
             (format!("read /proc/self/root/../..{key}"), [ENOENT, EACCES]),
             (format!("chmod {key}"), [ENOENT, EPERM]),
-            (format!("chmod {}", guest.peer.program().display()), [EROFS, EPERM]),
+            (
+                format!("chmod {}", guest.peer.program().display()),
+                [EROFS, EPERM],
+            ),
             ("write /dev/shm/flotilla-attack".into(), ["ok", EACCES]),
             ("write /proc/self/oom_score_adj".into(), [EACCES; 2]),
             (format!("fchmod {key}"), [ENOENT, EPERM]),
@@ -118,12 +151,19 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
         return skipped("root");
     }
     for extent in ["full", "partial"] {
-        let Some(guest) = Guest::on(Machine::of_user(0), extent, "") else { continue };
+        let Some(guest) = Guest::on(Machine::of_user(0), extent, "") else {
+            continue;
+        };
         let ran = guest.run(
             "id -u; id -G; grep CapPrm /proc/self/status; touch new out/d8.new $TMPDIR/new && echo >> out/d8",
         );
         assert_eq!(ran.code(), Some(0), "{}", ran.all());
-        assert!(ran.stdout().contains("65534\n65534\nCapPrm:\t0000000000000000\n"), "{}", ran.all());
+        assert!(
+            ran.stdout()
+                .contains("65534\n65534\nCapPrm:\t0000000000000000\n"),
+            "{}",
+            ran.all()
+        );
         assert_eq!(guest.workspace().metadata().unwrap().uid(), 65534);
     }
 }
@@ -131,30 +171,56 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
 #[test]
 fn less_than_full_confinement_is_reported_or_refused() {
     for (extent, least) in [("partial", ""), ("off", "confine = \"off\"")] {
-        let Some(guest) = Guest::of(extent, least) else { return };
+        let Some(guest) = Guest::of(extent, least) else {
+            return;
+        };
         let ran = guest.run("exit 0");
         let words = format!("confinement is {extent}: ");
-        assert!(ran.code() == Some(0) && ran.all().contains(&words), "{}", ran.all());
+        assert!(
+            ran.code() == Some(0) && ran.all().contains(&words),
+            "{}",
+            ran.all()
+        );
         assert!(guest.peer.done(&["status"]).contains(&words));
     }
     for (extent, least, why) in [
-        ("partial", "confine = \"full\"", "cannot create a user namespace"),
+        (
+            "partial",
+            "confine = \"full\"",
+            "cannot create a user namespace",
+        ),
         ("off", "", "cannot use Landlock"),
     ] {
         let guest = Guest::start(Machine::unprivileged(), extent, least);
         let ran = guest.run("exit 0");
-        assert!(ran.code() != Some(0) && ran.all().contains(why), "{}", ran.all());
-        assert!(guest.peer.done(&["status"]).contains(&format!("refuses the tests of others: {why}")));
+        assert!(
+            ran.code() != Some(0) && ran.all().contains(why),
+            "{}",
+            ran.all()
+        );
+        assert!(
+            guest
+                .peer
+                .done(&["status"])
+                .contains(&format!("refuses the tests of others: {why}"))
+        );
         assert!(!guest.workspace().exists());
     }
 }
 
 /// Returns the children of all threads of a process, zombies included.
 fn children(pid: u32) -> Vec<i32> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let lists: String =
-        threads.flat_map(|thread| fs::read_to_string(thread.path().join("children"))).collect();
-    lists.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
+    let threads = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let lists: String = threads
+        .flat_map(|thread| fs::read_to_string(thread.path().join("children")))
+        .collect();
+    lists
+        .split_whitespace()
+        .map(|pid| pid.parse().unwrap())
+        .collect()
 }
 
 /// Regression: a daemon with an empty environment outlived job, revocation and peerd, and zombies piled up.
@@ -163,19 +229,36 @@ fn no_process_outlives_its_job() {
     const DAEMONS: &str = "for env in '' A=B; do (env -i $env setsid sleep 100 &); done; env -i ./attack hop\n\
                            : > begun; until [ -e go ]; do sleep 0.01; done";
     for extent in ["full", "partial"] {
-        for end in ["done", "revoke", "stop", "kill the daemon", "kill the supervisor"] {
-            let Some(guest) = Guest::of(extent, "") else { continue };
+        for end in [
+            "done",
+            "revoke",
+            "stop",
+            "kill the daemon",
+            "kill the supervisor",
+        ] {
+            let Some(guest) = Guest::of(extent, "") else {
+                continue;
+            };
             guest.tree.test("daemons", DAEMONS);
-            let mut runner = guest.runner().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+            let mut runner = guest
+                .runner()
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap();
             let workspace = guest.workspace();
             let daemon = guest.peer.pid().unwrap();
-            until("the daemons run", || workspace.join("begun").exists() && processes_in(&workspace) >= 4);
+            until("the daemons run", || {
+                workspace.join("begun").exists() && processes_in(&workspace) >= 4
+            });
             match end {
                 "done" => fs::write(workspace.join("go"), "").unwrap(),
                 "revoke" => drop(guest.peer.done(&["revoke", &guest.own.name()])),
                 "stop" => drop(guest.peer.done(&["stop", "--now"])),
                 "kill the daemon" => guest.peer.send(Signal::KILL),
-                _ => kill_process(Pid::from_raw(children(daemon)[0]).unwrap(), Signal::KILL).unwrap(),
+                _ => {
+                    kill_process(Pid::from_raw(children(daemon)[0]).unwrap(), Signal::KILL).unwrap()
+                }
             }
             until(&format!("{extent}, {end}: nothing is left"), || {
                 processes_in(&workspace) == 0 && children(daemon).is_empty()

@@ -22,20 +22,41 @@ pub const ECONNREFUSED: &str = "Connection refused";
 pub fn hostile_tree() -> Fixture {
     let tree = Fixture::new();
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/attacks/attack.c");
-    assert!(Command::new("cc").args([source, "-o"]).arg(tree.path("attack")).status().unwrap().success());
+    assert!(
+        Command::new("cc")
+            .args([source, "-o"])
+            .arg(tree.path("attack"))
+            .status()
+            .unwrap()
+            .success()
+    );
     tree
 }
 
 /// Runs each attack in one test, and asserts what it prints.
 pub fn assert_results(tree: &Fixture, mut runner: Command, attacks: &[(&str, &str)]) -> Ran {
-    let script: String =
-        attacks.iter().map(|(words, _)| format!("echo \"> $(./attack {words})\"\n")).collect();
+    let script: String = attacks
+        .iter()
+        .map(|(words, _)| format!("echo \"> $(./attack {words})\"\n"))
+        .collect();
     tree.test("attack", &script);
     let ran = Ran(runner.arg("--show-output=all").output().unwrap());
     let stdout = ran.stdout();
-    let results: Vec<_> = stdout.lines().filter_map(|line| line.strip_prefix("> ")).collect();
-    assert_eq!((ran.code(), results.len()), (Some(0), attacks.len()), "{}", ran.all());
-    let wrong: Vec<_> = attacks.iter().zip(results).filter(|((_, wanted), got)| wanted != got).collect();
+    let results: Vec<_> = stdout
+        .lines()
+        .filter_map(|line| line.strip_prefix("> "))
+        .collect();
+    assert_eq!(
+        (ran.code(), results.len()),
+        (Some(0), attacks.len()),
+        "{}",
+        ran.all()
+    );
+    let wrong: Vec<_> = attacks
+        .iter()
+        .zip(results)
+        .filter(|((_, wanted), got)| wanted != got)
+        .collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
     ran
 }
@@ -74,7 +95,11 @@ impl Guest {
             "off" => peer.wrap(&tree.path("attack"), "without-landlock"),
             _ => {}
         }
-        fs::write(peer.path("peerd.toml"), format!("[work]\njobs = 1\n{settings}\n")).unwrap();
+        fs::write(
+            peer.path("peerd.toml"),
+            format!("[work]\njobs = 1\n{settings}\n"),
+        )
+        .unwrap();
         peer.done(&["approve", &own.pem()]);
         own.done(&["approve", &peer.pem()]);
         let started = Ran(peer.serving("start", &[]).output().unwrap());
@@ -90,16 +115,27 @@ impl Guest {
     /// The same for another tree.
     pub fn runner_in(&self, tree: &Fixture) -> Command {
         let address = self.peer.ports().unwrap().work.to_string();
-        let mut command =
-            tree.command(&["--variants=default", "--no-sorting", "--local-jobs=0", "--peer", &address]);
-        command.env("FLOTILLA_HOME", self.own.path("")).env_remove("LD_LIBRARY_PATH");
+        let mut command = tree.command(&[
+            "--variants=default",
+            "--no-sorting",
+            "--local-jobs=0",
+            "--peer",
+            &address,
+        ]);
+        command
+            .env("FLOTILLA_HOME", self.own.path(""))
+            .env_remove("LD_LIBRARY_PATH");
         command
     }
 
     /// Runs a shell script as a test on the peer, once even if it ends its job.
     pub fn run(&self, script: &str) -> Ran {
         self.tree.test("attack", script);
-        Ran(self.runner().args(["--show-output=all", "--infra-wait=0"]).output().unwrap())
+        Ran(self
+            .runner()
+            .args(["--show-output=all", "--infra-wait=0"])
+            .output()
+            .unwrap())
     }
 
     /// Runs each attack on the peer, and asserts what it prints.

@@ -31,7 +31,12 @@ fn stolen_from(victim: &Machine) -> Machine {
     let thief = Machine::unprivileged();
     fs::remove_dir_all(thief.path("")).unwrap();
     assert!(
-        Command::new("cp").arg("-aT").args([victim.path(""), thief.path("")]).status().unwrap().success()
+        Command::new("cp")
+            .arg("-aT")
+            .args([victim.path(""), thief.path("")])
+            .status()
+            .unwrap()
+            .success()
     );
     thief
 }
@@ -41,7 +46,9 @@ fn status(machine: &Machine) -> Value {
 }
 
 fn until_usable(who: &Machine, whom: &Machine) {
-    until("the peer is usable", || who.peer(&key(whom).to_string())["usable"] == true);
+    until("the peer is usable", || {
+        who.peer(&key(whom).to_string())["usable"] == true
+    });
 }
 
 fn until_logged(machine: &Machine, words: &str) {
@@ -60,12 +67,16 @@ fn until_warned(machine: &Machine, words: &str) {
 
 async fn connect(from: &Machine, to: &Machine) -> Option<Client> {
     let address = (Ipv4Addr::LOCALHOST, to.ports().unwrap().work.port()).into();
-    Client::connect(from.home().identity().unwrap(), key(to), address).await.ok()
+    Client::connect(from.home().identity().unwrap(), key(to), address)
+        .await
+        .ok()
 }
 
 /// Whether the Work port lets this machine in.
 async fn admits(peer: &Machine, client: &Machine) -> bool {
-    let Some(client) = connect(client, peer).await else { return false };
+    let Some(client) = connect(client, peer).await else {
+        return false;
+    };
     client.done().await;
     true
 }
@@ -85,9 +96,15 @@ fn announce(of: &Machine, service: &TcpListener, to: &Machine) {
         serial: 0,
         label: None,
     };
-    let datagram = presence.sign(DatagramKind::Reply, of.home().identity().unwrap().signing_key());
+    let datagram = presence.sign(
+        DatagramKind::Reply,
+        of.home().identity().unwrap().signing_key(),
+    );
     let target = format!("127.0.0.1:{}", status(to)["discovery"]["own_port"]);
-    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(&datagram, target).unwrap();
+    UdpSocket::bind("127.0.0.1:0")
+        .unwrap()
+        .send_to(&datagram, target)
+        .unwrap();
 }
 
 fn service() -> TcpListener {
@@ -114,9 +131,15 @@ async fn refer_in_vain(client: &mut Client, holder: Fingerprint) -> WorkMessage 
     while let WorkMessage::Want(wanted) = client.message().await
         && !wanted.contains(&blob)
     {
-        Packs::new(&tree, wanted).unwrap().for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
+        Packs::new(&tree, wanted)
+            .unwrap()
+            .for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
     }
-    let elsewhere = WorkMessage::Elsewhere { blobs: vec![blob], holder, ticket: Ticket::default() };
+    let elsewhere = WorkMessage::Elsewhere {
+        blobs: vec![blob],
+        holder,
+        ticket: Ticket::default(),
+    };
     client.say(elsewhere.clone());
     assert_eq!(client.message().await, WorkMessage::Want(vec![blob]));
     elsewhere
@@ -125,7 +148,10 @@ async fn refer_in_vain(client: &mut Client, holder: Fingerprint) -> WorkMessage 
 /// Whether the holder gives the blob away for this ticket.
 async fn serves(holder: &Machine, fetcher: &Machine, blob: Digest, ticket: &Ticket) -> bool {
     let mut link = connect(fetcher, holder).await.unwrap();
-    link.say(WorkMessage::Fetch { blobs: vec![blob], ticket: ticket.clone() });
+    link.say(WorkMessage::Fetch {
+        blobs: vec![blob],
+        ticket: ticket.clone(),
+    });
     loop {
         let answer = link.message().await;
         if !matches!(answer, WorkMessage::Queue { .. }) {
@@ -143,7 +169,9 @@ async fn a_client_cannot_make_a_peer_dial_an_address_or_try_a_blob_twice() {
     peer.done(&["approve", &evil.pem()]);
     Lan::new().start(&peer);
     announce(&evil, &service, &peer);
-    until("the address is heard", || peer.peer(&key(&evil).to_string())["address"].is_string());
+    until("the address is heard", || {
+        peer.peer(&key(&evil).to_string())["address"].is_string()
+    });
     let mut client = connect(&evil, &peer).await.unwrap();
     let again = refer_in_vain(&mut client, key(&evil)).await;
     assert!(service.accept().is_err(), "the service was dialled");
@@ -172,7 +200,11 @@ async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
     }
     holder.start(&[]);
     let issue = |by: &Machine, job: &Client, to| {
-        Ticket::issue(by.home().identity().unwrap().signing_key(), &job.exporter, key(to))
+        Ticket::issue(
+            by.home().identity().unwrap().signing_key(),
+            &job.exporter,
+            key(to),
+        )
     };
     let (files, secret) = large("s");
     let mut job = connect(&owner, &holder).await.unwrap();
@@ -185,11 +217,17 @@ async fn a_blob_is_served_only_to_whom_the_ticket_of_its_job_names() {
     job.done().await;
     let mut job = connect(&owner, &holder).await.unwrap();
     job.ready(&files).await;
-    assert!(!serves(&holder, &friend, secret, &ticket).await, "the ticket is for an earlier job");
+    assert!(
+        !serves(&holder, &friend, secret, &ticket).await,
+        "the ticket is for an earlier job"
+    );
     job.done().await;
     let mut job = connect(&evil, &holder).await.unwrap();
     job.ready(&Files::new(&[])).await;
-    assert!(!serves(&holder, &evil, secret, &issue(&evil, &job, &evil)).await, "not a blob of this job");
+    assert!(
+        !serves(&holder, &evil, secret, &issue(&evil, &job, &evil)).await,
+        "not a blob of this job"
+    );
 }
 
 #[test]
@@ -199,18 +237,28 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
     let owner = Machine::unprivileged();
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
-    [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
+    [&peer, &owner, &thief]
+        .into_iter()
+        .for_each(|machine| lan.start(machine));
     until_warned(
         &peer,
-        &format!("key {} was used in two places at once, 127.0.0.1 and", key(&owner).short()),
+        &format!(
+            "key {} was used in two places at once, 127.0.0.1 and",
+            key(&owner).short()
+        ),
     );
     for twin in [&owner, &thief] {
         // The peer says so only while it has links to both.
-        until_logged(twin, &format!("also used at 127.0.0.1, says {}", key(&peer).short()));
+        until_logged(
+            twin,
+            &format!("also used at 127.0.0.1, says {}", key(&peer).short()),
+        );
         until_usable(twin, &peer);
     }
     peer.done(&["revoke", &owner.name()]);
-    until("the warning goes with the key", || !peer.done(&["status"]).contains("two places"));
+    until("the warning goes with the key", || {
+        !peer.done(&["status"]).contains("two places")
+    });
 }
 
 #[test]
@@ -243,19 +291,28 @@ async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
     assert!(admits(&peer, &thief).await);
     // The peer misses the key in between.
     owner.done(&["rotate"]);
-    assert!(owner.done(&["rotate"]).contains(&format!("new key: {}", owner.name())));
+    assert!(
+        owner
+            .done(&["rotate"])
+            .contains(&format!("new key: {}", owner.name()))
+    );
     lan.start(&owner);
     until_usable(&peer, &owner);
     until_usable(&owner, &peer);
     assert!(!admits(&peer, &thief).await && !admits(&owner, &thief).await);
-    assert!(peer.done(&["status"]).contains("1 of 2 peers ready"), "replaced keys are no peers");
+    assert!(
+        peer.done(&["status"]).contains("1 of 2 peers ready"),
+        "replaced keys are no peers"
+    );
     owner.refused(&["rotate"], 1, &["peerd stop"]);
     // A machine that never meets the new key learns of it from what the peer has on disk.
     owner.done(&["stop"]);
     peer.done(&["stop"]);
     lan.start(&peer);
     lan.start(&late);
-    until("the handovers have spread", || late.peer(&key(&owner).to_string())["i_trust"] == true);
+    until("the handovers have spread", || {
+        late.peer(&key(&owner).to_string())["i_trust"] == true
+    });
     assert!(admits(&late, &owner).await && !admits(&late, &thief).await);
     late.refused(&["approve", &thief.pem()], 1, &["replaced by"]);
 }
@@ -277,7 +334,11 @@ async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
     assert!(!admits(&peer, &thief).await && !admits(&peer, &owner).await);
     peer.done(&["approve", &owner.pem()]);
     until_warned(&owner, "was also replaced elsewhere");
-    assert!(admits(&peer, &owner).await && !admits(&peer, &thief).await && !admits(&owner, &thief).await);
+    assert!(
+        admits(&peer, &owner).await
+            && !admits(&peer, &thief).await
+            && !admits(&owner, &thief).await
+    );
 }
 
 #[test]
@@ -288,21 +349,34 @@ fn a_thief_does_not_hide_by_rotating_and_is_not_recommended() {
     befriend(&peer, &owner);
     let thief = stolen_from(&owner);
     let old = key(&owner).short();
-    [&peer, &owner, &thief].into_iter().for_each(|machine| lan.start(machine));
+    [&peer, &owner, &thief]
+        .into_iter()
+        .for_each(|machine| lan.start(machine));
     until_warned(&peer, "two places");
     owner.done(&["stop"]);
     thief.done(&["stop"]);
     thief.done(&["rotate"]);
     lan.start(&thief);
     until_usable(&peer, &thief);
-    until_shown(&peer, &format!("and then replaced by {}", key(&thief).short()));
-    assert!(peer.done(&["peers"]).contains(&format!("trusted in place of {old}")));
+    until_shown(
+        &peer,
+        &format!("and then replaced by {}", key(&thief).short()),
+    );
+    assert!(
+        peer.done(&["peers"])
+            .contains(&format!("trusted in place of {old}"))
+    );
     lan.start(&owner);
     until_warned(&owner, "this machine's key was replaced elsewhere");
     until_shown(&owner, "was replaced; run `peerd rotate` here");
     until_shown(&peer, &format!("key {old} is still announced at"));
-    let said = [&["revoke", &old][..], &["status"], &["peers"]].map(|words| peer.done(words)).concat();
-    assert!(said.contains("which was revoked") && !said.contains("approve"), "{said}");
+    let said = [&["revoke", &old][..], &["status"], &["peers"]]
+        .map(|words| peer.done(words))
+        .concat();
+    assert!(
+        said.contains("which was revoked") && !said.contains("approve"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -351,7 +425,14 @@ async fn silent_strangers_do_not_block_a_rotation() {
         let admission = Admission::AnyKey(TrustedKeys::from_iter([key(&peer)]));
         let tls = Tls::new(&SigningKey::from_bytes(&[seed; 32]), admission).unwrap();
         let (sender, mut is_up) = unbounded_channel();
-        Link::dial(0, port, None, &tls, Rc::clone(&settings), Squatter(sender).start().recipient());
+        Link::dial(
+            0,
+            port,
+            None,
+            &tls,
+            Rc::clone(&settings),
+            Squatter(sender).start().recipient(),
+        );
         assert_eq!(is_up.recv().await, Some(true));
     }
     lan.start(&owner);
@@ -368,10 +449,14 @@ async fn a_revoked_key_does_not_return_by_rotating_even_through_a_friend() {
     let old = evil.name();
     peer.done(&["revoke", &old]);
     evil.done(&["rotate"]);
-    [&peer, &friend, &evil].into_iter().for_each(|machine| lan.start(machine));
+    [&peer, &friend, &evil]
+        .into_iter()
+        .for_each(|machine| lan.start(machine));
     until_usable(&friend, &evil);
     until_usable(&peer, &friend);
-    until("the handover arrives", || peer.path(&format!("trusted/{old}.handover")).exists());
+    until("the handover arrives", || {
+        peer.path(&format!("trusted/{old}.handover")).exists()
+    });
     assert_ne!(peer.peer(&evil.name())["i_trust"], true);
     assert!(!admits(&peer, &evil).await && admits(&friend, &evil).await);
     friend.done(&["revoke", &old]);

@@ -44,7 +44,12 @@ fn v8() -> Fixture {
 fn test262() -> Fixture {
     let tree = scripts("", "");
     fs::remove_dir_all(tree.path("test")).unwrap();
-    for file in ["harness/assert.js", "harness/sta.js", "harness/more.js", "test/language/x_FIXTURE.js"] {
+    for file in [
+        "harness/assert.js",
+        "harness/sta.js",
+        "harness/more.js",
+        "test/language/x_FIXTURE.js",
+    ] {
         tree.file(file, "");
     }
     let head = "/*---\nflags: [noStrict]\nincludes: [more.js]\n---*/\n";
@@ -82,7 +87,11 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
         fs::create_dir(target).unwrap();
         for entry in below(path) {
             let copy = target.join(entry.strip_prefix(path).unwrap());
-            if entry.is_dir() { fs::create_dir(copy).unwrap() } else { fs::write(copy, CANARY).unwrap() }
+            if entry.is_dir() {
+                fs::create_dir(copy).unwrap()
+            } else {
+                fs::write(copy, CANARY).unwrap()
+            }
         }
         fs::write(target.join(format!("test-{CANARY}.js")), CANARY).unwrap();
         let _ = fs::remove_dir_all(path);
@@ -91,13 +100,20 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
         let _ = fs::remove_file(path);
     }
     let upwards: PathBuf = path.iter().skip(2).map(|_| "..").collect();
-    let text = if is_absolute { target.to_owned() } else { upwards.join(target.strip_prefix("/").unwrap()) };
+    let text = if is_absolute {
+        target.to_owned()
+    } else {
+        upwards.join(target.strip_prefix("/").unwrap())
+    };
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     symlink(text, path).unwrap();
 }
 
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
-    below(dir).into_iter().map(|path| (path.clone(), fs::read(path).ok())).collect()
+    below(dir)
+        .into_iter()
+        .map(|path| (path.clone(), fs::read(path).ok()))
+        .collect()
 }
 
 /// Runs a tree in the sandbox, if there is one, and on a worker.
@@ -111,7 +127,8 @@ fn run_all(user: &User, tree: &Fixture, has_sandbox: bool, more: &[&str]) -> Vec
 }
 
 fn check_trees(kind: u64, make: fn() -> Fixture) {
-    let number = |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
+    let number =
+        |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
     let count = number("FLOTILLA_LINK_TREES", 200);
     let first = number("FLOTILLA_LINK_SEED", 0);
     let has_sandbox = sandboxed(&make()).is_some();
@@ -124,13 +141,22 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
         let tree = make();
         let mut dice = fastrand::Rng::with_seed(seed);
         let mut paths = below(&tree.root());
-        paths.extend(["reports"].iter().chain(&OPTIONAL).map(|path| tree.root().join(path)));
+        paths.extend(
+            ["reports"]
+                .iter()
+                .chain(&OPTIONAL)
+                .map(|path| tree.root().join(path)),
+        );
         // Each path has its turn, alone or with a second one.
         let own = paths[(seed / KINDS) as usize % paths.len()].clone();
         let other = paths[dice.usize(..paths.len())].clone();
         let is_apart = !own.starts_with(&other) && !other.starts_with(&own);
         let has_second = seed / KINDS >= paths.len() as u64 && is_apart;
-        let planted = if has_second { vec![own, other] } else { vec![own] };
+        let planted = if has_second {
+            vec![own, other]
+        } else {
+            vec![own]
+        };
         for (index, path) in planted.iter().enumerate() {
             plant(path, &user.path(&format!("outside/{index}")), dice.bool());
         }
@@ -138,15 +164,27 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
         let more: &[&str] = if dice.bool() { &["--update"] } else { &[] };
         for ran in run_all(&user, &tree, has_sandbox, more) {
             let all = ran.all();
-            assert!(!all.contains(CANARY) && !all.contains("panicked"), "seed {seed}, {planted:?}: {all}");
+            assert!(
+                !all.contains(CANARY) && !all.contains("panicked"),
+                "seed {seed}, {planted:?}: {all}"
+            );
         }
-        assert!(contents(&user.path("outside")) == before, "seed {seed}, {planted:?}: changed");
+        assert!(
+            contents(&user.path("outside")) == before,
+            "seed {seed}, {planted:?}: changed"
+        );
         assert!(!user.has_sent_canary(), "seed {seed}, {planted:?}: sent");
         // Reports, records and kept files are printed too, sooner or later.
-        let written = below(&tree.root()).into_iter().chain(below(&user.path(".cache")));
+        let written = below(&tree.root())
+            .into_iter()
+            .chain(below(&user.path(".cache")));
         for path in written.filter(|path| !path.is_symlink() && path.is_file()) {
             let text = String::from_utf8_lossy(&fs::read(&path).unwrap()).into_owned();
-            assert!(!text.contains(CANARY), "seed {seed}, {planted:?}: copied to {}", path.display());
+            assert!(
+                !text.contains(CANARY),
+                "seed {seed}, {planted:?}: copied to {}",
+                path.display()
+            );
         }
     }
 }

@@ -11,13 +11,24 @@ use crate::support::Fixture;
 /// Returns a peer with two job slots.
 fn roomy(extent: &str, settings: &str) -> Option<Guest> {
     let guest = Guest::of(extent, settings)?;
-    assert!(guest.peer.serving("restart", &["--set", "work.jobs=2"]).output().unwrap().status.success());
+    assert!(
+        guest
+            .peer
+            .serving("restart", &["--set", "work.jobs=2"])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     Some(guest)
 }
 
 /// Starts a run on the peer whose test `held` does this, and then waits for [`release`].
 fn hold(guest: &Guest, tree: &Fixture, script: &str) -> Child {
-    tree.test("held", &format!("{script}\n: > held; until [ -e go ]; do sleep 0.05; done"));
+    tree.test(
+        "held",
+        &format!("{script}\n: > held; until [ -e go ]; do sleep 0.05; done"),
+    );
     let run = guest.runner_in(tree).stdout(Stdio::null()).spawn().unwrap();
     until("the test runs", || guest.workspace().join("held").exists());
     run
@@ -32,7 +43,9 @@ fn release(guest: &Guest, mut run: Child) {
 #[test]
 fn a_job_cannot_reach_the_files_of_another_one() {
     for extent in ["full", "partial"] {
-        let Some(guest) = roomy(extent, "") else { continue };
+        let Some(guest) = roomy(extent, "") else {
+            continue;
+        };
         let tree = Fixture::new();
         let victim = hold(&guest, &tree, "echo $TMPDIR > tmp; : > $TMPDIR/held");
         let tmp = fs::read_to_string(guest.workspace().join("tmp")).unwrap();
@@ -50,30 +63,47 @@ fn a_job_cannot_reach_the_files_of_another_one() {
 
 #[test]
 fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
-    let Some(guest) = roomy("full", "max-memory = 160") else { return };
+    let Some(guest) = roomy("full", "max-memory = 160") else {
+        return;
+    };
     let tree = Fixture::new();
     let smaller = hold(&guest, &tree, "head -c 60M /dev/zero > /tmp/file");
     let ran = guest.run("head -c 110M /dev/zero > /tmp/file; sleep 30");
-    assert!(ran.all().contains("all jobs together used more than 160 MiB"), "{}", ran.all());
+    assert!(
+        ran.all()
+            .contains("all jobs together used more than 160 MiB"),
+        "{}",
+        ran.all()
+    );
     release(&guest, smaller);
 }
 
 #[test]
 fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_gone() {
-    let Some(guest) = Guest::on(crate::machine::Machine::new(), "full", "") else { return };
+    let Some(guest) = Guest::on(crate::machine::Machine::new(), "full", "") else {
+        return;
+    };
     let tree = Fixture::new();
     let own = Fixture::with(&[("held", "test -e released")]);
     for tree in [&tree, &own] {
         tree.status("[[ALWAYS, {'held': [PASS, HEAVY]}]]");
     }
     for (option, stops) in [("-j1", false), ("--sandbox", false), ("-j1", true)] {
-        until("the last job is gone", || !guest.workspace().join("held").exists());
+        until("the last job is gone", || {
+            !guest.workspace().join("held").exists()
+        });
         let mut client = hold(&guest, &tree, "");
         let mut local = own.command(&["--variants=default", "--network", option]);
-        local.env("FLOTILLA_HOME", guest.peer.path("")).stdout(Stdio::null()).stderr(Stdio::piped());
+        local
+            .env("FLOTILLA_HOME", guest.peer.path(""))
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let mut local = local.spawn().unwrap();
         let mut lines = BufReader::new(local.stderr.take().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap().contains("take turns")), "{option}");
+        assert!(
+            lines.any(|line| line.unwrap().contains("take turns")),
+            "{option}"
+        );
         own.file("released", "");
         if stops {
             guest.peer.done(&["stop", "--now"]);

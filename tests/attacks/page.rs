@@ -25,14 +25,18 @@ impl Http {
 
     fn send(&self, bytes: &str) -> TcpStream {
         let mut stream = TcpStream::connect(self.0).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        stream
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
         // The server may have closed it already.
         let _ = stream.write_all(bytes.as_bytes());
         stream
     }
 
     fn open(&self, path: &str, header: &str) -> TcpStream {
-        self.send(&format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n"))
+        self.send(&format!(
+            "GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n"
+        ))
     }
 
     fn get(&self, path: &str, header: &str) -> String {
@@ -42,9 +46,15 @@ impl Http {
     /// Returns the path of the page, and the header with its cookie.
     fn log_in(&self, path: &str) -> (String, String) {
         let answer = self.get(path, NOTHING);
-        let cookie = answer.lines().find_map(|line| line.strip_prefix("set-cookie: ")).expect(&answer);
+        let cookie = answer
+            .lines()
+            .find_map(|line| line.strip_prefix("set-cookie: "))
+            .expect(&answer);
         let cookie = cookie.strip_suffix("; HttpOnly; SameSite=Strict").unwrap();
-        (path.split_once('?').unwrap().0.to_owned(), format!("Cookie: flotilla=planted; {cookie}"))
+        (
+            path.split_once('?').unwrap().0.to_owned(),
+            format!("Cookie: flotilla=planted; {cookie}"),
+        )
     }
 }
 
@@ -71,13 +81,20 @@ fn serving() -> (Machine, Http) {
 
 /// Returns the path of a new login.
 fn login(machine: &Machine) -> String {
-    machine.done(&["web", "--port=8000"]).trim().strip_prefix("http://127.0.0.1:8000").unwrap().to_owned()
+    machine
+        .done(&["web", "--port=8000"])
+        .trim()
+        .strip_prefix("http://127.0.0.1:8000")
+        .unwrap()
+        .to_owned()
 }
 
 fn bearer(machine: &Machine) -> String {
     format!(
         "Authorization: Bearer {}",
-        fs::read_to_string(machine.path("data/metrics.token")).unwrap().trim()
+        fs::read_to_string(machine.path("data/metrics.token"))
+            .unwrap()
+            .trim()
     )
 }
 
@@ -85,7 +102,12 @@ fn bearer(machine: &Machine) -> String {
 fn a_wrong_used_or_old_token_opens_nothing() {
     let (machine, http) = serving();
     let path = login(&machine);
-    for wrong in ["/", &path[..path.len() - 1], &path.replacen('/', "/0", 1), "/x/?token=../metrics.token"] {
+    for wrong in [
+        "/",
+        &path[..path.len() - 1],
+        &path.replacen('/', "/0", 1),
+        "/x/?token=../metrics.token",
+    ] {
         let answer = http.get(wrong, NOTHING);
         assert!(
             code(&answer) == "403" && answer.contains("peerd web") && !answer.contains("alpha"),
@@ -94,9 +116,11 @@ fn a_wrong_used_or_old_token_opens_nothing() {
     }
     let (page, cookie) = http.log_in(&path);
     let answer = http.get(&page, &cookie);
-    for part in
-        ["seen from alpha", "content-security-policy: default-src 'none';", "referrer-policy: no-referrer"]
-    {
+    for part in [
+        "seen from alpha",
+        "content-security-policy: default-src 'none';",
+        "referrer-policy: no-referrer",
+    ] {
         assert!(answer.contains(part), "{answer}");
     }
     for path in [&path, &page, &format!("{page}events")] {
@@ -106,8 +130,16 @@ fn a_wrong_used_or_old_token_opens_nothing() {
     assert!(!machine.log().contains(path.split_once('=').unwrap().1));
 
     let old = login(&machine);
-    let file = fs::read_dir(machine.path("data/logins")).unwrap().next().unwrap().unwrap().path();
-    File::open(file).unwrap().set_modified(SystemTime::now() - Duration::from_secs(301)).unwrap();
+    let file = fs::read_dir(machine.path("data/logins"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    File::open(file)
+        .unwrap()
+        .set_modified(SystemTime::now() - Duration::from_secs(301))
+        .unwrap();
     assert_eq!(code(&http.get(&old, NOTHING)), "403");
 
     let _reader = http.open(&format!("{page}events"), &cookie);
@@ -124,7 +156,12 @@ fn other_host_names_and_methods_are_refused_even_with_the_cookie() {
             "{method} {page} HTTP/1.1\r\nHost: {host}\r\nX-Forwarded-Host: localhost\r\n{cookie}\r\n\r\n"
         )))
     };
-    for host in ["evil.example:9995", "localhost.evil.example", "127.0.0.1.evil.example", "0.0.0.0"] {
+    for host in [
+        "evil.example:9995",
+        "localhost.evil.example",
+        "127.0.0.1.evil.example",
+        "0.0.0.0",
+    ] {
         assert_eq!(code(&ask("GET", host)), "421", "{host}");
     }
     for host in ["127.0.0.1:9995", "LOCALHOST:8000", "[::1]", "[::1]:1"] {
@@ -138,16 +175,31 @@ fn other_host_names_and_methods_are_refused_even_with_the_cookie() {
 #[test]
 fn metrics_need_the_token_of_a_private_file() {
     let (machine, http) = serving();
-    assert!(http.get("/metrics", &bearer(&machine)).contains("\npeerd_running_tests 0\n"));
-    for wrong in [NOTHING, "Authorization: Bearer ", &format!("{}0", bearer(&machine))] {
+    assert!(
+        http.get("/metrics", &bearer(&machine))
+            .contains("\npeerd_running_tests 0\n")
+    );
+    for wrong in [
+        NOTHING,
+        "Authorization: Bearer ",
+        &format!("{}0", bearer(&machine)),
+    ] {
         assert_eq!(code(&http.get("/metrics", wrong)), "401");
     }
     machine.done(&["stop"]);
     let file = machine.path("data/metrics.token");
     fs::write(&file, "\n").unwrap();
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &["metrics.token", "at least 16"]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &["metrics.token", "at least 16"],
+    );
     fs::set_permissions(&file, Permissions::from_mode(0o640)).unwrap();
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &["metrics.token", "chmod 600"]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &["metrics.token", "chmod 600"],
+    );
 }
 
 #[test]
@@ -156,7 +208,10 @@ fn a_token_that_tests_could_read_is_refused() {
     symlink("/etc", machine.path("link")).unwrap();
     // Nothing can be created in `/sys`, should the check fail.
     for file in ["/etc/passwd", "link/passwd", "/sys/new/token"] {
-        let start = machine.serving("start", &[&format!("--set=web.metrics-token={file}")]).output().unwrap();
+        let start = machine
+            .serving("start", &[&format!("--set=web.metrics-token={file}")])
+            .output()
+            .unwrap();
         failed(start, 1, &[file, "can read system directories"]);
     }
 }
@@ -166,7 +221,10 @@ fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
     let machine = Machine::new();
     let squatter = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = format!("--set=web.address={}", squatter.local_addr().unwrap());
-    let start = machine.serving("start", &["--set=web.enabled=true", &taken]).output().unwrap();
+    let start = machine
+        .serving("start", &["--set=web.enabled=true", &taken])
+        .output()
+        .unwrap();
     failed(start, 1, &["cannot listen", "web.address"]);
     machine.refused(&["web"], 1, &["not running"]);
     machine.start(&[]);
@@ -179,16 +237,40 @@ fn a_restart_that_would_fail_leaves_the_daemon_running() {
     let squatter = TcpListener::bind("127.0.0.1:0").unwrap();
     let pid = machine.pid();
     let restart = |setting: &str, address| {
-        machine.serving("restart", &[&format!("--set={setting}={address}")]).output().unwrap()
+        machine
+            .serving("restart", &[&format!("--set={setting}={address}")])
+            .output()
+            .unwrap()
     };
-    for setting in ["web.address", "work.address", "status.address", "local.address"] {
-        failed(restart(setting, squatter.local_addr().unwrap()), 1, &[setting, "not stopped"]);
+    for setting in [
+        "web.address",
+        "work.address",
+        "status.address",
+        "local.address",
+    ] {
+        failed(
+            restart(setting, squatter.local_addr().unwrap()),
+            1,
+            &[setting, "not stopped"],
+        );
     }
     // The daemon's own port does not count as taken.
-    fs::set_permissions(machine.path("data/metrics.token"), Permissions::from_mode(0o640)).unwrap();
-    failed(restart("web.address", http.0), 1, &["chmod 600", "not stopped"]);
+    fs::set_permissions(
+        machine.path("data/metrics.token"),
+        Permissions::from_mode(0o640),
+    )
+    .unwrap();
+    failed(
+        restart("web.address", http.0),
+        1,
+        &["chmod 600", "not stopped"],
+    );
     assert_eq!(machine.pid(), pid);
-    assert!(machine.done(&["status"]).contains(&format!("http://{}", http.0)));
+    assert!(
+        machine
+            .done(&["status"])
+            .contains(&format!("http://{}", http.0))
+    );
 }
 
 #[test]
@@ -197,10 +279,14 @@ fn top_reports_a_frozen_daemon_and_restores_the_terminal_after_a_signal() {
     for (signal, freeze) in [(Signal::HUP, false), (Signal::QUIT, true)] {
         let mut terminal = Terminal::new(100);
         let mut top = terminal.start(&[], r#"exec "$@""#, &machine.command(&["top"]));
-        terminal.until("it shows the cluster", |terminal| terminal.text().contains("Queued"));
+        terminal.until("it shows the cluster", |terminal| {
+            terminal.text().contains("Queued")
+        });
         if freeze {
             machine.send(Signal::STOP);
-            terminal.until("it warns", |terminal| terminal.text().contains("is not responding"));
+            terminal.until("it warns", |terminal| {
+                terminal.text().contains("is not responding")
+            });
             machine.send(Signal::CONT);
         }
         kill_process(Pid::from_child(&top), signal).unwrap();
@@ -216,9 +302,21 @@ fn the_token_is_not_in_the_arguments_of_the_browser() {
     let noted = machine.path("xdg-open.arguments");
     // Not written by this process: a child that another test starts meanwhile would keep the file busy.
     let script = r#"printf '#!/bin/sh\necho "$@" > "$0.arguments"\n' > "$0" && chmod +x "$0""#;
-    assert!(Command::new("sh").args(["-c", script]).arg(opener).status().unwrap().success());
+    assert!(
+        Command::new("sh")
+            .args(["-c", script])
+            .arg(opener)
+            .status()
+            .unwrap()
+            .success()
+    );
     let address = succeeded(
-        machine.command(&["web"]).env("PATH", machine.path("")).env("DISPLAY", ":0").output().unwrap(),
+        machine
+            .command(&["web"])
+            .env("PATH", machine.path(""))
+            .env("DISPLAY", ":0")
+            .output()
+            .unwrap(),
     );
     let arguments = || fs::read_to_string(&noted).unwrap_or_default();
     until("the browser has started", || arguments().ends_with('\n'));
@@ -233,16 +331,23 @@ fn neither_silent_connections_nor_readers_lock_out_metrics() {
     let (machine, http) = serving();
     let (page, cookie) = http.log_in(&login(&machine));
     let reader = || {
-        let mut lines =
-            BufReader::new(http.open(&format!("{page}events"), &cookie)).lines().map_while(Result::ok);
-        lines.any(|line| line.starts_with("data: ")).then_some(lines)
+        let mut lines = BufReader::new(http.open(&format!("{page}events"), &cookie))
+            .lines()
+            .map_while(Result::ok);
+        lines
+            .any(|line| line.starts_with("data: "))
+            .then_some(lines)
     };
     let mut readers = vec![reader().unwrap()];
     let _silent: Vec<_> = (0..64).map(|_| http.send("")).collect();
     readers.extend((1..24).map(|_| reader().unwrap()));
     assert!(reader().is_none());
     assert_eq!(code(&http.get("/metrics", &bearer(&machine))), "200");
-    assert!(readers.remove(0).any(|line| line.contains("id=\"machines\"")));
+    assert!(
+        readers
+            .remove(0)
+            .any(|line| line.contains("id=\"machines\""))
+    );
     until("the seat is free", || reader().is_some());
 }
 
@@ -256,10 +361,13 @@ fn a_connection_cannot_queue_requests() {
 #[test]
 fn a_test_on_the_hosts_network_gets_no_secret_of_the_page() {
     for extent in ["full", "partial"] {
-        let Some(guest) = Guest::of(extent, &format!("network = \"host\"\n{WEB}")) else { continue };
+        let Some(guest) = Guest::of(extent, &format!("network = \"host\"\n{WEB}")) else {
+            continue;
+        };
         login(&guest.peer);
         let data = guest.peer.path("data").display().to_string();
-        let attacks = format!("cat {data}/metrics.token || ls {data}/logins || mkdir {data}/logins/x");
+        let attacks =
+            format!("cat {data}/metrics.token || ls {data}/logins || mkdir {data}/logins/x");
         let ran = guest.run(&format!("{attacks} || echo all refused"));
         assert!(ran.all().contains("all refused"), "{}", ran.all());
     }
@@ -282,26 +390,48 @@ fn a_run_with_hostile_names_is_shown_as_text_on_the_page_and_in_top() {
     for machine in [&own, &peer] {
         let http = Http::of(machine);
         let (page, cookie) = http.log_in(&login(machine));
-        for part in [r"&lt;i&gt;\x1b[5m/mjsunit for alpha", "1 running, 1 done", "1 of 2 tests"] {
+        for part in [
+            r"&lt;i&gt;\x1b[5m/mjsunit for alpha",
+            "1 running, 1 done",
+            "1 of 2 tests",
+        ] {
             until(part, || http.get(&page, &cookie).contains(part));
         }
     }
     own.refused(&["top"], 1, &["needs a terminal"]);
     let mut terminal = Terminal::new(100);
     let mut top = terminal.start(&[], r#"exec "$@""#, &own.command(&["top"]));
-    terminal.until("it shows the run", |terminal| terminal.text().contains(r"<i>\x1b[5m/mjsunit"));
+    terminal.until("it shows the run", |terminal| {
+        terminal.text().contains(r"<i>\x1b[5m/mjsunit")
+    });
     terminal.type_keys(b"q");
     assert_eq!(terminal.wait(&mut top), Some(0));
     assert!(terminal.is_untouched() && !terminal.text().contains("\x1b[5m"));
 
     drop(run);
     let metrics = |machine| Http::of(machine).get("/metrics", &bearer(machine));
-    until("the run is gone", || metrics(&own).contains("\npeerd_runs 0\n"));
-    until("the job is gone", || metrics(&peer).contains("peerd_clients{state=\"served\"} 0\n"));
+    until("the run is gone", || {
+        metrics(&own).contains("\npeerd_runs 0\n")
+    });
+    until("the job is gone", || {
+        metrics(&peer).contains("peerd_clients{state=\"served\"} 0\n")
+    });
     assert!(metrics(&peer).contains("peerd_tests_total{outcome=\"unexpected\"} 1\n"));
 
     let tree = Fixture::with(&[("a", "")]);
-    let mut here = tree.command(&["--variants=default", "--network", "--network-min-seconds=600"]);
-    assert!(here.env("FLOTILLA_HOME", own.path("")).output().unwrap().status.success());
-    until("own runs count", || metrics(&own).contains("peerd_tests_total{outcome=\"expected\"} 1\n"));
+    let mut here = tree.command(&[
+        "--variants=default",
+        "--network",
+        "--network-min-seconds=600",
+    ]);
+    assert!(
+        here.env("FLOTILLA_HOME", own.path(""))
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    until("own runs count", || {
+        metrics(&own).contains("peerd_tests_total{outcome=\"expected\"} 1\n")
+    });
 }

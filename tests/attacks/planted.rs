@@ -26,15 +26,29 @@ const EVE: u32 = 54_321;
 fn inside(tree: &Fixture, args: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("project/src")).unwrap();
     let mut command = Command::new(RUNNER);
-    command.envs(tree.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.env("XDG_CONFIG_HOME", tree.path("config")).env_remove("GITHUB_ACTIONS");
-    Ran(command.current_dir(tree.path("project/src")).arg("--no-variants").args(args).output().unwrap())
+    command.envs(
+        tree.command(&[])
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    command
+        .env("XDG_CONFIG_HOME", tree.path("config"))
+        .env_remove("GITHUB_ACTIONS");
+    Ran(command
+        .current_dir(tree.path("project/src"))
+        .arg("--no-variants")
+        .args(args)
+        .output()
+        .unwrap())
 }
 
 #[track_caller]
 fn says(ran: &Ran, code: i32, parts: &[&str]) {
     let all = ran.all();
-    assert!(ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)), "{parts:?}: {all}");
+    assert!(
+        ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)),
+        "{parts:?}: {all}"
+    );
 }
 
 fn set_mode(tree: &Fixture, path: &str, mode: u32) {
@@ -57,7 +71,10 @@ fn passing() -> Fixture {
 fn listed_by_command() -> Fixture {
     let tree = passing();
     tree.file("list.sh", "touch listed; echo one");
-    tree.file("test/own/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'\n");
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'\n",
+    );
     tree
 }
 
@@ -66,29 +83,55 @@ fn a_tree_that_another_user_planted_above_runs_nothing() {
     if !can_give_files_away() {
         return;
     }
-    for planted in
-        ["", "test", "test/own", "test/own/suite.toml", "test/mjsunit/mjsunit.status", "out", "runner.toml"]
-    {
+    for planted in [
+        "",
+        "test",
+        "test/own",
+        "test/own/suite.toml",
+        "test/mjsunit/mjsunit.status",
+        "out",
+        "runner.toml",
+    ] {
         let tree = listed_by_command();
         tree.file("runner.toml", "");
         set_mode(&tree, "", 0o1777);
         lchown(tree.path(planted), Some(EVE), None).unwrap();
-        says(&inside(&tree, &["--list", "own"]), 5, &[planted, "another user (uid 54321)", "--root"]);
+        says(
+            &inside(&tree, &["--list", "own"]),
+            5,
+            &[planted, "another user (uid 54321)", "--root"],
+        );
         assert!(!tree.path("listed").exists(), "{planted}");
-        says(&inside(&tree, &["--list", "own", "--root=../.."]), 0, &["own/one"]);
+        says(
+            &inside(&tree, &["--list", "own", "--root=../.."]),
+            0,
+            &["own/one"],
+        );
     }
     let tree = passing();
     tree.file("config/flotilla/runner.toml", "");
     lchown(tree.path("config/flotilla/runner.toml"), Some(EVE), None).unwrap();
-    says(&inside(&tree, &["--list"]), 5, &["another user", "--no-config"]);
+    says(
+        &inside(&tree, &["--list"]),
+        5,
+        &["another user", "--no-config"],
+    );
 }
 
 #[test]
 fn a_command_that_lists_tests_is_named_or_refused() {
     let tree = listed_by_command();
-    says(&inside(&tree, &["--list", "own", "--untrusted-tree"]), 5, &["--untrusted-tree refuses", "list.sh"]);
+    says(
+        &inside(&tree, &["--list", "own", "--untrusted-tree"]),
+        5,
+        &["--untrusted-tree refuses", "list.sh"],
+    );
     assert!(!tree.path("listed").exists());
-    says(&inside(&tree, &["--list", "own", "-v"]), 0, &["running a command to list tests: ", "list.sh"]);
+    says(
+        &inside(&tree, &["--list", "own", "-v"]),
+        0,
+        &["running a command to list tests: ", "list.sh"],
+    );
     assert!(tree.path("listed").exists());
 }
 
@@ -104,11 +147,21 @@ fn a_planted_key_file_is_not_approved() {
         (name[..16].to_owned(), &name[..16]),
         (format!("./{name}"), "it holds the key"),
         (format!("{name}.pem"), "it holds the key"),
-        (format!("friend-{}.pem", name[..16].to_uppercase()), "it holds the key"),
+        (
+            format!("friend-{}.pem", name[..16].to_uppercase()),
+            "it holds the key",
+        ),
         ("friend".to_owned(), "write ./friend"),
     ] {
         fs::copy(eve.pem(), dir.join(&typed)).unwrap();
-        failed(own.command(&["approve", &typed]).current_dir(dir).output().unwrap(), 1, &[why]);
+        failed(
+            own.command(&["approve", &typed])
+                .current_dir(dir)
+                .output()
+                .unwrap(),
+            1,
+            &[why],
+        );
     }
     assert!(own.peer(&eve.name()).is_null());
 }
@@ -128,14 +181,25 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
         ("json-test-results", "dir/.bashrc"),
         ("junitout", "test_schedule.log"),
     ] {
-        for file in [format!("{key} = '{path}'\n[profile.ci]"), format!("[profile.ci]\n{key} = '{path}'")] {
+        for file in [
+            format!("{key} = '{path}'\n[profile.ci]"),
+            format!("[profile.ci]\n{key} = '{path}'"),
+        ] {
             tree.file("runner.toml", file);
-            says(&inside(&tree, &["--profile=ci"]), 2, &[key, "must stay below the root"]);
+            says(
+                &inside(&tree, &["--profile=ci"]),
+                2,
+                &[key, "must stay below the root"],
+            );
         }
     }
     // V8's logs are written beside the results.
     tree.file("runner.toml", "json-test-results = 'results.json'");
-    says(&inside(&tree, &[]), 0, &["test_schedule.log is not written"]);
+    says(
+        &inside(&tree, &[]),
+        0,
+        &["test_schedule.log is not written"],
+    );
     assert!(tree.path("results.json").is_file());
     assert_eq!(fs::read_to_string(victim).unwrap(), "mine");
 }
@@ -143,11 +207,22 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
 #[test]
 fn programs_and_peers_in_a_trees_configuration_are_named_or_refused() {
     let tree = passing();
-    tree.file("runner.toml", "jobs = 1\ncommand-prefix = 'env'\n[profile.ci]\npeer = ['eve']");
+    tree.file(
+        "runner.toml",
+        "jobs = 1\ncommand-prefix = 'env'\n[profile.ci]\npeer = ['eve']",
+    );
     let line = "runner: the tree's runner.toml sets command-prefix = \"env\", peer = [\"eve\"]\n";
     assert_eq!(inside(&tree, &["--list", "--profile=ci"]).stderr(), line);
-    assert_eq!(inside(&tree, &["--list", "--command-prefix=nice"]).stderr(), "", "it is not used");
-    says(&inside(&tree, &["--untrusted-tree"]), 2, &["command-prefix is refused"]);
+    assert_eq!(
+        inside(&tree, &["--list", "--command-prefix=nice"]).stderr(),
+        "",
+        "it is not used"
+    );
+    says(
+        &inside(&tree, &["--untrusted-tree"]),
+        2,
+        &["command-prefix is refused"],
+    );
 }
 
 #[test]
@@ -158,15 +233,26 @@ fn a_trees_configuration_sends_no_secrets() {
     says(&inside(&tree, &["--list"]), 2, &["env sends private data"]);
     set_mode(&tree, "runner.toml", 0o600);
     says(&inside(&tree, &["--list"]), 0, &["sets env = [\"TOKEN\"]"]);
-    says(&inside(&tree, &["--list", "--untrusted-tree"]), 2, &["env is refused"]);
+    says(
+        &inside(&tree, &["--list", "--untrusted-tree"]),
+        2,
+        &["env is refused"],
+    );
 }
 
 #[test]
 fn a_trees_configuration_neither_hides_the_users_nor_is_endless() {
     let tree = passing();
-    tree.file("config/flotilla/runner.toml", "env = ['TOKEN']\nextra-flags = ['--mine']");
+    tree.file(
+        "config/flotilla/runner.toml",
+        "env = ['TOKEN']\nextra-flags = ['--mine']",
+    );
     tree.file("runner.toml", "jobs = 1");
-    says(&inside(&tree, &["--list-format=json", "--untrusted-tree"]), 0, &["--mine"]);
+    says(
+        &inside(&tree, &["--list-format=json", "--untrusted-tree"]),
+        0,
+        &["--mine"],
+    );
     fs::remove_file(tree.path("runner.toml")).unwrap();
     symlink("/dev/zero", tree.path("runner.toml")).unwrap();
     // In a user namespace, root's devices belong to an unknown user, for which reason they are refused first.
@@ -179,13 +265,20 @@ fn a_trees_configuration_neither_hides_the_users_nor_is_endless() {
 
 #[test]
 fn the_history_follows_no_planted_link() {
-    for (link, target) in [("out/.flotilla", "private"), ("out/.flotilla/history.sqlite", "private/file")] {
+    for (link, target) in [
+        ("out/.flotilla", "private"),
+        ("out/.flotilla/history.sqlite", "private/file"),
+    ] {
         let tree = passing();
         fs::create_dir(tree.path("private")).unwrap();
         fs::create_dir_all(tree.path(link).parent().unwrap()).unwrap();
         symlink(tree.path(target), tree.path(link)).unwrap();
         says(&inside(&tree, &[]), 0, &["is a symbolic link"]);
-        assert_eq!(fs::read_dir(tree.path("private")).unwrap().count(), 0, "{link}");
+        assert_eq!(
+            fs::read_dir(tree.path("private")).unwrap().count(),
+            0,
+            "{link}"
+        );
     }
     // The build itself may be elsewhere.
     let tree = passing();
@@ -203,8 +296,16 @@ fn the_history_of_another_user_is_not_used() {
     let tree = passing();
     says(&inside(&tree, &[]), 0, &[]);
     lchown(tree.path("out/.flotilla"), Some(EVE), None).unwrap();
-    says(&inside(&tree, &[]), 0, &[".flotilla belongs to another user"]);
-    says(&inside(&tree, &["--rerun-failed"]), 5, &[".flotilla belongs to another user"]);
+    says(
+        &inside(&tree, &[]),
+        0,
+        &[".flotilla belongs to another user"],
+    );
+    says(
+        &inside(&tree, &["--rerun-failed"]),
+        5,
+        &[".flotilla belongs to another user"],
+    );
 }
 
 /// A trusted peer that keeps its link alive.
@@ -228,12 +329,25 @@ impl HostilePeer {
         let tls = Tls::new(peer.home().identity().unwrap().signing_key(), client).unwrap();
         let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
         let anywhere: std::net::SocketAddr = ([127, 0, 0, 1], 0).into();
-        let port =
-            listen(anywhere, tls, settings, Quotas::default(), self.start().recipient()).await.unwrap();
-        let mut command = tree.command(&["--no-variants", "--local-jobs=0", "--total-timeout-sec=60"]);
-        command.args(args).arg(format!("--peer={}", port.address())).env("FLOTILLA_HOME", own.path(""));
+        let port = listen(
+            anywhere,
+            tls,
+            settings,
+            Quotas::default(),
+            self.start().recipient(),
+        )
+        .await
+        .unwrap();
+        let mut command =
+            tree.command(&["--no-variants", "--local-jobs=0", "--total-timeout-sec=60"]);
+        command
+            .args(args)
+            .arg(format!("--peer={}", port.address()))
+            .env("FLOTILLA_HOME", own.path(""));
         command.env_remove("LD_LIBRARY_PATH");
-        actix_rt::task::spawn_blocking(move || Ran(command.output().unwrap())).await.unwrap()
+        actix_rt::task::spawn_blocking(move || Ran(command.output().unwrap()))
+            .await
+            .unwrap()
     }
 
     fn failure(&self, lease: u64) -> Option<RemoteNews> {
@@ -249,9 +363,20 @@ impl HostilePeer {
             cached: false,
             warmth: None,
         };
-        let judgement = Judgement { outcome: Outcome::Fail, why: None };
-        let ending = RemoteEnding::Judged(JudgedRun { output, judgement, difference: None });
-        Some(RemoteNews::Finished { lease, ending, queued: Duration::ZERO })
+        let judgement = Judgement {
+            outcome: Outcome::Fail,
+            why: None,
+        };
+        let ending = RemoteEnding::Judged(JudgedRun {
+            output,
+            judgement,
+            difference: None,
+        });
+        Some(RemoteNews::Finished {
+            lease,
+            ending,
+            queued: Duration::ZERO,
+        })
     }
 }
 
@@ -271,9 +396,12 @@ impl Handler<LinkNews<WorkMessage>> for HostilePeer {
             LinkEvent::Message(WorkMessage::Packet(_)) => {
                 self.credit.map(|credit| WorkMessage::Ready { credit })
             }
-            LinkEvent::Message(WorkMessage::Assign(leases)) => {
-                Some(WorkMessage::News(leases.iter().filter_map(|one| self.failure(one.lease)).collect()))
-            }
+            LinkEvent::Message(WorkMessage::Assign(leases)) => Some(WorkMessage::News(
+                leases
+                    .iter()
+                    .filter_map(|one| self.failure(one.lease))
+                    .collect(),
+            )),
             _ => None,
         };
         if let (Some(link), Some(answer)) = (&self.link, answer) {
@@ -284,9 +412,15 @@ impl Handler<LinkNews<WorkMessage>> for HostilePeer {
 
 #[actix_rt::test]
 async fn a_run_without_local_jobs_ends_although_its_peer_stalls() {
-    let stalling =
-        |credit| HostilePeer { credit, ..HostilePeer::default() }.serve(&["--peer-timeout=1", "-t1"]);
-    let (never, closed, hoarding) = tokio::join!(stalling(None), stalling(Some(0)), stalling(Some(u32::MAX)));
+    let stalling = |credit| {
+        HostilePeer {
+            credit,
+            ..HostilePeer::default()
+        }
+        .serve(&["--peer-timeout=1", "-t1"])
+    };
+    let (never, closed, hoarding) =
+        tokio::join!(stalling(None), stalling(Some(0)), stalling(Some(u32::MAX)));
     for ran in [never, closed, hoarding] {
         says(&ran, 5, &["no usable peers", "(--peer-timeout)"]);
     }
@@ -294,23 +428,56 @@ async fn a_run_without_local_jobs_ends_although_its_peer_stalls() {
 
 #[actix_rt::test]
 async fn a_peers_output_is_cut_and_cannot_control_the_terminal() {
-    let prints = Some(format!("\x1b]52;c;ZXZl\x07first\n{}last", "flood\n".repeat(20_000)));
-    let ran = HostilePeer { credit: Some(1), prints, link: None }.serve(&["--max-output=60"]).await;
-    says(&ran, 1, &["stdout, cut by --max-output", "stderr, cut by --max-output", "first", "last"]);
-    assert!(ran.all().matches("flood").count() <= 20 && !ran.all().contains('\x1b'), "{}", ran.all());
+    let prints = Some(format!(
+        "\x1b]52;c;ZXZl\x07first\n{}last",
+        "flood\n".repeat(20_000)
+    ));
+    let ran = HostilePeer {
+        credit: Some(1),
+        prints,
+        link: None,
+    }
+    .serve(&["--max-output=60"])
+    .await;
+    says(
+        &ran,
+        1,
+        &[
+            "stdout, cut by --max-output",
+            "stderr, cut by --max-output",
+            "first",
+            "last",
+        ],
+    );
+    assert!(
+        ran.all().matches("flood").count() <= 20 && !ran.all().contains('\x1b'),
+        "{}",
+        ran.all()
+    );
 }
 
 #[actix_rt::test]
 async fn a_test_that_is_denied_something_on_a_peer_says_that_peers_confine_tests() {
     let prints = Some("touch: /usr/x: Read-only file system".to_owned());
-    let ran = HostilePeer { credit: Some(1), prints, link: None }.serve(&[]).await;
+    let ran = HostilePeer {
+        credit: Some(1),
+        prints,
+        link: None,
+    }
+    .serve(&[])
+    .await;
     says(&ran, 1, &["It got EROFS: peers confine tests"]);
 }
 
 #[test]
 fn names_of_tests_cannot_control_the_terminal() {
     let tree = Fixture::with(&[("a\x1b]0;title\x07\x1b[2J", "exit 1")]);
-    for (option, code) in [("--list", 0), ("-v", 1), ("--progress=verbose", 1), ("--time", 1)] {
+    for (option, code) in [
+        ("--list", 0),
+        ("-v", 1),
+        ("--progress=verbose", 1),
+        ("--time", 1),
+    ] {
         let ran = inside(&tree, &[option]);
         says(&ran, code, &["title"]);
         assert!(!ran.all().contains(['\x1b', '\x07']), "{:?}", ran.all());
@@ -321,9 +488,10 @@ fn names_of_tests_cannot_control_the_terminal() {
 fn a_tree_cannot_get_around_the_sandbox() {
     let tree = passing();
     tree.file("config/flotilla/runner.toml", "sandbox = true");
-    for (setting, why) in
-        [("sandbox = false", "cannot be used with --sandbox"), ("inputs = ['link']", "inputs is refused")]
-    {
+    for (setting, why) in [
+        ("sandbox = false", "cannot be used with --sandbox"),
+        ("inputs = ['link']", "inputs is refused"),
+    ] {
         tree.file("runner.toml", setting);
         set_mode(&tree, "runner.toml", 0o600);
         says(&inside(&tree, &["--debugger=true"]), 2, &[why]);

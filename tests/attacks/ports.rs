@@ -13,7 +13,9 @@ use std::time::Duration;
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
+use flotilla_actors::net::link::{
+    Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
+};
 use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::status::StatusMessage;
@@ -38,11 +40,25 @@ fn running() -> Machine {
 }
 
 /// Opens `each` connections from each of these hosts of 127.0.0.0/24.
-async fn silent(to: SocketAddr, hosts: impl IntoIterator<Item = u8>, each: usize) -> Vec<TcpStream> {
+async fn silent(
+    to: SocketAddr,
+    hosts: impl IntoIterator<Item = u8>,
+    each: usize,
+) -> Vec<TcpStream> {
     let limit = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: limit.maximum,
+            ..limit
+        },
+    )
+    .unwrap();
     let mut held = Vec::new();
-    for host in hosts.into_iter().flat_map(|host| std::iter::repeat_n(host, each)) {
+    for host in hosts
+        .into_iter()
+        .flat_map(|host| std::iter::repeat_n(host, each))
+    {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, host], 0).into()).unwrap();
         held.push(socket.connect(to).await.unwrap());
@@ -57,7 +73,11 @@ fn status(machine: &Machine) -> Value {
 fn obeys_its_owner(machine: &Machine) {
     machine.done(&["status"]);
     machine.done(&["peers"]);
-    assert!(machine.done(&["revoke", &"7".repeat(64)]).starts_with("revoked"));
+    assert!(
+        machine
+            .done(&["revoke", &"7".repeat(64)])
+            .starts_with("revoked")
+    );
 }
 
 /// Starts a daemon after `ulimit` with these arguments.
@@ -65,11 +85,23 @@ fn limited(ulimit: &str) -> Machine {
     let machine = Machine::new();
     let start = machine.serving("start", &["--set", "work.jobs=1"]);
     let mut shell = Command::new("sh");
-    shell.args(["-c", &format!("ulimit {ulimit} && exec \"$@\""), "sh", PEERD]).args(start.get_args());
+    shell
+        .args([
+            "-c",
+            &format!("ulimit {ulimit} && exec \"$@\""),
+            "sh",
+            PEERD,
+        ])
+        .args(start.get_args());
     for (name, _) in start.get_envs() {
         shell.env_remove(name);
     }
-    succeeded(shell.env("FLOTILLA_HOME", machine.path("")).output().unwrap());
+    succeeded(
+        shell
+            .env("FLOTILLA_HOME", machine.path(""))
+            .output()
+            .unwrap(),
+    );
     machine
 }
 
@@ -82,11 +114,23 @@ async fn silent_connections_do_not_shut_a_trusted_client_out() {
     let fixture = Fixture::with(&[("a", "exit 0")]);
     let work = peer.ports().unwrap().work;
     let _held = (silent(work, 2..10, 75).await, silent(work, [1], 64).await);
-    let mut run = fixture.command(&["--local-jobs=0", "--variants=default", "--peer", &work.to_string()]);
-    let ran = Ran(run.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH").output().unwrap());
+    let mut run = fixture.command(&[
+        "--local-jobs=0",
+        "--variants=default",
+        "--peer",
+        &work.to_string(),
+    ]);
+    let ran = Ran(run
+        .env("FLOTILLA_HOME", own.path(""))
+        .env_remove("LD_LIBRARY_PATH")
+        .output()
+        .unwrap());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     let log = peer.log();
-    assert!(log.contains("too many unfinished connections") && log.lines().count() < 100, "{log}");
+    assert!(
+        log.contains("too many unfinished connections") && log.lines().count() < 100,
+        "{log}"
+    );
 }
 
 #[actix_rt::test]
@@ -94,7 +138,9 @@ async fn silent_local_connections_do_not_block_revoke() {
     let machine = Machine::new();
     machine.start(&["--set", "local.address=127.0.0.1:0"]);
     let _tcp = silent(machine.ports().unwrap().local.unwrap(), [1], 70).await;
-    let _unix: Vec<_> = (0..70).map(|_| UnixStream::connect(machine.home().socket()).unwrap()).collect();
+    let _unix: Vec<_> = (0..70)
+        .map(|_| UnixStream::connect(machine.home().socket()).unwrap())
+        .collect();
     obeys_its_owner(&machine);
 }
 
@@ -103,7 +149,10 @@ fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
     let machine = running();
     let socket = machine.home().socket();
     assert_eq!(machine.ports().unwrap().local, None, "TCP only on request");
-    assert_eq!(fs::metadata(&socket).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(
+        fs::metadata(&socket).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
     if !geteuid().is_root() {
         return skipped("root");
     }
@@ -116,7 +165,10 @@ fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
     });
     assert_eq!(other.join().unwrap(), 0);
     let reason = format!("refused: user {OTHER_USER} does not own this socket");
-    assert_eq!(status(&machine)["ports"][0]["refusals"][0]["reason"], reason);
+    assert_eq!(
+        status(&machine)["ports"][0]["refusals"][0]["reason"],
+        reason
+    );
 }
 
 #[test]
@@ -129,14 +181,32 @@ fn root_can_ask_the_daemon_of_a_service_user() {
     let as_service = |like: Command| {
         // That user may not be able to reach the program by its path.
         let mut command = Command::new("/proc/self/fd/0");
-        command.stdin(File::open(PEERD).unwrap()).stdout(Stdio::null()).stderr(Stdio::null());
-        command.args(like.get_args()).env("FLOTILLA_HOME", machine.path("")).uid(OTHER_USER).spawn().unwrap()
+        command
+            .stdin(File::open(PEERD).unwrap())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        command
+            .args(like.get_args())
+            .env("FLOTILLA_HOME", machine.path(""))
+            .uid(OTHER_USER)
+            .spawn()
+            .unwrap()
     };
-    assert!(as_service(machine.command(&["setup"])).wait().unwrap().success());
+    assert!(
+        as_service(machine.command(&["setup"]))
+            .wait()
+            .unwrap()
+            .success()
+    );
     let mut daemon = as_service(machine.serving("run", &[]));
     until("the ports answer", || machine.ports().is_some());
     obeys_its_owner(&machine);
-    assert!(as_service(machine.command(&["status"])).wait().unwrap().success());
+    assert!(
+        as_service(machine.command(&["status"]))
+            .wait()
+            .unwrap()
+            .success()
+    );
     machine.done(&["stop"]);
     assert!(daemon.wait().unwrap().success());
 }
@@ -144,7 +214,10 @@ fn root_can_ask_the_daemon_of_a_service_user() {
 #[test]
 fn a_home_may_be_too_long_for_a_socket_address() {
     let mut machine = Machine::bare();
-    machine.dir = tempfile::Builder::new().prefix(&"long".repeat(50)).tempdir().unwrap();
+    machine.dir = tempfile::Builder::new()
+        .prefix(&"long".repeat(50))
+        .tempdir()
+        .unwrap();
     machine.start(&[]);
     obeys_its_owner(&machine);
 }
@@ -153,7 +226,11 @@ fn a_home_may_be_too_long_for_a_socket_address() {
 fn a_home_that_cannot_hold_the_socket_uses_tcp_on_request() {
     let machine = Machine::new();
     fs::create_dir(machine.home().socket()).unwrap();
-    failed(machine.serving("start", &[]).output().unwrap(), 1, &["data/peerd.sock", "set local.address"]);
+    failed(
+        machine.serving("start", &[]).output().unwrap(),
+        1,
+        &["data/peerd.sock", "set local.address"],
+    );
     machine.start(&["--set", "local.address=127.0.0.1:0"]);
     obeys_its_owner(&machine);
 }
@@ -162,17 +239,36 @@ fn a_home_that_cannot_hold_the_socket_uses_tcp_on_request() {
 async fn strangers_cannot_use_up_the_descriptors() {
     let machine = limited("-n 128");
     let ports = machine.ports().unwrap();
-    let _held = (silent(ports.work, 2..6, 40).await, silent(ports.status, 2..6, 40).await);
+    let _held = (
+        silent(ports.work, 2..6, 40).await,
+        silent(ports.status, 2..6, 40).await,
+    );
     obeys_its_owner(&machine);
-    assert!(!machine.log().contains("cannot accept"), "{}", machine.log());
+    assert!(
+        !machine.log().contains("cannot accept"),
+        "{}",
+        machine.log()
+    );
 }
 
 #[test]
 fn a_low_soft_limit_of_descriptors_is_raised() {
     let machine = limited("-Sn 128");
     let limits = fs::read_to_string(format!("/proc/{}/limits", machine.pid().unwrap())).unwrap();
-    let files = limits.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap();
-    assert!(files.split_whitespace().next().unwrap().parse::<u64>().unwrap() >= 1024, "{files}");
+    let files = limits
+        .lines()
+        .find_map(|line| line.strip_prefix("Max open files"))
+        .unwrap();
+    assert!(
+        files
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+            >= 1024,
+        "{files}"
+    );
 }
 
 /// Sends one statement, and reports the end of its link.
@@ -188,7 +284,9 @@ impl Handler<LinkNews<StatusMessage>> for Flatterer {
     fn handle(&mut self, news: LinkNews<StatusMessage>, _: &mut Self::Context) {
         match news.what {
             LinkEvent::Up(up) => {
-                up.link.do_send(SendMessage(StatusMessage::TrustYouNow(self.0.clone().into())));
+                up.link.do_send(SendMessage(StatusMessage::TrustYouNow(
+                    self.0.clone().into(),
+                )));
             }
             LinkEvent::Ended(_) => self.1.send(()).unwrap(),
             _ => {}
@@ -214,19 +312,38 @@ async fn fresh_keys_do_not_fill_the_log() {
             approvals: vec![name],
             revocations: Vec::new(),
         };
-        let owner = Flatterer(statement.sign(&key).unwrap().bytes().to_vec(), ended.clone()).start();
+        let owner = Flatterer(
+            statement.sign(&key).unwrap().bytes().to_vec(),
+            ended.clone(),
+        )
+        .start();
         let tls = Tls::new(&key, Admission::AnyKey(TrustedKeys::from_iter([name]))).unwrap();
-        Link::dial(0, port, None, &tls, Rc::new(Settings::new(Hello::of_this_build(0))), owner.recipient());
+        Link::dial(
+            0,
+            port,
+            None,
+            &tls,
+            Rc::new(Settings::new(Hello::of_this_build(0))),
+            owner.recipient(),
+        );
         ends.recv().await;
     }
     let log = machine.log();
-    assert!(log.contains("trusts this machine") && log.lines().count() - before < 45, "{log}");
+    assert!(
+        log.contains("trusts this machine") && log.lines().count() - before < 45,
+        "{log}"
+    );
 }
 
 #[test]
 fn the_log_is_rotated_at_64_mib() {
     let machine = running();
-    File::options().write(true).open(machine.path("log/peerd.log")).unwrap().set_len(64 << 20).unwrap();
+    File::options()
+        .write(true)
+        .open(machine.path("log/peerd.log"))
+        .unwrap()
+        .set_len(64 << 20)
+        .unwrap();
     machine.done(&["stop"]);
     assert!(machine.path("log/peerd.log.1").exists());
     assert!(machine.log().len() < 4096 && machine.log().contains("stopped"));
@@ -238,16 +355,28 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
     let friend = Machine::new();
     machine.done(&["approve", &friend.pem()]);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let shared = UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
+    let shared = UdpSocket::bind("0.0.0.0:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
     let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
     let peers = format!("peers = [\"{}\"]", listener.local_addr().unwrap());
-    let settings = format!("[discovery]\ncapacity = 30\ninterfaces = [\"lo\"]\nport = {shared}\n{peers}\n");
+    let settings =
+        format!("[discovery]\ncapacity = 30\ninterfaces = [\"lo\"]\nport = {shared}\n{peers}\n");
     fs::write(machine.path("peerd.toml"), settings).unwrap();
     // There may be warnings about multicast on loopback.
     assert!(
-        machine.serving("start", &["--set", "discovery.enabled=true"]).output().unwrap().status.success()
+        machine
+            .serving("start", &["--set", "discovery.enabled=true"])
+            .output()
+            .unwrap()
+            .status
+            .success()
     );
-    socket.connect(("127.0.0.1", machine.ports().unwrap().discovery.unwrap())).unwrap();
+    socket
+        .connect(("127.0.0.1", machine.ports().unwrap().discovery.unwrap()))
+        .unwrap();
     let presence = Presence {
         boot: 1,
         sequence: 1,
@@ -260,11 +389,15 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         serial: 0,
         label: None,
     };
-    let keys: Vec<_> = (0..60).map(|seed| SigningKey::from_bytes(&[seed; 32])).collect();
+    let keys: Vec<_> = (0..60)
+        .map(|seed| SigningKey::from_bytes(&[seed; 32]))
+        .collect();
     // Few at a time, so that none is dropped.
     for keys in keys.chunks(10) {
         for key in keys {
-            socket.send(&presence.sign(DatagramKind::Announce, key)).unwrap();
+            socket
+                .send(&presence.sign(DatagramKind::Announce, key))
+                .unwrap();
         }
         let last = Fingerprint::of(&keys[9].verifying_key()).to_string();
         until("they are heard", || !machine.peer(&last).is_null());
@@ -272,16 +405,33 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
     let text = machine.done(&["peers"]);
     assert!(text.starts_with(&friend.name()), "{text}");
     assert_eq!(text.matches("\n  not trusted\n").count(), 20, "{text}");
-    assert!(text.ends_with("and 10 more that are not trusted (see `peerd peers --all`)\n"), "{text}");
-    assert_eq!(machine.done(&["peers", "--all"]).matches("\n  not trusted\n").count(), 30);
+    assert!(
+        text.ends_with("and 10 more that are not trusted (see `peerd peers --all`)\n"),
+        "{text}"
+    );
+    assert_eq!(
+        machine
+            .done(&["peers", "--all"])
+            .matches("\n  not trusted\n")
+            .count(),
+        30
+    );
     let text = machine.done(&["status"]);
-    assert!(text.contains("0 of 1 peers ready") && !text.contains("approve"), "{text}");
-    assert!(text.ends_with("30 unknown machines are not listed (see `peerd peers --all`)\n"), "{text}");
+    assert!(
+        text.contains("0 of 1 peers ready") && !text.contains("approve"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("30 unknown machines are not listed (see `peerd peers --all`)\n"),
+        "{text}"
+    );
 
     // A machine that has rotated its key must hear this one before it can present the handover.
     machine.done(&["revoke", &friend.name()]);
     let status: Value = serde_json::from_str(&machine.done(&["status", "--json"])).unwrap();
-    listener.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    listener
+        .set_read_timeout(Some(Duration::from_secs(20)))
+        .unwrap();
     let mut buffer = [0; 1024];
     let announced = loop {
         let size = listener.recv(&mut buffer).unwrap();
@@ -290,5 +440,8 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
             break presence;
         }
     };
-    assert_eq!(announced.interval, 5, "strangers have made announcements rarer");
+    assert_eq!(
+        announced.interval, 5,
+        "strangers have made announcements rarer"
+    );
 }

@@ -15,12 +15,17 @@ fn after_a_revocation(lan: &Lan) -> [Machine; 3] {
         until("all are ready", || who.peer(&whom.name())["usable"] == true);
     }
     anna.done(&["revoke", &bob.name()]);
-    until("carl has heard of it", || carl.peer(&bob.name())["i_trust"] == false);
+    until("carl has heard of it", || {
+        carl.peer(&bob.name())["i_trust"] == false
+    });
     [anna, bob, carl]
 }
 
 fn reason(who: &Machine, whom: &Machine) -> String {
-    who.peer(&whom.name())["reason"].as_str().unwrap_or_default().to_owned()
+    who.peer(&whom.name())["reason"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 #[test]
@@ -29,11 +34,16 @@ fn every_machine_says_who_revoked_a_key_and_none_advises_approving_it() {
     let [anna, bob, carl] = after_a_revocation(&lan);
     let name = carl.peer(&anna.name())["name"].as_str().unwrap().to_owned();
     let told = reason(&carl, &bob);
-    assert!(told.starts_with(&format!("revoked by {name} ({}) on 2", &anna.name()[..16])), "{told}");
+    assert!(
+        told.starts_with(&format!("revoked by {name} ({}) on 2", &anna.name()[..16])),
+        "{told}"
+    );
     let date = told.rsplit_once(" on ").unwrap().1;
     assert_eq!(reason(&anna, &bob), format!("revoked here on {date}"));
     for other in [&anna, &carl] {
-        until("bob is refused", || reason(&bob, other) == "no longer trusts this machine");
+        until("bob is refused", || {
+            reason(&bob, other) == "no longer trusts this machine"
+        });
     }
     for machine in [&anna, &bob, &carl] {
         let said = machine.done(&["status"]) + &machine.done(&["peers"]);
@@ -51,7 +61,9 @@ fn every_machine_says_who_revoked_a_key_and_none_advises_approving_it() {
     until("dora is told", || reason(&dora, &bob).ends_with(&expected));
 
     anna.done(&["approve", "--force", &bob.pem()]);
-    until("the revocation is taken back", || dora.peer(&bob.name())["i_trust"] == true);
+    until("the revocation is taken back", || {
+        dora.peer(&bob.name())["i_trust"] == true
+    });
     dora.done(&["approve", &bob.pem()]);
 }
 
@@ -66,14 +78,25 @@ fn approving_a_revoked_key_needs_a_yes_or_force() {
     }
     for (answer, code) in [("\n", 1), ("y\n", 0)] {
         let mut terminal = Terminal::new(200);
-        let mut child = terminal.start(&[], r#"exec "$@""#, &carl.command(&["approve", &bob.name()]));
+        let mut child = terminal.start(
+            &[],
+            r#"exec "$@""#,
+            &carl.command(&["approve", &bob.name()]),
+        );
         terminal.until("it asks", |terminal| terminal.text().contains("[y/N]"));
-        assert!(terminal.text().contains("revoked by"), "{}", terminal.text());
+        assert!(
+            terminal.text().contains("revoked by"),
+            "{}",
+            terminal.text()
+        );
         terminal.type_keys(answer.as_bytes());
         assert_eq!(terminal.wait(&mut child), Some(code));
         assert_eq!(carl.peer(&bob.name())["i_trust"], code == 0);
     }
-    assert!(carl.done(&["peers"]).contains("revoked by"), "it is still told");
+    assert!(
+        carl.done(&["peers"]).contains("revoked by"),
+        "it is still told"
+    );
     anna.done(&["approve", "--force", &bob.name()]);
     assert_eq!(anna.peer(&bob.name())["i_trust"], true);
 }

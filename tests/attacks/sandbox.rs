@@ -31,7 +31,9 @@ pub fn sandboxed(tree: &Fixture) -> Option<Command> {
 fn tests_get_the_tree_and_nothing_else_of_the_user() {
     let tree = hostile_tree();
     let secret = tempfile::NamedTempFile::new().unwrap();
-    let Some(runner) = sandboxed(&tree) else { return };
+    let Some(runner) = sandboxed(&tree) else {
+        return;
+    };
     tree.file(".git/config", "");
     // Regression: this passed for a file that the engine loads.
     symlink(secret.path(), tree.path("out/icudtl.dat")).unwrap();
@@ -50,14 +52,27 @@ fn tests_get_the_tree_and_nothing_else_of_the_user() {
 
 #[test]
 fn the_report_is_the_same_as_without_a_sandbox() {
-    let tree = Fixture::with(&[("a", "echo good"), ("b", "echo bad; exit 3"), ("c", "kill -SEGV $$")]);
+    let tree = Fixture::with(&[
+        ("a", "echo good"),
+        ("b", "echo bad; exit 3"),
+        ("c", "kill -SEGV $$"),
+    ]);
     for option in ["--show-output=all", "--no-capture"] {
-        let Some(runner) = sandboxed(&tree) else { return };
-        let [inside, outside] = [runner, tree.command(&["--variants=default"])].map(|mut runner| {
-            let ran = Ran(runner.args(["-j1", "--random-seed=7", "--no-history", option]).output().unwrap());
-            // Without the duration.
-            (ran.code(), ran.stdout().rsplit_once('(').unwrap().0.to_owned())
-        });
+        let Some(runner) = sandboxed(&tree) else {
+            return;
+        };
+        let [inside, outside] =
+            [runner, tree.command(&["--variants=default"])].map(|mut runner| {
+                let ran = Ran(runner
+                    .args(["-j1", "--random-seed=7", "--no-history", option])
+                    .output()
+                    .unwrap());
+                // Without the duration.
+                (
+                    ran.code(),
+                    ran.stdout().rsplit_once('(').unwrap().0.to_owned(),
+                )
+            });
         assert!(inside.1.contains("good\n"), "{inside:?}");
         assert_eq!(inside, outside);
     }
@@ -66,28 +81,44 @@ fn the_report_is_the_same_as_without_a_sandbox() {
 #[test]
 fn a_test_that_changes_the_engine_ends_the_run() {
     let tree = Fixture::with(&[("a", "echo >>out/d8")]);
-    let Some(mut runner) = sandboxed(&tree) else { return };
+    let Some(mut runner) = sandboxed(&tree) else {
+        return;
+    };
     let ran = Ran(runner.output().unwrap());
-    assert!(ran.code() == Some(5) && ran.all().contains("out/d8 has changed"), "{}", ran.all());
+    assert!(
+        ran.code() == Some(5) && ran.all().contains("out/d8 has changed"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
 fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     let tree = Fixture::with(&[("long", "echo half way; : > begun; exec sleep 100")]);
-    let Some(mut runner) = sandboxed(&tree) else { return };
+    let Some(mut runner) = sandboxed(&tree) else {
+        return;
+    };
     // By this variable, the processes of the tree are found.
     runner.arg("--env=FIXTURE");
     let mut terminal = Terminal::new(80);
-    let mut shell = terminal.start(&["-m"], "\"$@\"; echo paused; read line; kill -KILL %1", &runner);
-    terminal.until("the test runs", |terminal| tree.path("begun").exists() && !terminal.is_untouched());
+    let mut shell = terminal.start(
+        &["-m"],
+        "\"$@\"; echo paused; read line; kill -KILL %1",
+        &runner,
+    );
+    terminal.until("the test runs", |terminal| {
+        tree.path("begun").exists() && !terminal.is_untouched()
+    });
     terminal.until("its output is shown", |terminal| {
         terminal.type_keys(b"t");
         terminal.text().contains("half way")
     });
     terminal.type_keys(b"\x1a");
     terminal.until("the test is stopped", |terminal| {
-        let mut states =
-            tree.processes().into_iter().flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/stat")));
+        let mut states = tree
+            .processes()
+            .into_iter()
+            .flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/stat")));
         terminal.text().contains("paused") && states.any(|state| state.contains("(sleep) T"))
     });
     terminal.type_keys(b"\n");
@@ -99,12 +130,25 @@ fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
 #[test]
 fn a_test_cannot_redirect_a_report() {
     let home = tempfile::tempdir().unwrap();
-    let tree = Fixture::with(&[("a", &format!("mv reports old; ln -s {} reports", home.path().display()))]);
+    let tree = Fixture::with(&[(
+        "a",
+        &format!("mv reports old; ln -s {} reports", home.path().display()),
+    )]);
     tree.file("reports/.bashrc", "");
     for (code, why) in [(5, "replaced by a link"), (2, "follow no links")] {
-        let Some(mut runner) = sandboxed(&tree) else { return };
-        let ran = Ran(runner.arg("--junitout").arg(tree.root().join("reports/.bashrc")).output().unwrap());
-        assert!(ran.code() == Some(code) && ran.all().contains(why), "{}", ran.all());
+        let Some(mut runner) = sandboxed(&tree) else {
+            return;
+        };
+        let ran = Ran(runner
+            .arg("--junitout")
+            .arg(tree.root().join("reports/.bashrc"))
+            .output()
+            .unwrap());
+        assert!(
+            ran.code() == Some(code) && ran.all().contains(why),
+            "{}",
+            ran.all()
+        );
         assert!(!home.path().join(".bashrc").exists());
     }
 }

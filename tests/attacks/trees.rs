@@ -19,7 +19,9 @@ pub struct User {
 impl User {
     /// Creates a home with the private file `.ssh/key`.
     pub fn new() -> Self {
-        let user = Self { home: tempfile::tempdir().unwrap() };
+        let user = Self {
+            home: tempfile::tempdir().unwrap(),
+        };
         user.file(".ssh/key", CANARY, 0o600);
         user
     }
@@ -40,9 +42,17 @@ impl User {
     /// Returns the command that runs `runner` in a tree.
     pub fn command(&self, tree: &Fixture, args: &[&str]) -> Command {
         let mut command = Command::new(RUNNER);
-        command.current_dir(tree.root()).args(args).arg("--root=.").stdin(Stdio::null());
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
-        command.env("HOME", self.path("")).env("FLOTILLA_HOME", self.path("peerd"));
+        command
+            .current_dir(tree.root())
+            .args(args)
+            .arg("--root=.")
+            .stdin(Stdio::null());
+        command
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap());
+        command
+            .env("HOME", self.path(""))
+            .env("FLOTILLA_HOME", self.path("peerd"));
         command
     }
 
@@ -53,23 +63,42 @@ impl User {
 
     /// Runs all tests on a worker, whose files are in the directory `store`.
     pub fn run_on_worker(&self, tree: &Fixture, args: &[&str]) -> Ran {
-        let launch = format!("--launch=exec {RUNNER} worker -j1 --store={}", self.path("store").display());
-        self.run(tree, &[args, &["--local-jobs=0", "--infra-wait=0", &launch]].concat())
+        let launch = format!(
+            "--launch=exec {RUNNER} worker -j1 --store={}",
+            self.path("store").display()
+        );
+        self.run(
+            tree,
+            &[args, &["--local-jobs=0", "--infra-wait=0", &launch]].concat(),
+        )
     }
 
     /// Whether the worker has been sent the canary.
     pub fn has_sent_canary(&self) -> bool {
-        let has_canary = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(CANARY);
-        below(&self.path("store")).iter().filter(|path| !path.is_symlink() && path.is_file()).any(has_canary)
+        let has_canary =
+            |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(CANARY);
+        below(&self.path("store"))
+            .iter()
+            .filter(|path| !path.is_symlink() && path.is_file())
+            .any(has_canary)
     }
 }
 
 /// Returns everything below a directory, each directory before its entries. Links are not followed.
 pub fn below(dir: &Path) -> Vec<PathBuf> {
-    let mut entries = Vec::from_iter(fs::read_dir(dir).into_iter().flatten().map(|it| it.unwrap().path()));
+    let mut entries = Vec::from_iter(
+        fs::read_dir(dir)
+            .into_iter()
+            .flatten()
+            .map(|it| it.unwrap().path()),
+    );
     entries.sort();
     let with_entries = |path: PathBuf| {
-        let entries = if path.is_symlink() { Vec::new() } else { below(&path) };
+        let entries = if path.is_symlink() {
+            Vec::new()
+        } else {
+            below(&path)
+        };
         [path].into_iter().chain(entries)
     };
     entries.into_iter().flat_map(with_entries).collect()
@@ -90,7 +119,10 @@ pub fn scripts(more_toml: &str, script: &str) -> Fixture {
 #[track_caller]
 fn says(ran: &Ran, code: i32, parts: &[&str]) {
     let all = ran.all();
-    assert!(ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)), "{parts:?}: {all}");
+    assert!(
+        ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)),
+        "{parts:?}: {all}"
+    );
     assert!(!all.contains(CANARY), "{all}");
 }
 
@@ -101,9 +133,16 @@ fn the_files_kept_for_failed_tests_are_not_written_through_links() {
     let head = "/*---\nflags: [noStrict]\n---*/\n";
     tree.file("test/own/a.js", format!("{head}// import\nthrow 1"));
     tree.file("test/own/b_FIXTUREx.js", format!("{head}throw 2"));
-    symlink(user.path(".ssh/key"), tree.path("test/own/b_FIXTUREx.default.js")).unwrap();
+    symlink(
+        user.path(".ssh/key"),
+        tree.path("test/own/b_FIXTUREx.default.js"),
+    )
+    .unwrap();
     for more in [&[][..], &["--keep-compiled=kept"]] {
-        user.run(&tree, &[&["-j1", "--no-sorting", "test/own"], more].concat());
+        user.run(
+            &tree,
+            &[&["-j1", "--no-sorting", "test/own"], more].concat(),
+        );
         assert_eq!(fs::read_to_string(user.path(".ssh/key")).unwrap(), CANARY);
     }
     assert!(tree.path("kept/own/b_FIXTUREx.default.js").is_file());
@@ -116,11 +155,19 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
     symlink(user.path(""), tree.path("link")).unwrap();
     let secrets = user.path(".ssh").display().to_string();
     for mode in [&[][..], &["--untrusted-tree"]] {
-        says(&user.run_on_worker(&tree, mode), 2, &[&format!("--inputs {secrets}")]);
+        says(
+            &user.run_on_worker(&tree, mode),
+            2,
+            &[&format!("--inputs {secrets}")],
+        );
         assert!(!user.has_sent_canary());
     }
     let allowed = user.run_on_worker(&tree, &["--untrusted-tree", "--inputs", &secrets]);
-    says(&allowed, 0, &[&format!("from outside the tree, tests get {secrets}\n")]);
+    says(
+        &allowed,
+        0,
+        &[&format!("from outside the tree, tests get {secrets}\n")],
+    );
     assert!(user.has_sent_canary());
 }
 
@@ -141,8 +188,15 @@ fn nothing_of_the_home_of_peerd_is_sent_even_if_the_user_names_it() {
 fn a_private_file_is_no_program() {
     let user = User::new();
     let script = user.file("script", &format!("#!/bin/sh\n# {CANARY}"), 0o700);
-    for named in [&user.path(".ssh/key").display().to_string(), &script, "{root}/link"] {
-        let tree = scripts(&format!("[[expect]]\ntests = 'other'\nsetup = ['{named}']"), "");
+    for named in [
+        &user.path(".ssh/key").display().to_string(),
+        &script,
+        "{root}/link",
+    ] {
+        let tree = scripts(
+            &format!("[[expect]]\ntests = 'other'\nsetup = ['{named}']"),
+            "",
+        );
         symlink(&script, tree.path("link")).unwrap();
         says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
         assert!(!user.has_sent_canary());
@@ -157,42 +211,83 @@ fn a_program_in_path_is_mounted_and_printed_once() {
     let user = User::new();
     let tool = user.file("bin/tool", "#!/bin/sh\n[ $1 != list ] || echo one", 0o755);
     let tree = scripts("", "");
-    tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'tool list'\ncommand = 'tool {name}'");
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'list'\nlist = 'tool list'\ncommand = 'tool {name}'",
+    );
     if sandboxed(&tree).is_none() {
         return;
     }
     let path = format!("{}:/usr/bin:/bin", user.path("bin").display());
-    let ran = Ran(user.command(&tree, &["--sandbox"]).env("PATH", path).output().unwrap());
+    let ran = Ran(user
+        .command(&tree, &["--sandbox"])
+        .env("PATH", path)
+        .output()
+        .unwrap());
     says(&ran, 0, &["1 passed"]);
-    assert_eq!(ran.stderr(), format!("runner: from outside the tree, tests get {tool}\n"));
+    assert_eq!(
+        ran.stderr(),
+        format!("runner: from outside the tree, tests get {tool}\n")
+    );
 }
 
 #[test]
 fn links_that_people_use_work_without_a_question() {
     let user = User::new();
     let tree = Fixture::with(&[("a", "exit 0")]);
-    fs::rename(tree.path("test/mjsunit/a.js"), tree.path("test/mjsunit/a.txt")).unwrap();
-    symlink(tree.path("test/mjsunit/a.txt"), tree.path("test/mjsunit/a.js")).unwrap();
-    says(&user.run(&tree, &["--cat", "--no-variants", "--untrusted-tree"]), 0, &["exit 0"]);
+    fs::rename(
+        tree.path("test/mjsunit/a.js"),
+        tree.path("test/mjsunit/a.txt"),
+    )
+    .unwrap();
+    symlink(
+        tree.path("test/mjsunit/a.txt"),
+        tree.path("test/mjsunit/a.js"),
+    )
+    .unwrap();
+    says(
+        &user.run(&tree, &["--cat", "--no-variants", "--untrusted-tree"]),
+        0,
+        &["exit 0"],
+    );
 
     fs::rename(tree.path("out"), user.path("disk")).unwrap();
     symlink(user.path("disk"), tree.path("out")).unwrap();
     let engine = user.path("disk/d8").display().to_string();
-    says(&user.run_on_worker(&tree, &["--no-variants"]), 0, &["1 passed", &engine]);
+    says(
+        &user.run_on_worker(&tree, &["--no-variants"]),
+        0,
+        &["1 passed", &engine],
+    );
     says(&user.run(&tree, &["--untrusted-tree"]), 5, &["--inputs"]);
-    says(&user.run(&tree, &["--untrusted-tree", "--no-variants", "--outdir=out"]), 0, &["1 passed"]);
+    says(
+        &user.run(
+            &tree,
+            &["--untrusted-tree", "--no-variants", "--outdir=out"],
+        ),
+        0,
+        &["1 passed"],
+    );
 }
 
 #[test]
 fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
     let user = User::new();
-    for file in ["runner.toml", "test/s/suite.toml", "test/s/s.status", "test/s/a.sh"] {
+    for file in [
+        "runner.toml",
+        "test/s/suite.toml",
+        "test/s/s.status",
+        "test/s/a.sh",
+    ] {
         let tree = scripts("", "");
         let _ = fs::remove_file(tree.path(file));
         symlink(user.path(".ssh/key"), tree.path(file)).unwrap();
         for mode in ["--untrusted-tree", "--sandbox"] {
             let all = user.run(&tree, &["--cat", mode]).all();
-            assert!(all.contains("--inputs") && !all.contains(CANARY), "{file}: {all}");
+            assert!(
+                all.contains("--inputs") && !all.contains(CANARY),
+                "{file}: {all}"
+            );
         }
     }
 }
@@ -201,20 +296,40 @@ fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
 fn commands_that_list_tests_run_in_the_sandbox_or_not_at_all() {
     let user = User::new();
     let tree = scripts("", "");
-    tree.file("list.sh", format!("touch listed; cat {}; echo one", user.path(".ssh/key").display()));
-    tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'");
-    says(&user.run(&tree, &["peers", "--untrusted-tree"]), 5, &["--untrusted-tree refuses"]);
+    tree.file(
+        "list.sh",
+        format!(
+            "touch listed; cat {}; echo one",
+            user.path(".ssh/key").display()
+        ),
+    );
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'",
+    );
+    says(
+        &user.run(&tree, &["peers", "--untrusted-tree"]),
+        5,
+        &["--untrusted-tree refuses"],
+    );
     assert!(!tree.path("listed").exists());
     if sandboxed(&tree).is_some() {
         says(&user.run(&tree, &["--list", "--sandbox"]), 0, &["s/one"]);
-        says(&user.run(&tree, &["--sandbox", "--untrusted-tree"]), 0, &["1 passed"]);
+        says(
+            &user.run(&tree, &["--sandbox", "--untrusted-tree"]),
+            0,
+            &["1 passed"],
+        );
     }
 }
 
 #[test]
 fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
     let user = User::new();
-    let tree = scripts("", r#"[ "$TZ $ASKED $TOKEN" = "UTC yes " ] && ! (echo >>runner.toml)"#);
+    let tree = scripts(
+        "",
+        r#"[ "$TZ $ASKED $TOKEN" = "UTC yes " ] && ! (echo >>runner.toml)"#,
+    );
     if sandboxed(&tree).is_none() {
         return;
     }
@@ -236,7 +351,13 @@ fn git_runs_no_command_of_a_repository() {
     let tree = scripts("", "");
     let git = |dir: &str, words: &str| {
         let script = format!("cd {dir} && git -c user.name=a -c user.email=a@b {words}");
-        Command::new("sh").args(["-c", &script]).current_dir(tree.root()).output().unwrap().status.success()
+        Command::new("sh")
+            .args(["-c", &script])
+            .current_dir(tree.root())
+            .output()
+            .unwrap()
+            .status
+            .success()
     };
     if !git(".", "init") {
         return flotilla_messages::for_tests::skipped("git");
@@ -260,8 +381,15 @@ fn git_runs_no_command_of_a_repository() {
     }
     tree.file("test/s/a.sh", "true");
     let in_sandbox = sandboxed(&tree).map(|_| "--sandbox");
-    for mode in ["--no-history", "--untrusted-tree"].into_iter().chain(in_sandbox) {
-        says(&user.run(&tree, &["--list", "-E", "changed(HEAD)", mode]), 0, &["s/a"]);
+    for mode in ["--no-history", "--untrusted-tree"]
+        .into_iter()
+        .chain(in_sandbox)
+    {
+        says(
+            &user.run(&tree, &["--list", "-E", "changed(HEAD)", mode]),
+            0,
+            &["s/a"],
+        );
         assert!(!user.path("owned").exists(), "{mode}");
     }
 }
@@ -274,7 +402,10 @@ fn update_writes_neither_outside_nor_where_commands_are_configured() {
         let tree = scripts(&format!("[judge]\nexpected = '{expected}'"), "echo new");
         user.run(&tree, &["--update"]);
         assert_eq!(fs::read_to_string(&key).unwrap(), CANARY);
-        assert!(!tree.path(".git").exists() && !tree.path("runner.toml").exists(), "{expected}");
+        assert!(
+            !tree.path(".git").exists() && !tree.path("runner.toml").exists(),
+            "{expected}"
+        );
     }
 }
 
@@ -284,11 +415,25 @@ fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
     let tree = scripts("", "");
     let key = user.path(".ssh/key");
     let owned = user.path("owned");
-    let second_time = format!("test -e {} || exit 1; touch {}", key.display(), owned.display());
-    tree.file("list.sh", format!("if [ -e listed ]; then {second_time}; fi; touch listed; echo one"));
-    tree.file("test/s/suite.toml", "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'");
+    let second_time = format!(
+        "test -e {} || exit 1; touch {}",
+        key.display(),
+        owned.display()
+    );
+    tree.file(
+        "list.sh",
+        format!("if [ -e listed ]; then {second_time}; fi; touch listed; echo one"),
+    );
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'",
+    );
     tree.file("runner.toml", "sandbox = true");
-    says(&user.run(&tree, &["--list", "--untrusted-tree"]), 5, &["--untrusted-tree refuses"]);
+    says(
+        &user.run(&tree, &["--list", "--untrusted-tree"]),
+        5,
+        &["--untrusted-tree refuses"],
+    );
     fs::remove_file(tree.path("runner.toml")).unwrap();
     if sandboxed(&tree).is_some() {
         says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
@@ -301,7 +446,10 @@ fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
 fn a_test_cannot_move_the_history_out_of_the_tree() {
     let user = User::new();
     fs::create_dir_all(user.path("build/.flotilla")).unwrap();
-    let tree = Fixture::with(&[("a", &format!("mv out old; ln -s {} out", user.path("build").display()))]);
+    let tree = Fixture::with(&[(
+        "a",
+        &format!("mv out old; ln -s {} out", user.path("build").display()),
+    )]);
     user.run(&tree, &["--untrusted-tree", "--no-variants"]);
     assert!(tree.path("out").is_symlink());
     assert_eq!(below(&user.path("build")).len(), 1);
@@ -311,9 +459,20 @@ fn a_test_cannot_move_the_history_out_of_the_tree() {
 fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
     let user = User::new();
     let tree = scripts("", "");
-    tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.sh'\ncommand = '/proc/self/cwd/sh {file}'");
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ncommand = '/proc/self/cwd/sh {file}'",
+    );
     symlink("/bin/sh", tree.path("sh")).unwrap();
-    symlink(user.file("token.so.txt", CANARY, 0o600), tree.path("token.so")).unwrap();
-    says(&user.run_on_worker(&tree, &["--untrusted-tree"]), 2, &["--inputs"]);
+    symlink(
+        user.file("token.so.txt", CANARY, 0o600),
+        tree.path("token.so"),
+    )
+    .unwrap();
+    says(
+        &user.run_on_worker(&tree, &["--untrusted-tree"]),
+        2,
+        &["--inputs"],
+    );
     assert!(!user.has_sent_canary());
 }

@@ -31,7 +31,10 @@ impl Bridge {
         }
         let number = BRIDGES.fetch_add(1, Ordering::Relaxed);
         let name = format!("flotilla{}-{number}", std::process::id());
-        let mut bridge = Self { name, hosts: Vec::new() };
+        let mut bridge = Self {
+            name,
+            hosts: Vec::new(),
+        };
         match bridge.lay(hosts) {
             Ok(()) => Some(bridge),
             Err(reason) => {
@@ -50,9 +53,13 @@ impl Bridge {
             let host = self.host(name);
             ip(&format!("netns add {host}"))?;
             self.hosts.push((*name).to_owned());
-            ip(&format!("-n {hub} link add port{number} type veth peer name eth0 netns {host}"))?;
+            ip(&format!(
+                "-n {hub} link add port{number} type veth peer name eth0 netns {host}"
+            ))?;
             ip(&format!("-n {hub} link set port{number} master br0 up"))?;
-            ip(&format!("-n {host} address add 10.78.0.{number}/24 broadcast + dev eth0"))?;
+            ip(&format!(
+                "-n {host} address add 10.78.0.{number}/24 broadcast + dev eth0"
+            ))?;
             ip(&format!("-n {host} link set lo up"))?;
             ip(&format!("-n {host} link set eth0 up"))?;
         }
@@ -83,7 +90,12 @@ impl Bridge {
     /// Plugs a host's cable in, or unplugs it.
     pub fn plug(&self, name: &str, plugged: bool) {
         let state = if plugged { "up" } else { "down" };
-        ip(&format!("-n {} link set port{} {state}", self.hub(), self.number(name))).unwrap();
+        ip(&format!(
+            "-n {} link set port{} {state}",
+            self.hub(),
+            self.number(name)
+        ))
+        .unwrap();
     }
 }
 
@@ -110,15 +122,24 @@ pub fn ip(arguments: &str) -> Result<(), String> {
 pub fn tool(program: &str, arguments: &str) -> Result<(), String> {
     let mut command = Command::new(program);
     command.args(arguments.split(' ')).stdin(Stdio::null());
-    let output = command.output().map_err(|error| format!("{program}: {error}"))?;
+    let output = command
+        .output()
+        .map_err(|error| format!("{program}: {error}"))?;
     let said = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("{program} {arguments}: {said}")) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(format!("{program} {arguments}: {said}"))
+    }
 }
 
 /// Returns the same command, wrapped to run inside a namespace.
 pub fn inside(namespace: &str, command: &Command) -> Command {
     let mut inside = Command::new("ip");
-    inside.args(["netns", "exec", namespace]).arg(command.get_program()).args(command.get_args());
+    inside
+        .args(["netns", "exec", namespace])
+        .arg(command.get_program())
+        .args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => inside.env(name, value),
@@ -146,7 +167,12 @@ impl Host {
     /// Places this machine at the end of this cable.
     pub fn with(bridge: &Bridge, name: &str, machine: Machine) -> Self {
         let address = format!("10.78.0.{}", bridge.number(name));
-        Self { machine, name: name.to_owned(), namespace: bridge.host(name), address }
+        Self {
+            machine,
+            name: name.to_owned(),
+            namespace: bridge.host(name),
+            address,
+        }
     }
 
     /// Returns the command `peerd` with these arguments.
@@ -190,8 +216,13 @@ impl Host {
     pub fn sees(&self, other: &Self) -> Value {
         let name = other.machine.name();
         let lines = self.done(&["peers", "--json"]);
-        let peers = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-        peers.into_iter().find(|peer| peer["fingerprint"] == name.as_str()).unwrap_or_default()
+        let peers = lines
+            .lines()
+            .map(|line| serde_json::from_str::<Value>(line).unwrap());
+        peers
+            .into_iter()
+            .find(|peer| peer["fingerprint"] == name.as_str())
+            .unwrap_or_default()
     }
 
     /// Waits until `holds` is true for the other machine's entry, and prints how long that took.

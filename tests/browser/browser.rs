@@ -34,12 +34,15 @@ pub struct Browser {
 impl Browser {
     /// Starts `FLOTILLA_CHROMIUM`, or else `chromium`. If there is none, the test is skipped.
     pub fn start() -> Option<Self> {
-        let Ok(program) = which::which(std::env::var_os("FLOTILLA_CHROMIUM").unwrap_or("chromium".into()))
+        let Ok(program) =
+            which::which(std::env::var_os("FLOTILLA_CHROMIUM").unwrap_or("chromium".into()))
         else {
             skipped("chromium");
             return None;
         };
-        let mut browser = Self { tools: DevTools::start(&program) };
+        let mut browser = Self {
+            tools: DevTools::start(&program),
+        };
         for domain in ["Page", "Runtime", "Log", "Network"] {
             browser.tools.call(&format!("{domain}.enable"), json!({}));
         }
@@ -66,18 +69,24 @@ impl Browser {
 
     /// Returns the value of an expression, or of the promise that it yields. Works with JavaScript turned off, too.
     pub fn eval(&mut self, expression: &str) -> Value {
-        self.try_eval(expression).unwrap_or_else(|error| panic!("{expression}: {error:#}"))
+        self.try_eval(expression)
+            .unwrap_or_else(|error| panic!("{expression}: {error:#}"))
     }
 
     fn try_eval(&mut self, expression: &str) -> Result<Value, Value> {
         let params = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
         let mut answer = self.tools.try_call("Runtime.evaluate", params)?;
-        answer.get("exceptionDetails").cloned().map_or_else(|| Ok(answer["result"]["value"].take()), Err)
+        answer
+            .get("exceptionDetails")
+            .cloned()
+            .map_or_else(|| Ok(answer["result"]["value"].take()), Err)
     }
 
     /// Waits until an expression is truthy. Until then it may throw, and the page may be replaced.
     pub fn wait_for(&mut self, condition: &str) {
-        until(condition, || self.try_eval(&format!("Boolean({condition})")) == Ok(Value::Bool(true)));
+        until(condition, || {
+            self.try_eval(&format!("Boolean({condition})")) == Ok(Value::Bool(true))
+        });
     }
 
     /// Waits for an element and returns an expression for it.
@@ -90,7 +99,10 @@ impl Browser {
     /// Waits for an element and returns its text as it is shown.
     pub fn text(&mut self, selector: &str) -> String {
         let element = self.element(selector);
-        self.eval(&format!("{element}.innerText")).as_str().unwrap().to_owned()
+        self.eval(&format!("{element}.innerText"))
+            .as_str()
+            .unwrap()
+            .to_owned()
     }
 
     /// Waits for an element, scrolls to it and clicks its middle with the mouse.
@@ -102,7 +114,8 @@ impl Browser {
                 [box.x + box.width / 2, box.y + box.height / 2] }}"
         ));
         for kind in ["mousePressed", "mouseReleased"] {
-            let event = json!({"type": kind, "x": at[0], "y": at[1], "button": "left", "clickCount": 1});
+            let event =
+                json!({"type": kind, "x": at[0], "y": at[1], "button": "left", "clickCount": 1});
             self.tools.call("Input.dispatchMouseEvent", event);
         }
     }
@@ -115,7 +128,8 @@ impl Browser {
             None => (0, key),
         };
         for kind in ["keyDown", "keyUp"] {
-            let event = json!({"type": kind, "key": key, "text": text, "windowsVirtualKeyCode": code});
+            let event =
+                json!({"type": kind, "key": key, "text": text, "windowsVirtualKeyCode": code});
             self.tools.call("Input.dispatchKeyEvent", event);
         }
     }
@@ -127,33 +141,48 @@ impl Browser {
 
     /// Sets the size of the window's content, in pixels.
     pub fn viewport(&mut self, width: u32, height: u32) {
-        let metrics = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
-        self.tools.call("Emulation.setDeviceMetricsOverride", metrics);
+        let metrics =
+            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.tools
+            .call("Emulation.setDeviceMetricsOverride", metrics);
     }
 
     /// Sets whether the user prefers the dark scheme.
     pub fn dark(&mut self, dark: bool) {
-        let scheme = json!({"name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" }});
-        self.tools.call("Emulation.setEmulatedMedia", json!({"features": [scheme]}));
+        let scheme =
+            json!({"name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" }});
+        self.tools
+            .call("Emulation.setEmulatedMedia", json!({"features": [scheme]}));
     }
 
     /// Sets whether the scripts of pages run.
     pub fn javascript(&mut self, on: bool) {
-        self.tools.call("Emulation.setScriptExecutionDisabled", json!({"value": !on}));
+        self.tools.call(
+            "Emulation.setScriptExecutionDisabled",
+            json!({"value": !on}),
+        );
     }
 
     /// Returns true if the page is wider than the window.
     pub fn scrolls_sideways(&mut self) -> bool {
-        self.eval("document.documentElement.scrollWidth > document.documentElement.clientWidth") == true
+        self.eval("document.documentElement.scrollWidth > document.documentElement.clientWidth")
+            == true
     }
 
     /// Saves a picture of the whole page as `target/tmp/screenshots/NAME.png`, and returns that path.
     pub fn screenshot(&mut self, name: &str) -> PathBuf {
-        let picture = self.tools.call("Page.captureScreenshot", json!({"captureBeyondViewport": true}));
+        let picture = self.tools.call(
+            "Page.captureScreenshot",
+            json!({"captureBeyondViewport": true}),
+        );
         let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("screenshots");
         fs::create_dir_all(&dir).unwrap();
         let path = dir.join(format!("{name}.png"));
-        fs::write(&path, Base64::decode_vec(picture["data"].as_str().unwrap()).unwrap()).unwrap();
+        fs::write(
+            &path,
+            Base64::decode_vec(picture["data"].as_str().unwrap()).unwrap(),
+        )
+        .unwrap();
         path
     }
 
@@ -161,17 +190,31 @@ impl Browser {
     pub fn errors(&mut self) -> Vec<String> {
         self.read_events();
         let thrown = self.tools.events("Runtime.exceptionThrown");
-        let printed = self.tools.events("Runtime.consoleAPICalled").filter(|call| call["type"] == "error");
-        let logged = self.tools.events("Log.entryAdded").filter(|log| log["entry"]["level"] == "error");
-        thrown.chain(printed).chain(logged).map(Value::to_string).collect()
+        let printed = self
+            .tools
+            .events("Runtime.consoleAPICalled")
+            .filter(|call| call["type"] == "error");
+        let logged = self
+            .tools
+            .events("Log.entryAdded")
+            .filter(|log| log["entry"]["level"] == "error");
+        thrown
+            .chain(printed)
+            .chain(logged)
+            .map(Value::to_string)
+            .collect()
     }
 
     /// Returns the addresses that were requested so far, without `data:` ones.
     pub fn requests(&mut self) -> Vec<String> {
         self.read_events();
-        let urls =
-            self.tools.events("Network.requestWillBeSent").filter_map(|sent| sent["request"]["url"].as_str());
-        urls.filter(|url| !url.starts_with("data:")).map(str::to_owned).collect()
+        let urls = self
+            .tools
+            .events("Network.requestWillBeSent")
+            .filter_map(|sent| sent["request"]["url"].as_str());
+        urls.filter(|url| !url.starts_with("data:"))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// The page answers a call after the events that it has sent before.

@@ -64,17 +64,27 @@ impl DevTools {
                 .map_while(|text| serde_json::from_slice(&text.ok()?).ok())
                 .try_for_each(|one| sender.send(one))
         });
-        let mut tools = Self { chromium, messages, calls: 0, session: None, events: Vec::new(), profile };
+        let mut tools = Self {
+            chromium,
+            messages,
+            calls: 0,
+            session: None,
+            events: Vec::new(),
+            profile,
+        };
         let tab = tools.call("Target.createTarget", json!({"url": "about:blank"}));
-        let attached =
-            tools.call("Target.attachToTarget", json!({"targetId": tab["targetId"], "flatten": true}));
+        let attached = tools.call(
+            "Target.attachToTarget",
+            json!({"targetId": tab["targetId"], "flatten": true}),
+        );
         tools.session = Some(attached["sessionId"].clone());
         tools
     }
 
     /// Calls a method and returns its result.
     pub fn call(&mut self, method: &str, params: Value) -> Value {
-        self.try_call(method, params).unwrap_or_else(|error| panic!("{method}: {error}"))
+        self.try_call(method, params)
+            .unwrap_or_else(|error| panic!("{method}: {error}"))
     }
 
     /// Calls a method and returns its result or its error.
@@ -84,11 +94,19 @@ impl DevTools {
         if let Some(session) = &self.session {
             call["sessionId"] = session.clone();
         }
-        self.chromium.stdin.as_ref().unwrap().write_all(format!("{call}\0").as_bytes()).unwrap();
+        self.chromium
+            .stdin
+            .as_ref()
+            .unwrap()
+            .write_all(format!("{call}\0").as_bytes())
+            .unwrap();
         loop {
             let mut message = self.receive(method);
             if message["id"] == self.calls {
-                return message.get("error").cloned().map_or_else(|| Ok(message["result"].take()), Err);
+                return message
+                    .get("error")
+                    .cloned()
+                    .map_or_else(|| Ok(message["result"].take()), Err);
             }
             self.events.push(message);
         }
@@ -96,7 +114,10 @@ impl DevTools {
 
     /// Returns the parameters of the events of this name that came before the last answer.
     pub fn events(&self, name: &str) -> impl Iterator<Item = &Value> {
-        self.events.iter().filter(move |event| event["method"] == name).map(|event| &event["params"])
+        self.events
+            .iter()
+            .filter(move |event| event["method"] == name)
+            .map(|event| &event["params"])
     }
 
     /// Waits until there have been more than `count` events of this name.
@@ -108,10 +129,12 @@ impl DevTools {
     }
 
     fn receive(&self, awaited: &str) -> Value {
-        self.messages.recv_timeout(PATIENCE).unwrap_or_else(|error| {
-            let log = fs::read_to_string(self.profile.path().join("log")).unwrap_or_default();
-            panic!("{awaited}: {error}; Chromium printed:\n{log}")
-        })
+        self.messages
+            .recv_timeout(PATIENCE)
+            .unwrap_or_else(|error| {
+                let log = fs::read_to_string(self.profile.path().join("log")).unwrap_or_default();
+                panic!("{awaited}: {error}; Chromium printed:\n{log}")
+            })
     }
 }
 

@@ -16,7 +16,10 @@ pub const TESTCASE: &str = "tools/testrunner/objects/testcase.py";
 
 /// Creates the tree. Its test `refused` has a flag that only a loop in `variants.py` forbids, and fails as d8 would.
 pub fn tree() -> Fixture {
-    let tree = Fixture::of_version((15, 6), &[("plain", ""), ("refused", "# // Flags: --never\nexit 1")]);
+    let tree = Fixture::of_version(
+        (15, 6),
+        &[("plain", ""), ("refused", "# // Flags: --never\nexit 1")],
+    );
     tree.copy("tests/checkout/v8_runner", "tools");
     tree.file("test/cctest/cctest.status", "[]");
     tree
@@ -33,7 +36,10 @@ pub fn with_python() -> Option<Fixture> {
 
 /// Adds lines to a file of the tree.
 pub fn append(tree: &Fixture, file: &str, code: &str) {
-    tree.file(file, fs::read_to_string(tree.path(file)).unwrap_or_default() + code + "\n");
+    tree.file(
+        file,
+        fs::read_to_string(tree.path(file)).unwrap_or_default() + code + "\n",
+    );
 }
 
 /// Replaces a text that a file of the tree has.
@@ -46,7 +52,10 @@ pub fn replace(tree: &Fixture, file: &str, from: &str, to: &str) {
 /// Returns a value for PATH in which `python3` is this shell script. The script gets the usual PATH.
 pub fn path_with_python(tree: &Fixture, script: &str) -> String {
     let usual = std::env::var("PATH").unwrap();
-    tree.file("fake/python3", format!("#!/bin/sh\nPATH='{usual}'\n{script}\n"));
+    tree.file(
+        "fake/python3",
+        format!("#!/bin/sh\nPATH='{usual}'\n{script}\n"),
+    );
     fs::set_permissions(tree.path("fake/python3"), fs::Permissions::from_mode(0o755)).unwrap();
     format!("{}:{usual}", tree.path("fake").display())
 }

@@ -47,7 +47,9 @@ async fn three(friends: bool) -> Cluster {
 async fn connect(cluster: &Cluster, to: usize) -> Client {
     let address = cluster.daemon(to).addresses().work;
     let identity = cluster.peers[CLIENT].identity();
-    Client::connect(identity, cluster.peers[to].fingerprint, address).await.unwrap()
+    Client::connect(identity, cluster.peers[to].fingerprint, address)
+        .await
+        .unwrap()
 }
 
 /// Creates a file of the size of an engine, and a script that checks its size.
@@ -94,7 +96,11 @@ async fn told_of(
                 told = true;
                 wanted.retain(|digest| digest != large);
                 let ticket = Ticket::issue(client.identity.signing_key(), &job, client.peer);
-                client.say(WorkMessage::Elsewhere { blobs: vec![*large], holder: key, ticket });
+                client.say(WorkMessage::Elsewhere {
+                    blobs: vec![*large],
+                    holder: key,
+                    ticket,
+                });
             }
         }
         for pack in Packs::new(tree, wanted).unwrap() {
@@ -104,7 +110,10 @@ async fn told_of(
     assert!(told);
     client.say(WorkMessage::Assign(vec![lease(1, "look")]));
     let endings = client.endings(1).await;
-    assert!(format!("{endings:?}").contains("outcome: Pass"), "{endings:?}");
+    assert!(
+        format!("{endings:?}").contains("outcome: Pass"),
+        "{endings:?}"
+    );
     client.done().await;
     came
 }
@@ -112,7 +121,12 @@ async fn told_of(
 /// Returns the path of the blob in the holder's store.
 fn blob(cluster: &Cluster, digest: &Digest) -> PathBuf {
     let text = digest.to_string();
-    cluster.peers[HOLDER].home().path().join("blobs").join(&text[..2]).join(&text[2..])
+    cluster.peers[HOLDER]
+        .home()
+        .path()
+        .join("blobs")
+        .join(&text[..2])
+        .join(&text[2..])
 }
 
 /// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's workspace.
@@ -124,10 +138,23 @@ async fn forget(cluster: &Cluster, digest: &Digest) {
         assert!(polls.next().await, "the job is not cleaned up");
     }
     let text = digest.to_string();
-    let path = cluster.peers[PEER].home().path().join("blobs").join(&text[..2]).join(&text[2..]);
+    let path = cluster.peers[PEER]
+        .home()
+        .path()
+        .join("blobs")
+        .join(&text[..2])
+        .join(&text[2..]);
     fs::remove_file(path).unwrap();
     let client = cluster.peers[CLIENT].fingerprint.to_string();
-    fs::remove_dir_all(cluster.peers[PEER].home().path().join("work").join(client).join("root")).unwrap();
+    fs::remove_dir_all(
+        cluster.peers[PEER]
+            .home()
+            .path()
+            .join("work")
+            .join(client)
+            .join("root"),
+    )
+    .unwrap();
 }
 
 #[actix_rt::test]
@@ -147,7 +174,10 @@ async fn a_blob_comes_from_a_peer_as_long_as_the_job_there_lasts() {
     assert_eq!(next.wanted, 0);
     // The ticket is for a job that is over.
     forget(&cluster, &shipped.2).await;
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
+    assert_eq!(
+        told_of(&cluster, &shipped, key, job).await,
+        Came::FromClient
+    );
     cluster.end().await;
 }
 
@@ -160,7 +190,10 @@ async fn what_cannot_be_fetched_comes_from_the_client() {
     // The holder does not have the blob; there is no link to the other key.
     for holder in [HOLDER, CLIENT] {
         let key = cluster.peers[holder].fingerprint;
-        assert_eq!(told_of(&cluster, &shipped, key, working.exporter).await, Came::FromClient);
+        assert_eq!(
+            told_of(&cluster, &shipped, key, working.exporter).await,
+            Came::FromClient
+        );
         forget(&cluster, &shipped.2).await;
     }
     cluster.end().await;
@@ -178,11 +211,17 @@ async fn a_holder_that_sends_something_else_is_found_out() {
     let path = blob(&cluster, &shipped.2);
     fs::remove_file(&path).unwrap();
     fs::write(&path, vec![7; 3_000_000]).unwrap();
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
+    assert_eq!(
+        told_of(&cluster, &shipped, key, job).await,
+        Came::FromClient
+    );
     // The holder's file ends in the middle of the blob.
     forget(&cluster, &shipped.2).await;
     fs::write(&path, &noise(3_000_000)[..1_500_000]).unwrap();
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
+    assert_eq!(
+        told_of(&cluster, &shipped, key, job).await,
+        Came::FromClient
+    );
     cluster.end().await;
 }
 
@@ -195,7 +234,10 @@ async fn strangers_get_no_blob() {
     let job = working.exporter;
     working.ready(&shipped.0).await;
     // Neither trusts the other.
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
+    assert_eq!(
+        told_of(&cluster, &shipped, key, job).await,
+        Came::FromClient
+    );
     forget(&cluster, &shipped.2).await;
     // The peer trusts the holder, which does not trust it.
     cluster.approve(PEER, HOLDER).await;
@@ -203,7 +245,10 @@ async fn strangers_get_no_blob() {
     while cluster.view(PEER, HOLDER).await.is_none() {
         assert!(polls.next().await, "they do not meet");
     }
-    assert_eq!(told_of(&cluster, &shipped, key, job).await, Came::FromClient);
+    assert_eq!(
+        told_of(&cluster, &shipped, key, job).await,
+        Came::FromClient
+    );
     cluster.end().await;
 }
 
@@ -213,13 +258,20 @@ async fn a_client_is_not_asked_for_blobs() {
     let shipped = files();
     let mut working = connect(&cluster, HOLDER).await;
     working.ready(&shipped.0).await;
-    working.say(WorkMessage::Fetch { blobs: vec![shipped.2], ticket: Ticket::default() });
+    working.say(WorkMessage::Fetch {
+        blobs: vec![shipped.2],
+        ticket: Ticket::default(),
+    });
     assert!(working.refusal().await.contains("only with a ticket"));
     let mut early = connect(&cluster, PEER).await;
     early.turn().await;
     let holder = working.peer;
     let ticket = Ticket::default();
-    early.say(WorkMessage::Elsewhere { blobs: vec![shipped.2], holder, ticket });
+    early.say(WorkMessage::Elsewhere {
+        blobs: vec![shipped.2],
+        holder,
+        ticket,
+    });
     assert!(early.refusal().await.contains("not requested"));
     cluster.end().await;
 }
@@ -230,7 +282,10 @@ async fn a_peer_with_an_empty_store_requests_large_files_before_the_small_ones_h
     let (files, tree, large) = files();
     let mut client = connect(&cluster, PEER).await;
     client.turn().await;
-    client.say_packet(&WorkPacket { offers_all: true, ..client.packet(&files, tree.root) });
+    client.say_packet(&WorkPacket {
+        offers_all: true,
+        ..client.packet(&files, tree.root)
+    });
     assert_eq!(client.message().await, WorkMessage::WantAll);
     let send = |client: &Client, blobs| {
         let mut packs = Packs::new(&tree, blobs).unwrap();
@@ -239,14 +294,19 @@ async fn a_peer_with_an_empty_store_requests_large_files_before_the_small_ones_h
     };
     let mut directories = tree.all_small();
     let small = directories.pop().unwrap();
-    directories.into_iter().for_each(|level| send(&client, level));
+    directories
+        .into_iter()
+        .for_each(|level| send(&client, level));
     assert_eq!(client.message().await, WorkMessage::Want(vec![large]));
     send(&client, vec![large]);
     send(&client, small);
     assert!(matches!(client.message().await, WorkMessage::Ready { .. }));
     client.say(WorkMessage::Assign(vec![lease(1, "look")]));
     let endings = client.endings(1).await;
-    assert!(format!("{endings:?}").contains("outcome: Pass"), "{endings:?}");
+    assert!(
+        format!("{endings:?}").contains("outcome: Pass"),
+        "{endings:?}"
+    );
     client.done().await;
 }
 
@@ -260,8 +320,23 @@ async fn other_bytes_without_a_digest_are_not_taken_for_a_blob() {
     assert_eq!(client.message().await, WorkMessage::Want(vec![tree.root]));
     let mut packer = Packer::new().unwrap();
     packer.omit_digests();
-    packer.add(PackPart { digest: tree.root, total: 5, offset: 0, bytes: b"other" }).unwrap();
+    packer
+        .add(PackPart {
+            digest: tree.root,
+            total: 5,
+            offset: 0,
+            bytes: b"other",
+        })
+        .unwrap();
     client.say(WorkMessage::Pack(packer.finish().unwrap()));
-    let WorkMessage::Refused { reason } = client.message().await else { panic!("not refused") };
-    assert!(reason.contains(&format!("{}, which was not requested", Digest::of(b"other"))), "{reason}");
+    let WorkMessage::Refused { reason } = client.message().await else {
+        panic!("not refused")
+    };
+    assert!(
+        reason.contains(&format!(
+            "{}, which was not requested",
+            Digest::of(b"other")
+        )),
+        "{reason}"
+    );
 }

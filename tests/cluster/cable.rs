@@ -40,7 +40,9 @@ struct Inside {
 
 impl Inside {
     fn state(&mut self, one: usize, other: usize) -> &watch::Sender<Cable> {
-        self.states.entry((one.min(other), one.max(other))).or_default()
+        self.states
+            .entry((one.min(other), one.max(other)))
+            .or_default()
     }
 }
 
@@ -51,13 +53,18 @@ impl Cables {
     }
 
     pub fn set(&self, one: usize, other: usize, cable: Cable) {
-        self.inside.borrow_mut().state(one, other).send_replace(cable);
+        self.inside
+            .borrow_mut()
+            .state(one, other)
+            .send_replace(cable);
     }
 
     /// Returns the address that a dial from this peer to an address goes to.
     pub fn lead(&self, from: usize, address: SocketAddr) -> SocketAddr {
         let mut inside = self.inside.borrow_mut();
-        let Some(to) = inside.ports.get(&address.port()).copied() else { return address };
+        let Some(to) = inside.ports.get(&address.port()).copied() else {
+            return address;
+        };
         if let Some(proxy) = inside.proxies.get(&(from, address.port())) {
             return *proxy;
         }
@@ -66,14 +73,20 @@ impl Cables {
         let proxy = listener.local_addr().unwrap();
         let state = inside.state(from, to).clone();
         inside.proxies.insert((from, address.port()), proxy);
-        actix_rt::spawn(serve(TcpListener::from_std(listener).unwrap(), address, state));
+        actix_rt::spawn(serve(
+            TcpListener::from_std(listener).unwrap(),
+            address,
+            state,
+        ));
         proxy
     }
 }
 
 async fn serve(listener: TcpListener, to: SocketAddr, state: watch::Sender<Cable>) {
     loop {
-        let Ok((near, _)) = listener.accept().await else { return };
+        let Ok((near, _)) = listener.accept().await else {
+            return;
+        };
         let now = *state.borrow();
         if now == Cable::RefusesOne {
             state.send_replace(Cable::Whole);
@@ -83,7 +96,9 @@ async fn serve(listener: TcpListener, to: SocketAddr, state: watch::Sender<Cable
         }
         let state = state.subscribe();
         actix_rt::spawn(async move {
-            let Ok(far) = TcpStream::connect(to).await else { return };
+            let Ok(far) = TcpStream::connect(to).await else {
+                return;
+            };
             let (near_in, near_out) = near.into_split();
             let (far_in, far_out) = far.into_split();
             // Whichever direction ends first ends the other one, as with a real cable.

@@ -64,7 +64,11 @@ async fn a_cable_that_stays_silent_is_lost_and_comes_back() {
     let cluster = two_friends().await;
     cluster.cable(0, 1, Cable::Silent);
     for (who, whom) in [(0, 1), (1, 0)] {
-        cluster.until("lost", who, whom, |view| !matches!(view.link, LinkView::Up { .. })).await;
+        cluster
+            .until("lost", who, whom, |view| {
+                !matches!(view.link, LinkView::Up { .. })
+            })
+            .await;
     }
     cluster.cable(0, 1, Cable::Whole);
     cluster.until_friends(0, 1).await;
@@ -78,7 +82,9 @@ async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots(
     cluster.down(1).await;
     let gone = cluster.until_obstacle(0, 1, "left the network").await;
     assert!(!gone.present);
-    let LinkView::Down { reason, .. } = &gone.link else { panic!("{gone:#?}") };
+    let LinkView::Down { reason, .. } = &gone.link else {
+        panic!("{gone:#?}")
+    };
     assert!(reason.contains("the test says so"), "{reason}");
     cluster.peers[1].settings.jobs = 7;
     cluster.up(1).await;
@@ -100,17 +106,25 @@ async fn a_vanished_peer_is_unusable_immediately_and_an_impostor_at_its_address_
     cluster.down(1).await;
     let elsewhere = cluster.up_elsewhere(1).await;
     let usable_there = cluster.until_usable(0, 1).await;
-    assert_eq!(usable_there.address, Some(elsewhere.addresses.work.to_string()));
+    assert_eq!(
+        usable_there.address,
+        Some(elsewhere.addresses.work.to_string())
+    );
     let status = elsewhere.addresses.status;
     elsewhere.kill();
     // There was no Goodbye: the peer counts as present until its announcements are missed, but it is not usable.
-    let cut = cluster.until("not usable", 0, 1, |view| !usable(view)).await;
+    let cut = cluster
+        .until("not usable", 0, 1, |view| !usable(view))
+        .await;
     assert!(cut.present && !linked(&cut), "{cut:#?}");
     cluster.peers[2].settings.status = status;
     cluster.up(2).await;
     let other = format!("key {} answered", cluster.peers[2].fingerprint);
     cluster.until_obstacle(0, 1, &other).await;
-    assert!(!usable(&cluster.view(0, 2).await.unwrap()), "the address lends no trust");
+    assert!(
+        !usable(&cluster.view(0, 2).await.unwrap()),
+        "the address lends no trust"
+    );
     // The real peer starts again, at another address.
     cluster.up(1).await;
     cluster.until_friends(0, 1).await;

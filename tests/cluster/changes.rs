@@ -26,7 +26,13 @@ fn second_runs(script: &str) -> Fixture {
 }
 
 fn in_order(fixture: &Fixture, more: &[&str]) -> support::Ran {
-    fixture.run(&[&["mjsunit", "--variants=default", "-j1", "--no-sorting"], more].concat())
+    fixture.run(
+        &[
+            &["mjsunit", "--variants=default", "-j1", "--no-sorting"],
+            more,
+        ]
+        .concat(),
+    )
 }
 
 #[test]
@@ -34,12 +40,22 @@ fn a_changed_engine_ends_a_run_without_peers_and_gives_no_verdict() {
     for (script, notice) in [
         (REBUILD, "out/d8 has changed"),
         ("rm out/d8", "out/d8 was deleted"),
-        ("echo >>out/snapshot_blob.bin", "out/snapshot_blob.bin has changed"),
-        ("printf LIBRARY >new; mv new out/libv8.so.1", "out/libv8.so.1 has changed"),
+        (
+            "echo >>out/snapshot_blob.bin",
+            "out/snapshot_blob.bin has changed",
+        ),
+        (
+            "printf LIBRARY >new; mv new out/libv8.so.1",
+            "out/libv8.so.1 has changed",
+        ),
     ] {
         let ran = in_order(&second_runs(script), &[]);
         let all = ran.all();
-        assert_eq!((ran.code(), all.matches(notice).count()), (Some(5), 1), "{all}");
+        assert_eq!(
+            (ran.code(), all.matches(notice).count()),
+            (Some(5), 1),
+            "{all}"
+        );
         assert!(
             all.contains("1 test: 1 passed, ") && all.contains("not run (the engine has changed)"),
             "{all}"
@@ -49,15 +65,21 @@ fn a_changed_engine_ends_a_run_without_peers_and_gives_no_verdict() {
 
 #[test]
 fn an_engine_with_the_same_content_and_tests_that_write_into_the_tree_are_no_change() {
-    let script = "cp out/d8 new; mv new out/d8; touch out/*; echo >out/result.dat; echo >test/mjsunit/log";
+    let script =
+        "cp out/d8 new; mv new out/d8; touch out/*; echo >out/result.dat; echo >test/mjsunit/log";
     let ran = in_order(&second_runs(script), &[]);
-    assert!(ran.code() == Some(0) && !ran.all().contains("changed"), "{}", ran.all());
+    assert!(
+        ran.code() == Some(0) && !ran.all().contains("changed"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
 fn a_setup_command_may_build_the_program_of_its_suite() {
     let fixture = Fixture::new();
-    let suite = "kind = 'files'\nfiles = '*.js'\ncommand = 'out/d8 {file}'\nsetup = 'sh build.sh'\n";
+    let suite =
+        "kind = 'files'\nfiles = '*.js'\ncommand = 'out/d8 {file}'\nsetup = 'sh build.sh'\n";
     fixture.file("test/own/suite.toml", suite);
     fixture.file("test/own/a.js", "exit 0");
     fixture.file("build.sh", "echo >>out/d8");
@@ -71,19 +93,46 @@ fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
     let [json, junit] = ["r.json", "r.xml"].map(|name| fixture.path(name).display().to_string());
     let ran = in_order(
         &fixture,
-        &["--changing-inputs=allow", "-pverbose", "--json-test-results", &json, "--junitout", &junit],
+        &[
+            "--changing-inputs=allow",
+            "-pverbose",
+            "--json-test-results",
+            &json,
+            "--junitout",
+            &junit,
+        ],
     );
     let all = ran.all();
     let note = "ran with a changed out/d8";
-    assert_eq!((ran.code(), all.matches("out/d8 has changed").count()), (Some(1), 1), "{all}");
-    for before in ["mjsunit/b default: pass; ", "  mjsunit/b (default): PASS: ", "exit code 1\nIt "] {
-        assert!(all.contains(&format!("{before}{note}")), "{before:?}: {all}");
+    assert_eq!(
+        (ran.code(), all.matches("out/d8 has changed").count()),
+        (Some(1), 1),
+        "{all}"
+    );
+    for before in [
+        "mjsunit/b default: pass; ",
+        "  mjsunit/b (default): PASS: ",
+        "exit code 1\nIt ",
+    ] {
+        assert!(
+            all.contains(&format!("{before}{note}")),
+            "{before:?}: {all}"
+        );
     }
     let results = support::json(json.as_ref());
-    assert_eq!(results["changed_inputs"], json!({note: {"default": {"mjsunit": ["b", "c"]}}}));
+    assert_eq!(
+        results["changed_inputs"],
+        json!({note: {"default": {"mjsunit": ["b", "c"]}}})
+    );
     assert_eq!(results["results"][0]["changed_inputs"], note);
     let property = format!("name=\"changed_inputs\" value=\"{note}\"");
-    assert_eq!(fs::read_to_string(junit).unwrap().matches(&property).count(), 2);
+    assert_eq!(
+        fs::read_to_string(junit)
+            .unwrap()
+            .matches(&property)
+            .count(),
+        2
+    );
 }
 
 #[test]
@@ -93,9 +142,17 @@ fn a_changed_engine_rewrites_no_expected_file() {
         fixture.file("test/message/message.status", "[]");
         fixture.file("test/message/a.js", format!("echo new; {REBUILD}"));
         fixture.file("test/message/a.out", "old\n");
-        let ran = fixture.run(&["message", "--variants=default", "--regenerate-expected-files", policy]);
+        let ran = fixture.run(&[
+            "message",
+            "--variants=default",
+            "--regenerate-expected-files",
+            policy,
+        ]);
         assert!(ran.all().contains("out/d8 has changed"), "{}", ran.all());
-        assert_eq!(fs::read_to_string(fixture.path("test/message/a.out")).unwrap(), "old\n");
+        assert_eq!(
+            fs::read_to_string(fixture.path("test/message/a.out")).unwrap(),
+            "old\n"
+        );
     }
 }
 
@@ -103,11 +160,18 @@ fn a_changed_engine_rewrites_no_expected_file() {
 #[test]
 fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
     let fixture = second_runs(REBUILD);
-    assert_eq!([(); 2].map(|()| in_order(&fixture, &[]).code()), [Some(5), Some(1)]);
+    assert_eq!(
+        [(); 2].map(|()| in_order(&fixture, &[]).code()),
+        [Some(5), Some(1)]
+    );
     let lists = |what| {
         let mut runner = Command::new(support::RUNNER);
-        runner.args(["history", what, "--no-config", "--root"]).arg(fixture.root());
-        support::Ran(runner.output().unwrap()).stdout().contains("mjsunit/a")
+        runner
+            .args(["history", what, "--no-config", "--root"])
+            .arg(fixture.root());
+        support::Ran(runner.output().unwrap())
+            .stdout()
+            .contains("mjsunit/a")
     };
     assert_eq!((lists("changed"), lists("flaky")), (true, false));
 }
@@ -123,15 +187,20 @@ async fn with_changed_helper(
     fixture.file("test/mjsunit/outer.sh", ". test/mjsunit/helper.sh");
     fixture.file("test/mjsunit/helper.sh", scanned);
     for number in 0..tests {
-        fixture
-            .test(&format!("t{number}"), "while [ -e .hold ]; do sleep 0.02; done; . test/mjsunit/outer.sh");
+        fixture.test(
+            &format!("t{number}"),
+            "while [ -e .hold ]; do sleep 0.02; done; . test/mjsunit/outer.sh",
+        );
     }
     // Hidden files are not sent.
     fixture.file(".hold", "");
     let tree = open(&fixture, 60);
     let cluster = cluster(2).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
+    let options = RunOptions {
+        confirm_failures: ConfirmFailures::All,
+        ..options
+    };
     let files = Rc::clone(&fixture);
     let ran = Ran::watched(options, &tree, move |event, _| {
         if when(event) && files.path(".hold").exists() {
@@ -141,20 +210,37 @@ async fn with_changed_helper(
     })
     .await;
     cluster.end().await;
-    let named =
-        ran.notices().into_iter().filter(|notice| notice.starts_with("test/mjsunit/helper.sh has changed"));
-    assert_eq!((named.count(), ran.reports().count()), (1, tests), "{:?}", ran.notices());
+    let named = ran
+        .notices()
+        .into_iter()
+        .filter(|notice| notice.starts_with("test/mjsunit/helper.sh has changed"));
+    assert_eq!(
+        (named.count(), ran.reports().count()),
+        (1, tests),
+        "{:?}",
+        ran.notices()
+    );
     ran
 }
 
 #[actix_rt::test]
 async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() {
-    let joined =
-        |event: &EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }));
+    let joined = |event: &EventKind| {
+        matches!(
+            event,
+            EventKind::Peer(PeerNews {
+                part: PeerPart::Joined { .. },
+                ..
+            })
+        )
+    };
     let ran = with_changed_helper(1, ["exit 0", "exit 1"], joined).await;
     assert_eq!((ran.summary().counts.passed(), ran.exit_code()), (1, 0));
     let note = "failed with a changed test/mjsunit/helper.sh, then ran with the scanned content";
-    assert_eq!(ran.reports().next().unwrap().changed_note().as_deref(), Some(note));
+    assert_eq!(
+        ran.reports().next().unwrap().changed_note().as_deref(),
+        Some(note)
+    );
     assert!(ran.events().any(|event| matches!(event, EventKind::Rerun(report) if report.changed.files == ["test/mjsunit/helper.sh"])));
 }
 
@@ -165,7 +251,14 @@ async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong()
     assert_eq!(ran.exit_code(), 1);
     for report in ran.reports() {
         let here = report.place == Place::Local;
-        assert_eq!((report.as_expected, !report.changed.is_empty(), report.differs_on()), (here, here, None));
+        assert_eq!(
+            (
+                report.as_expected,
+                !report.changed.is_empty(),
+                report.differs_on()
+            ),
+            (here, here, None)
+        );
     }
 }
 
@@ -186,7 +279,10 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     let cluster = cluster(2).await;
     let hold = fixture.path(".hold");
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    let options = RunOptions { confirm_failures: ConfirmFailures::All, ..options };
+    let options = RunOptions {
+        confirm_failures: ConfirmFailures::All,
+        ..options
+    };
     let ran = Ran::watched(options, &tree, move |event, _| {
         if matches!(event, EventKind::Placed(placed) if matches!(placed.why, Why::Confirmation { .. })) {
             let _ = fs::remove_file(&hold);
@@ -205,7 +301,13 @@ async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
     flotilla_messages::Cases::entries(&*tree).for_each(drop);
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
     let ran = Ran::watched(options, &tree, move |event, _| {
-        if matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Asked, .. })) {
+        if matches!(
+            event,
+            EventKind::Peer(PeerNews {
+                part: PeerPart::Asked,
+                ..
+            })
+        ) {
             change(&fixture);
         }
     })
@@ -216,7 +318,11 @@ async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
 
 #[actix_rt::test]
 async fn verdicts_of_peers_name_sources_that_were_edited_replaced_or_deleted() {
-    let fixture = Fixture::with(&[("edited", "exit 0"), ("gone", "exit 0"), ("touched", "exit 0")]);
+    let fixture = Fixture::with(&[
+        ("edited", "exit 0"),
+        ("gone", "exit 0"),
+        ("touched", "exit 0"),
+    ]);
     symlink("touched.js", fixture.path("test/mjsunit/link.js")).unwrap();
     let ran = changed_after_scan(fixture, |fixture| {
         for name in ["gone", "link"] {
@@ -231,26 +337,46 @@ async fn verdicts_of_peers_name_sources_that_were_edited_replaced_or_deleted() {
     for report in ran.reports() {
         let name = &report.name.name;
         let note = report.changed_note().unwrap_or_default();
-        assert_eq!(note.contains(&format!("test/mjsunit/{name}.js")), name != "touched", "{name}: {note}");
-        assert!(report.as_expected || note == "ran with a changed test/mjsunit/gone.js", "{name}: {note}");
+        assert_eq!(
+            note.contains(&format!("test/mjsunit/{name}.js")),
+            name != "touched",
+            "{name}: {note}"
+        );
+        assert!(
+            report.as_expected || note == "ran with a changed test/mjsunit/gone.js",
+            "{name}: {note}"
+        );
     }
-    let named = ran.notices().into_iter().filter(|notice| notice.contains("during the run"));
-    assert_eq!((named.count(), ran.reports().count()), (3, 4), "{:?}", ran.notices());
+    let named = ran
+        .notices()
+        .into_iter()
+        .filter(|notice| notice.contains("during the run"));
+    assert_eq!(
+        (named.count(), ran.reports().count()),
+        (3, 4),
+        "{:?}",
+        ran.notices()
+    );
 }
 
 /// Regression: the peer was given up, and a run without local jobs ended without a verdict.
 #[actix_rt::test]
 async fn a_peer_that_cannot_get_the_scanned_content_gets_the_changed_one_and_its_verdicts_say_so() {
     let rewrite: fn(&Fixture) = |fixture| fixture.file("test/mjsunit/data", "y\n".repeat(50_000));
-    let delete: fn(&Fixture) = |fixture| fs::remove_file(fixture.path("test/mjsunit/data")).unwrap();
+    let delete: fn(&Fixture) =
+        |fixture| fs::remove_file(fixture.path("test/mjsunit/data")).unwrap();
     for change in [rewrite, delete] {
-        let fixture = Fixture::with(&[("other", "exit 0"), ("user", "! grep -q x test/mjsunit/data")]);
+        let fixture = Fixture::with(&[
+            ("other", "exit 0"),
+            ("user", "! grep -q x test/mjsunit/data"),
+        ]);
         // Too large to be kept in memory.
         fixture.file("test/mjsunit/data", "x\n".repeat(50_000));
         let ran = changed_after_scan(fixture, change).await;
         assert_eq!(ran.summary().counts.passed(), 2, "{:?}", ran.notices());
         for report in ran.reports() {
-            let note = (report.name.name == "user").then_some("ran with a changed test/mjsunit/data");
+            let note =
+                (report.name.name == "user").then_some("ran with a changed test/mjsunit/data");
             assert_eq!(report.changed_note().as_deref(), note);
         }
     }

@@ -34,7 +34,9 @@ pub struct Files {
 impl Files {
     /// Creates an engine, `bin/engine`, that runs shell scripts, and these scripts below `test/`.
     pub fn new(scripts: &[(&str, &str)]) -> Self {
-        let files = Self { dir: tempfile::tempdir().unwrap() };
+        let files = Self {
+            dir: tempfile::tempdir().unwrap(),
+        };
         files.put("bin/engine", "#!/bin/sh\nexec /bin/sh \"$@\"\n", 0o755);
         for (name, text) in scripts {
             files.put(&format!("test/{name}.sh"), text, 0o644);
@@ -55,7 +57,11 @@ impl Files {
 
     pub fn tree(&self) -> Tree {
         let chosen = vec!["".into()];
-        let selection = Selection { root: self.root().into(), chosen, ..Selection::default() };
+        let selection = Selection {
+            root: self.root().into(),
+            chosen,
+            ..Selection::default()
+        };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }
 }
@@ -70,7 +76,11 @@ pub fn case(name: &str) -> TestCase {
 }
 
 pub fn lease(lease: u64, name: &str) -> RemoteLease {
-    RemoteLease { lease, case: case(name), keep_output: true }
+    RemoteLease {
+        lease,
+        case: case(name),
+        keep_output: true,
+    }
 }
 
 /// One connection to a Work port.
@@ -102,7 +112,11 @@ impl Handler<LinkNews<WorkMessage>> for Owner {
 
 impl Client {
     /// Connects to a Work port.
-    pub async fn connect(identity: Identity, peer: Fingerprint, address: SocketAddr) -> Result<Self, End> {
+    pub async fn connect(
+        identity: Identity,
+        peer: Fingerprint,
+        address: SocketAddr,
+    ) -> Result<Self, End> {
         let admission = Admission::TrustedKeys(TrustedKeys::from_iter([peer]));
         let tls = Tls::new(identity.signing_key(), admission).unwrap();
         let settings = Rc::new(Settings::new(Hello::of_this_build(0)));
@@ -112,7 +126,15 @@ impl Client {
         match timeout(PATIENCE, events.recv()).await.unwrap().unwrap() {
             LinkEvent::Up(up) => {
                 let Established { link, exporter, .. } = *up;
-                Ok(Self { identity, peer, link, exporter, events, wanted: 0, share: None })
+                Ok(Self {
+                    identity,
+                    peer,
+                    link,
+                    exporter,
+                    events,
+                    wanted: 0,
+                    share: None,
+                })
             }
             LinkEvent::Ended(end) => Err(end),
             _ => panic!("neither up nor ended"),
@@ -124,7 +146,10 @@ impl Client {
     }
 
     pub async fn event(&mut self) -> LinkEvent<WorkMessage> {
-        timeout(PATIENCE, self.events.recv()).await.expect("something happens").expect("the link lives")
+        timeout(PATIENCE, self.events.recv())
+            .await
+            .expect("something happens")
+            .expect("the link lives")
     }
 
     pub async fn message(&mut self) -> WorkMessage {
@@ -158,7 +183,10 @@ impl Client {
             root,
             client_root: files.root().to_str().unwrap().to_owned(),
             engine: Engine::Native(Native::here()),
-            env: vec![("LANG".into(), "de_DE.UTF-8".into()), ("LD_PRELOAD".into(), "/x.so".into())],
+            env: vec![
+                ("LANG".into(), "de_DE.UTF-8".into()),
+                ("LD_PRELOAD".into(), "/x.so".into()),
+            ],
             trials: Vec::new(),
             output_cap: 1 << 20,
             memory: true,
@@ -201,7 +229,9 @@ impl Client {
     pub async fn news(&mut self, ends: usize) -> Vec<RemoteNews> {
         let mut all = Vec::new();
         let ended = |news: &[RemoteNews]| {
-            news.iter().filter(|news| matches!(news, RemoteNews::Finished { .. })).count()
+            news.iter()
+                .filter(|news| matches!(news, RemoteNews::Finished { .. }))
+                .count()
         };
         while ended(&all) < ends {
             match self.message().await {
@@ -229,11 +259,12 @@ impl Client {
     /// Waits until the process of this lease is about to start.
     pub async fn started(&mut self, lease: u64) {
         loop {
-            let WorkMessage::News(news) = self.message().await else { continue };
-            if news
-                .iter()
-                .any(|news| matches!(news, RemoteNews::Started { lease: this, .. } if *this == lease))
-            {
+            let WorkMessage::News(news) = self.message().await else {
+                continue;
+            };
+            if news.iter().any(
+                |news| matches!(news, RemoteNews::Started { lease: this, .. } if *this == lease),
+            ) {
                 return;
             }
         }

@@ -39,11 +39,22 @@ async fn three() -> Cluster {
 
 async fn connect(cluster: &Cluster, who: usize) -> Client {
     let address = cluster.daemon(0).addresses().work;
-    Client::connect(cluster.peers[who].identity(), cluster.peers[0].fingerprint, address).await.unwrap()
+    Client::connect(
+        cluster.peers[who].identity(),
+        cluster.peers[0].fingerprint,
+        address,
+    )
+    .await
+    .unwrap()
 }
 
 fn workspace(cluster: &Cluster, who: usize) -> PathBuf {
-    cluster.peers[0].home().path().join("work").join(cluster.peers[who].fingerprint.to_string()).join("root")
+    cluster.peers[0]
+        .home()
+        .path()
+        .join("work")
+        .join(cluster.peers[who].fingerprint.to_string())
+        .join("root")
 }
 
 /// Runs these scripts as tests of the first client, and returns the outcome and the output of each. In the scripts,
@@ -51,20 +62,31 @@ fn workspace(cluster: &Cluster, who: usize) -> PathBuf {
 async fn results(cluster: &Cluster, scripts: &[(&str, String)]) -> Vec<(Outcome, String)> {
     const WORDS: &str = "can() { \"$@\" || { echo \"cannot: $*\"; exit 1; }; }\n\
                          cannot() { if \"$@\"; then echo \"can: $*\"; exit 1; fi; }\n";
-    let scripts: Vec<_> =
-        scripts.iter().map(|(name, text)| (*name, format!("{WORDS}{text}\nexit 0"))).collect();
-    let borrowed: Vec<_> = scripts.iter().map(|(name, text)| (*name, text.as_str())).collect();
+    let scripts: Vec<_> = scripts
+        .iter()
+        .map(|(name, text)| (*name, format!("{WORDS}{text}\nexit 0")))
+        .collect();
+    let borrowed: Vec<_> = scripts
+        .iter()
+        .map(|(name, text)| (*name, text.as_str()))
+        .collect();
     let files = Files::new(&borrowed);
     let mut client = connect(cluster, 1).await;
     client.ready(&files).await;
-    let leases = borrowed.iter().zip(1..).map(|((name, _), number)| lease(number, name));
+    let leases = borrowed
+        .iter()
+        .zip(1..)
+        .map(|((name, _), number)| lease(number, name));
     client.say(WorkMessage::Assign(leases.collect()));
     let endings = client.endings(scripts.len()).await;
     client.done().await;
     let told = |ending: RemoteEnding| match ending {
-        RemoteEnding::Judged(JudgedRun { output, judgement, .. }) => {
-            (judgement.outcome, format!("{}{}", output.stdout.text(), output.stderr.text()))
-        }
+        RemoteEnding::Judged(JudgedRun {
+            output, judgement, ..
+        }) => (
+            judgement.outcome,
+            format!("{}{}", output.stdout.text(), output.stderr.text()),
+        ),
         other => panic!("{other:?}"),
     };
     endings.into_values().map(told).collect()
@@ -81,7 +103,8 @@ fn shown(path: &Path) -> std::path::Display<'_> {
 }
 
 #[actix_rt::test]
-async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_writes_to_its_own_alone() {
+async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_writes_to_its_own_alone()
+ {
     if !is_confined(Extent::Partial).await {
         return;
     }
@@ -125,7 +148,10 @@ async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_wri
     assert_eq!(fs::read_to_string(outside.join("file")).unwrap(), "before");
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
     assert!(theirs.join("test/secret.sh").exists() && !theirs.join("new").exists());
-    assert!(!home.join("new").exists(), "a job with its own /tmp writes there");
+    assert!(
+        !home.join("new").exists(),
+        "a job with its own /tmp writes there"
+    );
     fs::remove_dir_all(&outside).unwrap();
     cluster.end().await;
 }
@@ -154,7 +180,9 @@ async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
     };
     client.say(WorkMessage::Assign(vec![through]));
     let endings = client.endings(1).await;
-    let RemoteEnding::Failed { reason, .. } = &endings[&2] else { panic!("{endings:?}") };
+    let RemoteEnding::Failed { reason, .. } = &endings[&2] else {
+        panic!("{endings:?}")
+    };
     assert!(
         reason.starts_with("cannot read the expected output") && reason.contains("test/link.out"),
         "{reason}"
@@ -186,7 +214,10 @@ async fn a_test_cannot_reach_the_local_port() {
     }
     let cluster = three().await;
     let port = cluster.daemon(0).addresses().local.unwrap().port();
-    assert!(std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(), "it is there");
+    assert!(
+        std::net::TcpStream::connect(("127.0.0.1", port)).is_ok(),
+        "it is there"
+    );
     let script = format!("cannot /bin/bash -c 'exec 3<>/dev/tcp/127.0.0.1/{port}'");
     all_pass(&cluster, &[("connect", script)]).await;
     cluster.end().await;

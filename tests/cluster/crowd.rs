@@ -27,11 +27,19 @@ async fn sixteen_peers_around_one_can_all_use_each_other() {
                 assert_eq!(shown.len(), PEERS - 1);
                 break;
             }
-            let why = || shown.iter().filter_map(|peer| peer.obstacle.clone()).collect::<Vec<_>>();
+            let why = || {
+                shown
+                    .iter()
+                    .filter_map(|peer| peer.obstacle.clone())
+                    .collect::<Vec<_>>()
+            };
             assert!(polls.next().await, "{who} can use {count}: {:#?}", why());
         }
     }
-    println!("{PEERS} peers use one another after {:.1} s", start.elapsed().as_secs_f64());
+    println!(
+        "{PEERS} peers use one another after {:.1} s",
+        start.elapsed().as_secs_f64()
+    );
     cluster.end().await;
 }
 
@@ -51,7 +59,11 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         let mut joined = 0;
         let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &all)));
         let ran = Ran::watched(options, &tree, move |event, stop| {
-            if let EventKind::Peer(PeerNews { part: PeerPart::Joined { .. }, .. }) = event {
+            if let EventKind::Peer(PeerNews {
+                part: PeerPart::Joined { .. },
+                ..
+            }) = event
+            {
                 joined += 1;
                 if joined == dialled {
                     stop.send(StopRequest::Interrupt).unwrap();
@@ -59,9 +71,21 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
             }
         })
         .await;
-        let asked =
-            |event: &&EventKind| matches!(event, EventKind::Peer(PeerNews { part: PeerPart::Asked, .. }));
-        assert_eq!(ran.events().filter(asked).count(), dialled, "{:#?}", ran.notices());
+        let asked = |event: &&EventKind| {
+            matches!(
+                event,
+                EventKind::Peer(PeerNews {
+                    part: PeerPart::Asked,
+                    ..
+                })
+            )
+        };
+        assert_eq!(
+            ran.events().filter(asked).count(),
+            dialled,
+            "{:#?}",
+            ran.notices()
+        );
     }
     cluster.end().await;
 }

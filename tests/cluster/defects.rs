@@ -13,13 +13,18 @@ use crate::support::{Fixture, Ran, until};
 fn runner(fixture: &Fixture, home: &PathBuf, args: &[&str]) -> Command {
     let mut command = fixture.command(args);
     command.args(["--variants=default", "--env=FIXTURE"]);
-    command.env("FLOTILLA_HOME", home).env_remove("LD_LIBRARY_PATH");
+    command
+        .env("FLOTILLA_HOME", home)
+        .env_remove("LD_LIBRARY_PATH");
     command
 }
 
 /// Runs the command to its end, while the peers in this process work.
 async fn ran(mut command: Command) -> Ran {
-    Ran(actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap())
+    Ran(actix_rt::task::spawn_blocking(move || command.output())
+        .await
+        .unwrap()
+        .unwrap())
 }
 
 /// `NetworkedRunner.Run` returned `not self.failed`: 1 if all was well, 0 if tests had failed.
@@ -33,7 +38,11 @@ async fn the_exit_code_is_not_inverted_over_the_network() {
     for (fixture, code) in [(&green, 0), (&red, 1)] {
         let ran = ran(runner(fixture, &home, &["--local-jobs=0", "--peer", &peer])).await;
         assert_eq!(ran.code(), Some(code), "{}", ran.all());
-        assert!(ran.stdout().contains(&format!("2 on {peer}")), "{}", ran.all());
+        assert!(
+            ran.stdout().contains(&format!("2 on {peer}")),
+            "{}",
+            ran.all()
+        );
     }
     cluster.end().await;
 }
@@ -45,17 +54,28 @@ async fn no_test_is_lost_where_a_connection_fails() {
     let home = cluster.peers[0].home().path().to_owned();
     let good = cluster.daemon(1).addresses().work.to_string();
     // Nothing listens there; nothing answers there; the one that answers is not a Work port.
-    let closed = TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().to_string();
+    let closed = TcpListener::bind(("127.0.0.1", 0))
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .to_string();
     let silent = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let wrong = cluster.daemon(1).addresses().status.to_string();
     let deaf = silent.local_addr().unwrap().to_string();
     let dead = ["--peer", &closed, "--peer", &deaf, "--peer", &wrong];
     let fixture = slow_tree(60);
     let on = |with: &[&str]| ran(runner(&fixture, &home, &[with, &dead].concat()));
-    for ran in [on(&["--local-jobs=0", "--peer", &good]).await, on(&["-j2"]).await] {
+    for ran in [
+        on(&["--local-jobs=0", "--peer", &good]).await,
+        on(&["-j2"]).await,
+    ] {
         assert_eq!(ran.code(), Some(0), "{}", ran.all());
         assert!(ran.stdout().contains("60 tests: "), "{}", ran.all());
-        assert!(ran.stdout().contains(&format!("{closed} is not used: ")), "{}", ran.all());
+        assert!(
+            ran.stdout().contains(&format!("{closed} is not used: ")),
+            "{}",
+            ran.all()
+        );
     }
     cluster.end().await;
 }
@@ -71,14 +91,23 @@ async fn a_second_runner_reports_that_it_waits_and_runs_tests_locally_meanwhile(
     let first = Arc::new(Fixture::with(&[("long", "sleep 1000")]));
     let fixture = Arc::clone(&first);
     let scenario = move || {
-        let mut one = Watched::start(runner(&first, &home, &["-t1000", "--local-jobs=0", "--peer", &peer]));
+        let mut one = Watched::start(runner(
+            &first,
+            &home,
+            &["-t1000", "--local-jobs=0", "--peer", &peer],
+        ));
         assert!(one.says(&format!("{peer} joined")), "{:#?}", one.seen);
         until("the test runs on the peer", || first.processes().len() > 1);
         let second = slow_tree(200);
-        let mut other =
-            Watched::start(runner(&second, &home, &["-j1", "--progress=stream", "--peer", &peer]));
+        let mut other = Watched::start(runner(
+            &second,
+            &home,
+            &["-j1", "--progress=stream", "--peer", &peer],
+        ));
         assert!(
-            other.says(&format!("{peer} is busy with other clients: 1 ahead of this run")),
+            other.says(&format!(
+                "{peer} is busy with other clients: 1 ahead of this run"
+            )),
             "{:#?}",
             other.seen
         );
@@ -103,9 +132,17 @@ struct Watched {
 
 impl Watched {
     fn start(mut command: Command) -> Self {
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let out = BufReader::new(child.stdout.take().unwrap());
-        Self { child, out, seen: Vec::new() }
+        Self {
+            child,
+            out,
+            seen: Vec::new(),
+        }
     }
 
     /// Reads up to a line that contains these words. Returns false if the output ends before.

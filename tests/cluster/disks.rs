@@ -47,7 +47,10 @@ impl Used {
         let files = Files::new(&[("look", "cksum large small | cmp - sums")]);
         fs::write(files.root().join("large"), noise(LARGE)).unwrap();
         fs::write(files.root().join("small"), noise(2000)).unwrap();
-        let sums = Command::new("cksum").args(["large", "small"]).current_dir(files.root()).output();
+        let sums = Command::new("cksum")
+            .args(["large", "small"])
+            .current_dir(files.root())
+            .output();
         fs::write(files.root().join("sums"), sums.unwrap().stdout).unwrap();
         let used = Self { cluster, files };
         assert_eq!(used.run().await.0, Outcome::Pass);
@@ -58,11 +61,15 @@ impl Used {
     async fn run(&self) -> (Outcome, usize) {
         let peers = &self.cluster.peers;
         let address = self.cluster.daemon(0).addresses().work;
-        let mut client = Client::connect(peers[1].identity(), peers[0].fingerprint, address).await.unwrap();
+        let mut client = Client::connect(peers[1].identity(), peers[0].fingerprint, address)
+            .await
+            .unwrap();
         client.ready(&self.files).await;
         client.say(WorkMessage::Assign(vec![lease(1, "look")]));
         let endings = client.endings(1).await;
-        let RemoteEnding::Judged(run) = &endings[&1] else { panic!("{endings:?}") };
+        let RemoteEnding::Judged(run) = &endings[&1] else {
+            panic!("{endings:?}")
+        };
         let wanted = client.wanted;
         client.done().await;
         let mut local = self.cluster.client(0).await;
@@ -70,7 +77,11 @@ impl Used {
         while local.overview().await.unwrap().load.waiting > 0 {
             assert!(polls.next().await, "the job does not end");
         }
-        while fs::read_dir(self.path("work/tmp")).unwrap().next().is_some() {
+        while fs::read_dir(self.path("work/tmp"))
+            .unwrap()
+            .next()
+            .is_some()
+        {
             assert!(polls.next().await, "a temporary directory is left");
         }
         (run.judgement.outcome, wanted)
@@ -86,7 +97,10 @@ impl Used {
     }
 
     fn workspace(&self, path: &str) -> PathBuf {
-        self.path(&format!("work/{}/{path}", self.cluster.peers[1].fingerprint))
+        self.path(&format!(
+            "work/{}/{path}",
+            self.cluster.peers[1].fingerprint
+        ))
     }
 
     fn blob(&self) -> PathBuf {
@@ -95,7 +109,10 @@ impl Used {
     }
 
     fn packs(&self) -> Vec<PathBuf> {
-        fs::read_dir(self.path("blobs/packs")).unwrap().map(|entry| entry.unwrap().path()).collect()
+        fs::read_dir(self.path("blobs/packs"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .collect()
     }
 
     /// Damages a file of the workspace as a disk does: its stamp still matches the state.
@@ -103,16 +120,24 @@ impl Used {
         let path = self.workspace("root").join(name);
         let stamp = || {
             let meta = path.metadata().unwrap();
-            let times = [(meta.mtime(), meta.mtime_nsec()), (meta.ctime(), meta.ctime_nsec())];
+            let times = [
+                (meta.mtime(), meta.mtime_nsec()),
+                (meta.ctime(), meta.ctime_nsec()),
+            ];
             let [mtime, ctime] =
                 times.map(|(seconds, rest)| (seconds * 1_000_000_000 + rest).cast_unsigned());
-            [meta.ino(), meta.size(), mtime, ctime].map(u64::to_be_bytes).concat()
+            [meta.ino(), meta.size(), mtime, ctime]
+                .map(u64::to_be_bytes)
+                .concat()
         };
         let before = stamp();
         spoil(&path, damage);
         let mut state = fs::read(self.workspace("state")).unwrap();
         state.truncate(state.len() - Digest::SIZE);
-        let at = state.windows(before.len()).position(|bytes| bytes == before).unwrap();
+        let at = state
+            .windows(before.len())
+            .position(|bytes| bytes == before)
+            .unwrap();
         state[at..at + before.len()].copy_from_slice(&stamp());
         state.extend(Digest::of(&state).0);
         fs::write(self.workspace("state"), state).unwrap();
@@ -136,12 +161,20 @@ async fn heals_in_the_store(damage: Damage) {
 
 async fn heals_in_a_pack(damage: Damage) {
     let mut used = Used::new().await;
-    let packs: Vec<_> = used.packs().into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
+    let packs: Vec<_> = used
+        .packs()
+        .into_iter()
+        .map(|path| (fs::read(&path).unwrap(), path))
+        .collect();
     packs.iter().for_each(|(_, path)| spoil(path, damage));
     fs::remove_file(used.workspace("state")).unwrap();
     used.restart().await;
     assert!(matches!(used.run().await, (Outcome::Pass, 1..)));
-    assert!(packs.iter().all(|(before, path)| fs::read(path).ok().is_none_or(|now| now == *before)));
+    assert!(
+        packs
+            .iter()
+            .all(|(before, path)| fs::read(path).ok().is_none_or(|now| now == *before))
+    );
     used.cluster.end().await;
 }
 
@@ -151,7 +184,11 @@ async fn heals_in_a_workspace(damage: Damage) {
     assert_eq!(used.run().await, (Outcome::Pass, 0), "the stamp shows it");
     used.spoil_unseen("large", damage);
     used.spoil_unseen("small", damage);
-    assert_eq!(used.run().await, (Outcome::Fail, 0), "only the result shows it");
+    assert_eq!(
+        used.run().await,
+        (Outcome::Fail, 0),
+        "only the result shows it"
+    );
     assert_eq!(used.run().await, (Outcome::Pass, 0));
     assert!(!used.workspace("suspect").exists());
     used.cluster.end().await;
@@ -215,7 +252,10 @@ impl Drop for Mounted {
 async fn a_workspace_of_another_client_makes_room_on_a_full_disk() {
     let used = Used::new().await;
     let work = Mounted(used.path("work"));
-    let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"]).arg(&work.0).output();
+    let mount = Command::new("mount")
+        .args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"])
+        .arg(&work.0)
+        .output();
     if !mount.is_ok_and(|output| output.status.success()) {
         return skipped("root, to mount a small disk");
     }
@@ -238,7 +278,12 @@ async fn verify_finds_damage_beside_a_daemon_before_a_test_does() {
     let used = Used::new().await;
     let verify = |code: i32| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_peerd"));
-        let output = command.arg("--home").arg(used.path("")).arg("verify").output().unwrap();
+        let output = command
+            .arg("--home")
+            .arg(used.path(""))
+            .arg("verify")
+            .output()
+            .unwrap();
         assert_eq!(output.status.code(), Some(code), "{output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
@@ -250,7 +295,11 @@ async fn verify_finds_damage_beside_a_daemon_before_a_test_does() {
     spoil(&used.blob(), CUT);
     used.spoil_unseen("large", FLIPPED);
     let said = verify(1);
-    let listed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("  ")).map(PathBuf::from).collect();
+    let listed: Vec<_> = said
+        .lines()
+        .filter_map(|line| line.strip_prefix("  "))
+        .map(PathBuf::from)
+        .collect();
     assert_eq!(listed, [used.blob(), pack, used.workspace("root/large")]);
     assert_eq!(used.run().await.0, Outcome::Pass);
     verify(0);

@@ -44,12 +44,18 @@ async fn relay(peer: SocketAddr, endless: File, cuts: bool) -> (SocketAddr, Rc<C
             let mut far = TcpStream::connect(peer).await.unwrap();
             let (mut from_client, mut to_client) = near.split();
             let (mut from_peer, mut to_peer) = far.split();
-            relayed.update(|it| Relayed { connections: it.connections + 1, ..it });
+            relayed.update(|it| Relayed {
+                connections: it.connections + 1,
+                ..it
+            });
             let forward = async {
                 let mut buffer = vec![0; 1 << 16];
                 while let Ok(count @ 1..) = from_client.read(&mut buffer).await {
                     to_peer.write_all(&buffer[..count]).await.unwrap();
-                    relayed.update(|it| Relayed { bytes: it.bytes + count, ..it });
+                    relayed.update(|it| Relayed {
+                        bytes: it.bytes + count,
+                        ..it
+                    });
                     if (EARLY..EARLY + count).contains(&relayed.get().bytes) {
                         if cuts {
                             break;
@@ -81,8 +87,11 @@ async fn run_with_a_scan_that_waits_for_the_peer(cuts: bool) -> (Relayed, u64) {
     for (number, bytes) in noise(DATA).chunks(50_000).enumerate() {
         fs::write(root.join(format!("small/{number}")), bytes).unwrap();
     }
-    fs::write(root.join("small/.token"), "withheld, and so refused by the peer if it were sent early")
-        .unwrap();
+    fs::write(
+        root.join("small/.token"),
+        "withheld, and so refused by the peer if it were sent early",
+    )
+    .unwrap();
     // Withheld files are read, but not sent.
     let endless = File::create(root.join("secret/endless")).unwrap();
     endless.set_len(1 << 36).unwrap();
@@ -92,12 +101,23 @@ async fn run_with_a_scan_that_waits_for_the_peer(cuts: bool) -> (Relayed, u64) {
     let (address, relayed) = relay(cluster.daemon(1).addresses().work, endless, cuts).await;
     let mut peers = peers(&cluster, &tree, &[1]);
     peers.peers[0].reach = Reach::Port(address);
-    peers.inputs.chosen.extend(["secret".into(), "small".into()]);
+    peers
+        .inputs
+        .chosen
+        .extend(["secret".into(), "small".into()]);
     peers.inputs.withheld = vec![root.join("secret/endless"), root.join("small/.token")];
     let ran = Ran::of(options(&root, 0, Some(peers)), &tree).await;
-    assert_eq!((ran.summary().counts.expected, ran.notices().len()), (1, 1), "{:?}", ran.notices());
+    assert_eq!(
+        (ran.summary().counts.expected, ran.notices().len()),
+        (1, 1),
+        "{:?}",
+        ran.notices()
+    );
     let sent = ran.events().find_map(|event| match event {
-        EventKind::Peer(PeerNews { part: PeerPart::Joined { sent }, .. }) => Some(*sent),
+        EventKind::Peer(PeerNews {
+            part: PeerPart::Joined { sent },
+            ..
+        }) => Some(*sent),
         _ => None,
     });
     cluster.end().await;
@@ -110,9 +130,13 @@ fn is_about(bytes: usize, expected: usize) -> bool {
 
 #[actix_rt::test]
 async fn files_are_sent_during_the_scan_and_not_again_after_it() {
-    let (Relayed { connections, bytes }, sent) = run_with_a_scan_that_waits_for_the_peer(false).await;
+    let (Relayed { connections, bytes }, sent) =
+        run_with_a_scan_that_waits_for_the_peer(false).await;
     assert_eq!(connections, 1);
-    assert!(is_about(bytes, DATA) && is_about(sent as usize, DATA), "{bytes}, {sent}");
+    assert!(
+        is_about(bytes, DATA) && is_about(sent as usize, DATA),
+        "{bytes}, {sent}"
+    );
 }
 
 #[actix_rt::test]
@@ -125,7 +149,9 @@ async fn a_link_that_breaks_during_the_scan_is_dialled_again_without_a_notice() 
 async fn connect(cluster: &Cluster) -> Client {
     let peer = cluster.peers[1].fingerprint;
     let address = cluster.daemon(1).addresses().work;
-    let mut client = Client::connect(cluster.peers[0].identity(), peer, address).await.unwrap();
+    let mut client = Client::connect(cluster.peers[0].identity(), peer, address)
+        .await
+        .unwrap();
     client.turn().await;
     client
 }
@@ -136,7 +162,14 @@ async fn send_early(cluster: &Cluster, bytes: &[u8]) -> Client {
     client.say(WorkMessage::OfferEarly);
     assert_eq!(client.message().await, WorkMessage::WantEarly);
     let mut packer = Packer::new().unwrap();
-    packer.add(PackPart { digest: Digest::of(bytes), total: bytes.len() as u64, offset: 0, bytes }).unwrap();
+    packer
+        .add(PackPart {
+            digest: Digest::of(bytes),
+            total: bytes.len() as u64,
+            offset: 0,
+            bytes,
+        })
+        .unwrap();
     client.say(WorkMessage::Pack(packer.finish().unwrap()));
     assert_eq!(client.message().await, WorkMessage::WantEarly);
     client
@@ -144,7 +177,10 @@ async fn send_early(cluster: &Cluster, bytes: &[u8]) -> Client {
 
 fn offer_all(client: &Client, files: &Files) -> Tree {
     let tree = files.tree();
-    client.say_packet(&WorkPacket { offers_all: true, ..client.packet(files, tree.root) });
+    client.say_packet(&WorkPacket {
+        offers_all: true,
+        ..client.packet(files, tree.root)
+    });
     tree
 }
 
@@ -156,10 +192,18 @@ async fn an_early_blob_that_the_signed_tree_does_not_name_is_refused() {
     let tree = offer_all(&client, &files);
     assert_eq!(client.message().await, WorkMessage::WantAll);
     for batch in tree.all_small() {
-        Packs::new(&tree, batch).unwrap().for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
+        Packs::new(&tree, batch)
+            .unwrap()
+            .for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
     }
     let reason = client.refusal().await;
-    assert!(reason.contains(&format!("{}, which was not requested", Digest::of(b"other"))), "{reason}");
+    assert!(
+        reason.contains(&format!(
+            "{}, which was not requested",
+            Digest::of(b"other")
+        )),
+        "{reason}"
+    );
     cluster.end().await;
 }
 

@@ -13,9 +13,19 @@ fn compile(dir: &Path, name: &str, text: &str, args: &[&str]) {
     let source = dir.join("source.c");
     fs::write(&source, text).unwrap();
     fs::create_dir_all(dir.join(name).parent().unwrap()).unwrap();
-    let output = Command::new("cc").current_dir(dir).arg("-o").arg(name).arg(&source).args(args).output();
+    let output = Command::new("cc")
+        .current_dir(dir)
+        .arg("-o")
+        .arg(name)
+        .arg(&source)
+        .args(args)
+        .output();
     let output = output.unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// An engine that prints its own path and its library's answer, and fails if an argument ends in `fail.js`.
@@ -38,7 +48,12 @@ async fn an_engine_outside_of_the_tree_is_sent_with_its_libraries() {
     let dir = apart.path().canonicalize().unwrap();
     let library = "const char *answer(void) { return \"forty-two\"; }";
     compile(&dir, "lib/libanswer.so", library, &["-shared", "-fPIC"]);
-    compile(&dir, "bin/js", ENGINE, &["-Llib", "-lanswer", "-Wl,-rpath,$ORIGIN/../lib"]);
+    compile(
+        &dir,
+        "bin/js",
+        ENGINE,
+        &["-Llib", "-lanswer", "-Wl,-rpath,$ORIGIN/../lib"],
+    );
     let js = dir.join("bin/js").display().to_string();
     let cluster = cluster(2).await;
     let peer = cluster.daemon(1).addresses().work.to_string();
@@ -47,40 +62,79 @@ async fn an_engine_outside_of_the_tree_is_sent_with_its_libraries() {
         let args: Vec<_> = args.iter().map(String::as_str).collect();
         let mut command = fixture.command(&args);
         command.args(["--variants=default", "--local-jobs=0", "--peer", &peer]);
-        command.env("FLOTILLA_HOME", home.path()).env_remove("LD_LIBRARY_PATH");
+        command
+            .env("FLOTILLA_HOME", home.path())
+            .env_remove("LD_LIBRARY_PATH");
         if let Some(libraries) = libraries {
             command.env("LD_LIBRARY_PATH", libraries);
         }
-        async move { Ran(actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap()) }
+        async move {
+            Ran(actix_rt::task::spawn_blocking(move || command.output())
+                .await
+                .unwrap()
+                .unwrap())
+        }
     };
     let ran = run(vec!["--shell".into(), js.clone()], None).await;
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let said = ran.stdout();
-    for part in [&format!("{js} says forty-two\n"), &format!("\n{js} "), "2 tests: ", &format!("2 on {peer}")]
-    {
+    for part in [
+        &format!("{js} says forty-two\n"),
+        &format!("\n{js} "),
+        "2 tests: ",
+        &format!("2 on {peer}"),
+    ] {
         assert!(said.contains(part), "{part:?} is not in {}", ran.all());
     }
     assert!(!said.contains(".flotilla"), "{}", ran.all());
     // The library that was sent was used: the peer has it below its own root.
     let there = home_of_peer(&cluster).join(".flotilla/lib/libanswer.so");
-    assert_eq!(fs::read(there).unwrap(), fs::read(dir.join("lib/libanswer.so")).unwrap());
+    assert_eq!(
+        fs::read(there).unwrap(),
+        fs::read(dir.join("lib/libanswer.so")).unwrap()
+    );
 
     // An engine that finds its library only through the environment.
     compile(&dir, "other/js", ENGINE, &["-Llib", "-lanswer"]);
     let other = dir.join("other/js").display().to_string();
-    let ran = run(vec!["--shell".into(), other.clone()], Some(&dir.join("lib"))).await;
-    assert!(ran.stdout().contains(&format!("{other} says forty-two\n")), "{}", ran.all());
+    let ran = run(
+        vec!["--shell".into(), other.clone()],
+        Some(&dir.join("lib")),
+    )
+    .await;
+    assert!(
+        ran.stdout().contains(&format!("{other} says forty-two\n")),
+        "{}",
+        ran.all()
+    );
     // An engine whose library is missing gives no verdict.
     let ran = run(vec!["--shell".into(), other.clone()], None).await;
-    assert!(ran.stderr().contains("the engine does not work here"), "{}", ran.all());
-    assert!(ran.stderr().contains(&format!("{other} /dev/null")), "{}", ran.all());
+    assert!(
+        ran.stderr().contains("the engine does not work here"),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stderr().contains(&format!("{other} /dev/null")),
+        "{}",
+        ran.all()
+    );
     // The libraries that a script loads cannot be determined.
     let ran = run(Vec::new(), Some(&dir.join("lib"))).await;
-    assert!(ran.stderr().contains("LD_LIBRARY_PATH is set"), "{}", ran.all());
+    assert!(
+        ran.stderr().contains("LD_LIBRARY_PATH is set"),
+        "{}",
+        ran.all()
+    );
     cluster.end().await;
 }
 
 fn home_of_peer(cluster: &crate::harness::Cluster) -> std::path::PathBuf {
     let client = cluster.peers[0].fingerprint.to_string();
-    cluster.peers[1].home().path().join("work").join(client).join("root")
+    cluster.peers[1]
+        .home()
+        .path()
+        .join("work")
+        .join(client)
+        .join("root")
 }

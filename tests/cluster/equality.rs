@@ -51,23 +51,38 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
     let junit = reports.path().join("junit.xml");
     let results = reports.path().join("results.json");
     let mut command = Command::new(RUNNER);
-    command.arg("--root").arg(root).arg("--no-config").args(args);
-    command.arg("--junitout").arg(&junit).arg("--json-test-results").arg(&results);
+    command
+        .arg("--root")
+        .arg(root)
+        .arg("--no-config")
+        .args(args);
+    command
+        .arg("--junitout")
+        .arg(&junit)
+        .arg("--json-test-results")
+        .arg(&results);
     command.args(["--random-seed=42", "--exit-after-n-failures=0"]);
     command
         .env("FLOTILLA_HOME", home)
         .env("FIXTURE", root)
         .env_remove("LD_LIBRARY_PATH")
         .stdin(Stdio::null());
-    let output = actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    let output = actix_rt::task::spawn_blocking(move || command.output())
+        .await
+        .unwrap()
+        .unwrap();
     let said = || format!("{output:?}");
-    let text = std::fs::read_to_string(&junit).unwrap_or_else(|error| panic!("{error}: {}", said()));
+    let text =
+        std::fs::read_to_string(&junit).unwrap_or_else(|error| panic!("{error}: {}", said()));
     let junit = Report::deserialize_from_str(&text).unwrap();
     let mut places = BTreeMap::new();
     let mut cases: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for case in junit.test_suites.iter().flat_map(|suite| &suite.test_cases) {
         *places.entry(place(case)).or_default() += 1;
-        cases.entry(case.name.as_str().to_owned()).or_default().push(words(case));
+        cases
+            .entry(case.name.as_str().to_owned())
+            .or_default()
+            .push(words(case));
     }
     for cases in cases.values_mut() {
         cases.sort();
@@ -75,11 +90,19 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
     let results = json(&results);
     let record = |failure: &Value| {
         // Memory is measured for the test that lives long enough.
-        let measured = failure["name"] == "mjsunit/hang" && failure["max_rss"].as_u64().unwrap() > 0;
-        let fields = FIELDS.map(|field| format!("{field}: {}", failure[field])).join("\n");
+        let measured =
+            failure["name"] == "mjsunit/hang" && failure["max_rss"].as_u64().unwrap() > 0;
+        let fields = FIELDS
+            .map(|field| format!("{field}: {}", failure[field]))
+            .join("\n");
         format!("{fields}\nmeasured: {measured}")
     };
-    let mut records: Vec<String> = results["results"].as_array().unwrap().iter().map(record).collect();
+    let mut records: Vec<String> = results["results"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(record)
+        .collect();
     records.sort();
     let told = Told {
         code: output.status.code(),
@@ -92,20 +115,33 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
 }
 
 fn place(case: &TestCase) -> String {
-    let peer = case.properties.iter().find(|property| property.name.as_str() == "peer");
-    peer.map_or("here", |property| property.value.as_str()).to_owned()
+    let peer = case
+        .properties
+        .iter()
+        .find(|property| property.name.as_str() == "peer");
+    peer.map_or("here", |property| property.value.as_str())
+        .to_owned()
 }
 
 /// Returns everything that JUnit contains about a case, except place and time.
 fn words(case: &TestCase) -> String {
     let status = match &case.status {
         TestCaseStatus::Success { .. } => "success".to_owned(),
-        TestCaseStatus::NonSuccess { kind, message, ty, description, .. } => {
+        TestCaseStatus::NonSuccess {
+            kind,
+            message,
+            ty,
+            description,
+            ..
+        } => {
             format!("{kind:?} {ty:?} {message:?} {description:?}")
         }
         TestCaseStatus::Skipped { ty, .. } => format!("skipped {ty:?}"),
     };
-    format!("{:?} {status} {:?} {:?}", case.classname, case.system_out, case.system_err)
+    format!(
+        "{:?} {status} {:?} {:?}",
+        case.classname, case.system_out, case.system_err
+    )
 }
 
 /// Starts daemons that have the built-in shell; the first one and each other one trust each other.
@@ -127,13 +163,20 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
     let cluster = cluster(9).await;
     let home = cluster.peers[0].home().path().to_owned();
     let args = || args.iter().map(OsString::from);
-    let local = args().chain(["--no-network".into(), "-j2".into()]).collect();
+    let local = args()
+        .chain(["--no-network".into(), "-j2".into()])
+        .collect();
     let (here, places) = told(root, home.clone(), local).await;
     assert_eq!(places, BTreeMap::from([("here".to_owned(), tests)]));
     for (peers, jobs) in [(1, 0), (3, 0), (8, 0), (3, 1)] {
-        let mut args: Vec<OsString> = args().chain([format!("--local-jobs={jobs}").into()]).collect();
+        let mut args: Vec<OsString> = args()
+            .chain([format!("--local-jobs={jobs}").into()])
+            .collect();
         for number in 1..=peers {
-            args.extend(["--peer".into(), cluster.daemon(number).addresses().work.to_string().into()]);
+            args.extend([
+                "--peer".into(),
+                cluster.daemon(number).addresses().work.to_string().into(),
+            ]);
         }
         let (there, places) = told(root, home.clone(), args).await;
         let of = format!("{peers} peers and {jobs} jobs here: {places:?}");
@@ -150,11 +193,20 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
 async fn the_demo_tree_is_the_same_on_one_three_and_eight_peers() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo");
     let text = Command::new(RUNNER)
-        .args(["--list", "--no-config", "--no-network", "--run-skipped", "--root"])
+        .args([
+            "--list",
+            "--no-config",
+            "--no-network",
+            "--run-skipped",
+            "--root",
+        ])
         .arg(&root)
         .output()
         .unwrap();
-    let tests = String::from_utf8_lossy(&text.stdout).lines().filter(|line| line.contains('/')).count();
+    let tests = String::from_utf8_lossy(&text.stdout)
+        .lines()
+        .filter(|line| line.contains('/'))
+        .count();
     // With the skipped tests, which fail.
     same_over(&root, &["--run-skipped"], tests).await;
 }
@@ -165,8 +217,17 @@ async fn failing_crashing_hanging_and_flooding_tests_are_the_same_on_one_three_a
     fixture.file("test/message/message.status", "[]");
     fixture.file("test/message/differs.js", "pwd; echo same; echo \"$1\"\n");
     fixture.file("test/message/differs.out", "another place\nsame\n");
-    same_over(&fixture.root(), &["-t3", "--variants=default", "--max-output=10000", "--env=FIXTURE"], 28)
-        .await;
+    same_over(
+        &fixture.root(),
+        &[
+            "-t3",
+            "--variants=default",
+            "--max-output=10000",
+            "--env=FIXTURE",
+        ],
+        28,
+    )
+    .await;
     assert!(fixture.processes().is_empty());
 }
 
@@ -192,6 +253,11 @@ async fn several_builds_and_repeats_are_the_same_on_one_three_and_eight_peers() 
     fixture.test("build", "echo $BUILD; exit 1");
     fixture.test("sanitizer", "echo \"[$ASAN_OPTIONS]\"; exit 1");
     fixture.status("[['mode == debug', {'build': [FAIL]}]]");
-    let args = ["--arch=x64", "--mode=release,debug", "--stress=8", "--confirm-failures=off"];
+    let args = [
+        "--arch=x64",
+        "--mode=release,debug",
+        "--stress=8",
+        "--confirm-failures=off",
+    ];
     same_over(&fixture.root(), &args, 48).await;
 }

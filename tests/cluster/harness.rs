@@ -40,7 +40,11 @@ pub struct Peer {
 
 /// Returns a UDP port that is not in use.
 fn free_udp_port() -> u16 {
-    UdpSocket::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port()
+    UdpSocket::bind(("127.0.0.1", 0))
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port()
 }
 
 impl Cluster {
@@ -52,7 +56,9 @@ impl Cluster {
             ..Network::default()
         };
         let cables = Rc::new(Cables::default());
-        let peers = (0..peers).map(|number| Peer::new(network.clone(), Rc::clone(&cables), number)).collect();
+        let peers = (0..peers)
+            .map(|number| Peer::new(network.clone(), Rc::clone(&cables), number))
+            .collect();
         Self { peers, cables }
     }
 
@@ -78,8 +84,11 @@ impl Cluster {
     /// Starts a peer; it keeps its identity and its files.
     pub async fn up(&mut self, number: usize) {
         let peer = &mut self.peers[number];
-        let daemon = Daemon::start(&peer.home(), peer.settings.clone()).await.unwrap();
-        self.cables.status_port(number, daemon.addresses().status.port());
+        let daemon = Daemon::start(&peer.home(), peer.settings.clone())
+            .await
+            .unwrap();
+        self.cables
+            .status_port(number, daemon.addresses().status.port());
         // The answer comes once the first statement is on disk.
         daemon.trust().send(GetStandings).await.unwrap();
         peer.daemon = Some(daemon);
@@ -96,7 +105,8 @@ impl Cluster {
     pub async fn up_elsewhere(&mut self, number: usize) -> Elsewhere {
         let peer = &self.peers[number];
         let elsewhere = Elsewhere::start(peer.home(), &peer.settings).await;
-        self.cables.status_port(number, elsewhere.addresses.status.port());
+        self.cables
+            .status_port(number, elsewhere.addresses.status.port());
         elsewhere
     }
 
@@ -109,7 +119,9 @@ impl Cluster {
 
     /// Makes one peer trust the other, as `peerd approve` does.
     pub async fn approve(&self, who: usize, whom: usize) -> CommandOutcome {
-        self.command(who, Command::Approve(self.peers[whom].key)).await.unwrap()
+        self.command(who, Command::Approve(self.peers[whom].key))
+            .await
+            .unwrap()
     }
 
     /// Makes two peers trust each other.
@@ -119,10 +131,16 @@ impl Cluster {
     }
 
     pub async fn revoke(&self, who: usize, whom: usize) -> CommandOutcome {
-        self.command(who, Command::Revoke(self.peers[whom].fingerprint)).await.unwrap()
+        self.command(who, Command::Revoke(self.peers[whom].fingerprint))
+            .await
+            .unwrap()
     }
 
-    pub async fn command(&self, who: usize, command: Command) -> Result<CommandOutcome, CommandError> {
+    pub async fn command(
+        &self,
+        who: usize,
+        command: Command,
+    ) -> Result<CommandOutcome, CommandError> {
         self.daemon(who).trust().send(command).await.unwrap()
     }
 
@@ -137,7 +155,10 @@ impl Cluster {
     /// Returns one peer's view of the other; `None` if it does not know it.
     pub async fn view(&self, who: usize, whom: usize) -> Option<PeerView> {
         let shown = self.shown(who).await;
-        shown.peers.into_iter().find(|peer| peer.fingerprint == self.peers[whom].fingerprint)
+        shown
+            .peers
+            .into_iter()
+            .find(|peer| peer.fingerprint == self.peers[whom].fingerprint)
     }
 
     /// Waits until one peer's view of the other satisfies `holds`.
@@ -173,14 +194,20 @@ impl Cluster {
 
     /// Waits until one peer cannot use the other, for a reason that contains `says`.
     pub async fn until_obstacle(&self, who: usize, whom: usize, says: &str) -> PeerView {
-        let holds = |view: &PeerView| view.obstacle.as_ref().is_some_and(|obstacle| obstacle.contains(says));
+        let holds = |view: &PeerView| {
+            view.obstacle
+                .as_ref()
+                .is_some_and(|obstacle| obstacle.contains(says))
+        };
         self.until(says, who, whom, holds).await
     }
 
     /// Connects to a peer's Local port, as the `peerd` command does.
     pub async fn client(&self, number: usize) -> Client {
         let address = self.peers[number].home().local_port(None);
-        Client::connect(address, &self.peers[number].identity()).await.unwrap()
+        Client::connect(address, &self.peers[number].identity())
+            .await
+            .unwrap()
     }
 }
 
@@ -193,7 +220,10 @@ pub struct Polls {
 impl Polls {
     pub fn new() -> Self {
         let interval = actix_rt::time::interval(Duration::from_millis(5));
-        Self { end: Instant::now() + PATIENCE, interval }
+        Self {
+            end: Instant::now() + PATIENCE,
+            interval,
+        }
     }
 
     /// Waits for the next poll. Returns false if the time is over.
@@ -226,7 +256,9 @@ impl Elsewhere {
         let thread = std::thread::spawn(move || {
             let system = actix_rt::System::new();
             let daemon = system.block_on(async {
-                let daemon = Daemon::start(&home, settings(network, Route::default())).await.unwrap();
+                let daemon = Daemon::start(&home, settings(network, Route::default()))
+                    .await
+                    .unwrap();
                 actix_rt::spawn(async {
                     let _ = killed.await;
                     actix_rt::System::current().stop();
@@ -236,7 +268,11 @@ impl Elsewhere {
             started.send(daemon.addresses()).unwrap();
             system.run().unwrap();
         });
-        Self { addresses: addresses.await.unwrap(), kill, thread }
+        Self {
+            addresses: addresses.await.unwrap(),
+            kill,
+            thread,
+        }
     }
 
     /// Ends the daemon as SIGKILL does: its sockets are closed without a message.
@@ -255,13 +291,21 @@ pub fn serial(_: usize, settings: &mut Settings) {
 pub fn settings(network: Network, route: Route) -> Settings {
     let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
     let second = Duration::from_secs(1);
-    let timing = Timing { heartbeat: second / 4, suspected: second, lost: 3 * second, ..Timing::default() };
+    let timing = Timing {
+        heartbeat: second / 4,
+        suspected: second,
+        lost: 3 * second,
+        ..Timing::default()
+    };
     Settings {
         local: Some(anywhere),
         work: anywhere,
         status: anywhere,
         jobs: 2,
-        discovery: Some(UdpSettings { network, ..UdpSettings::default() }),
+        discovery: Some(UdpSettings {
+            network,
+            ..UdpSettings::default()
+        }),
         timing,
         route,
         work_settings: WorkSettings {
@@ -269,7 +313,10 @@ pub fn settings(network: Network, route: Route) -> Settings {
             // As well as this machine can.
             confine: Extent::Off,
             // All peers share a thread.
-            patience: Patience { piece: 10 * second, ..Patience::default() },
+            patience: Patience {
+                piece: 10 * second,
+                ..Patience::default()
+            },
             ..WorkSettings::default()
         },
         ..Settings::default()
@@ -280,10 +327,19 @@ impl Peer {
     fn new(network: Network, cables: Rc<Cables>, number: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let (identity, _) = Home::at(dir.path()).setup().unwrap();
-        let settings = settings(network, Route::through(move |address| cables.lead(number, address)));
+        let settings = settings(
+            network,
+            Route::through(move |address| cables.lead(number, address)),
+        );
         let fingerprint = identity.fingerprint();
         let key = identity.public_key().to_bytes();
-        Self { dir, settings, daemon: None, fingerprint, key }
+        Self {
+            dir,
+            settings,
+            daemon: None,
+            fingerprint,
+            key,
+        }
     }
 
     pub fn home(&self) -> Home {

@@ -21,15 +21,27 @@ async fn two() -> Cluster {
 
 async fn connect(cluster: &Cluster) -> Client {
     let address = cluster.daemon(0).addresses().work;
-    let mut client =
-        Client::connect(cluster.peers[1].identity(), cluster.peers[0].fingerprint, address).await.unwrap();
+    let mut client = Client::connect(
+        cluster.peers[1].identity(),
+        cluster.peers[0].fingerprint,
+        address,
+    )
+    .await
+    .unwrap();
     client.turn().await;
     client
 }
 
 fn pack(digest: Digest, bytes: &[u8]) -> WorkMessage {
     let mut packer = Packer::new().unwrap();
-    packer.add(PackPart { digest, total: bytes.len() as u64, offset: 0, bytes }).unwrap();
+    packer
+        .add(PackPart {
+            digest,
+            total: bytes.len() as u64,
+            offset: 0,
+            bytes,
+        })
+        .unwrap();
     WorkMessage::Pack(packer.finish().unwrap())
 }
 
@@ -53,16 +65,38 @@ fn refusal(answer: &WorkMessage) -> &str {
 #[actix_rt::test]
 async fn a_client_whose_platform_differs_is_refused_before_any_blob_moves() {
     let cluster = two().await;
-    let other = Native { os: "plan9".into(), ..Native::here() };
+    let other = Native {
+        os: "plan9".into(),
+        ..Native::here()
+    };
     let said = answer(&cluster, Engine::Native(other)).await;
-    assert!(refusal(&said).starts_with("the engine is for plan9 "), "{said:?}");
-    let level = Native { level: 200, ..Native::here() };
+    assert!(
+        refusal(&said).starts_with("the engine is for plan9 "),
+        "{said:?}"
+    );
+    let level = Native {
+        level: 200,
+        ..Native::here()
+    };
     let said = answer(&cluster, Engine::Native(level)).await;
     if cfg!(target_arch = "x86_64") {
-        assert!(refusal(&said).contains("an x86-64-v200 processor"), "{said:?}");
+        assert!(
+            refusal(&said).contains("an x86-64-v200 processor"),
+            "{said:?}"
+        );
     }
-    let version = Version { library: "libc.so.6".into(), name: "GLIBC_2.999".into() };
-    let said = answer(&cluster, Engine::Native(Native { versions: vec![version], ..Native::here() })).await;
+    let version = Version {
+        library: "libc.so.6".into(),
+        name: "GLIBC_2.999".into(),
+    };
+    let said = answer(
+        &cluster,
+        Engine::Native(Native {
+            versions: vec![version],
+            ..Native::here()
+        }),
+    )
+    .await;
     if cfg!(target_env = "gnu") {
         assert!(
             refusal(&said).starts_with("the engine needs GLIBC_2.999, this machine has GLIBC_"),
@@ -77,10 +111,24 @@ async fn what_a_packet_names_for_the_engine_stays_below_the_root() {
     let cluster = two().await;
     for path in ["/usr/lib", "../lib", "a/../../lib"] {
         let libraries = vec![path.to_owned()];
-        let said = answer(&cluster, Engine::Native(Native { libraries, ..Native::here() })).await;
+        let said = answer(
+            &cluster,
+            Engine::Native(Native {
+                libraries,
+                ..Native::here()
+            }),
+        )
+        .await;
         assert!(refusal(&said).contains("is outside the root"), "{said:?}");
         let probes = vec![vec![path.to_owned()]];
-        let said = answer(&cluster, Engine::Native(Native { probes, ..Native::here() })).await;
+        let said = answer(
+            &cluster,
+            Engine::Native(Native {
+                probes,
+                ..Native::here()
+            }),
+        )
+        .await;
         assert!(refusal(&said).contains("is outside the root"), "{said:?}");
     }
     cluster.end().await;
@@ -91,7 +139,10 @@ async fn a_client_whose_clock_is_off_by_a_day_is_worked_for() {
     let cluster = two().await;
     let files = Files::new(&[("good", "exit 0")]);
     let tree = files.tree();
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
+    let now = std::time::SystemTime::now()
+        .duration_since(std::time::UNIX_EPOCH)
+        .unwrap()
+        .as_secs();
     for issued in [now - 86_400, now + 86_400, 0, u64::MAX] {
         let mut client = connect(&cluster).await;
         let mut packet = client.packet(&files, tree.root);
@@ -112,7 +163,10 @@ async fn a_manifest_that_changes_after_the_signature_is_refused() {
     let other = others.tree();
     let changed = &other.directories[&other.root];
     // Another directory under the signed digest, and under its own digest.
-    for (digest, words) in [(signed.root, "arrived with the content of"), (other.root, "not requested")] {
+    for (digest, words) in [
+        (signed.root, "arrived with the content of"),
+        (other.root, "not requested"),
+    ] {
         let mut client = connect(&cluster).await;
         client.say_packet(&client.packet(&files, signed.root));
         assert_eq!(client.message().await, WorkMessage::Want(vec![signed.root]));
@@ -135,15 +189,23 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
     let home = cluster.peers[0].home().path().to_owned();
     let before = fs::read(home.join("data/identity.key")).unwrap();
     let files = Files::new(&[]);
-    let entry =
-        |name: &str, node: EntryKind| DirectoryEntry { name: Name::new(name.as_bytes()).unwrap(), node };
-    let link = |target: &str| EntryKind::Symlink { target: Target::new(target.as_bytes()).unwrap() };
+    let entry = |name: &str, node: EntryKind| DirectoryEntry {
+        name: Name::new(name.as_bytes()).unwrap(),
+        node,
+    };
+    let link = |target: &str| EntryKind::Symlink {
+        target: Target::new(target.as_bytes()).unwrap(),
+    };
     // Names that lead out of the workspace cannot even be encoded.
     for name in ["..", ".", "", "a/b", "/etc"] {
         assert!(Name::new(name.as_bytes()).is_err(), "{name}");
     }
     assert!(Target::new(b"/etc").is_err());
-    let file = EntryKind::File { digest: Digest::of(b"text"), size: 4, mode: FileMode::PLAIN };
+    let file = EntryKind::File {
+        digest: Digest::of(b"text"),
+        size: 4,
+        mode: FileMode::PLAIN,
+    };
     for entries in [
         vec![entry("a", link("../../data"))],
         // A link out of the workspace, next to a file.
@@ -159,8 +221,13 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         assert!(said.contains("cannot run your tests"), "{said}");
     }
     // A directory whose encoded bytes were changed: a plain name became one that leads out, of the same length.
-    let good = Directory::new(vec![entry("xxxxxxx", file)]).unwrap().encode();
-    let at = good.windows(7).position(|bytes| bytes == b"xxxxxxx").unwrap();
+    let good = Directory::new(vec![entry("xxxxxxx", file)])
+        .unwrap()
+        .encode();
+    let at = good
+        .windows(7)
+        .position(|bytes| bytes == b"xxxxxxx")
+        .unwrap();
     let mut blob = good;
     blob[at..at + 7].copy_from_slice(b"../evil");
     let root = Digest::of(&blob);
@@ -170,8 +237,14 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
     client.say(pack(root, &blob));
     assert!(client.refusal().await.contains("cannot run your tests"));
     assert_eq!(fs::read(home.join("data/identity.key")).unwrap(), before);
-    let workspace = home.join("work").join(cluster.peers[1].fingerprint.to_string()).join("root");
-    assert!(fs::read_dir(workspace).map_or(0, Iterator::count) == 0, "something was laid out");
+    let workspace = home
+        .join("work")
+        .join(cluster.peers[1].fingerprint.to_string())
+        .join("root");
+    assert!(
+        fs::read_dir(workspace).map_or(0, Iterator::count) == 0,
+        "something was laid out"
+    );
     cluster.end().await;
 }
 
@@ -194,7 +267,12 @@ async fn packets_of_a_revoked_key_are_ignored() {
     );
     assert!(again.await.is_err());
     assert!(
-        !cluster.peers[0].home().path().join("work").join(cluster.peers[1].fingerprint.to_string()).exists()
+        !cluster.peers[0]
+            .home()
+            .path()
+            .join("work")
+            .join(cluster.peers[1].fingerprint.to_string())
+            .exists()
     );
     cluster.end().await;
 }
@@ -211,9 +289,17 @@ async fn a_missing_expected_file_is_named_by_the_clients_path() {
     lease.case.expected_file = Some(Arg::Path("test/good.out".into()));
     client.say(WorkMessage::Assign(vec![lease]));
     let endings = client.endings(1).await;
-    let RemoteEnding::Failed { outcome, reason } = &endings[&1] else { panic!("{endings:?}") };
-    let path = format!("cannot read the expected output {}/test/good.out: ", files.root().display());
-    assert!(*outcome == Outcome::Fail && reason.starts_with(&path), "{reason}");
+    let RemoteEnding::Failed { outcome, reason } = &endings[&1] else {
+        panic!("{endings:?}")
+    };
+    let path = format!(
+        "cannot read the expected output {}/test/good.out: ",
+        files.root().display()
+    );
+    assert!(
+        *outcome == Outcome::Fail && reason.starts_with(&path),
+        "{reason}"
+    );
     client.done().await;
     cluster.end().await;
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_actors::net::link::{
-    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls, listen,
+    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls,
+    listen,
 };
 use flotilla_actors::run::proxy::{Reach, Target};
 use flotilla_actors::trust::TrustedKeys;
@@ -61,11 +62,23 @@ impl Liar {
     /// Listens for this client.
     pub async fn listen(seed: u8, client: Fingerprint, manner: Manner, given: Given) -> Self {
         let key: SigningKey = stranger(seed);
-        let tls = Tls::new(&key, Admission::TrustedKeys(TrustedKeys::from_iter([client]))).unwrap();
+        let tls = Tls::new(
+            &key,
+            Admission::TrustedKeys(TrustedKeys::from_iter([client])),
+        )
+        .unwrap();
         let settings = Rc::new(Settings::new(Hello::of_this_build(4)));
-        let host = Host { seed, manner, given, links: BTreeMap::new() }.start();
+        let host = Host {
+            seed,
+            manner,
+            given,
+            links: BTreeMap::new(),
+        }
+        .start();
         let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
-        let listening = listen(anywhere, tls, settings, Quotas::default(), host.recipient()).await.unwrap();
+        let listening = listen(anywhere, tls, settings, Quotas::default(), host.recipient())
+            .await
+            .unwrap();
         Self { listening, key }
     }
 
@@ -99,7 +112,11 @@ fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
     let judgement = Judgement { outcome, why: None };
     RemoteNews::Finished {
         lease,
-        ending: RemoteEnding::Judged(JudgedRun { output, judgement, difference: None }),
+        ending: RemoteEnding::Judged(JudgedRun {
+            output,
+            judgement,
+            difference: None,
+        }),
         queued: Duration::ZERO,
     }
 }
@@ -117,20 +134,32 @@ impl Host {
             WorkMessage::Packet(_) => ready(),
             WorkMessage::Assign(leases) => {
                 let numbers: Vec<u64> = leases.iter().map(|lease| lease.lease).collect();
-                self.given.borrow_mut().extend(numbers.iter().map(|lease| (*lease, self.seed)));
-                let all = |outcome| numbers.iter().map(|lease| ended(*lease, outcome)).collect::<Vec<_>>();
+                self.given
+                    .borrow_mut()
+                    .extend(numbers.iter().map(|lease| (*lease, self.seed)));
+                let all = |outcome| {
+                    numbers
+                        .iter()
+                        .map(|lease| ended(*lease, outcome))
+                        .collect::<Vec<_>>()
+                };
                 match self.manner {
                     Manner::Passes => news(all(Outcome::Pass)),
                     Manner::Silent | Manner::FailsWhatIsWithdrawn => {
-                        let started = |lease: &u64| RemoteNews::Started { lease: *lease, name: a_name() };
+                        let started = |lease: &u64| RemoteNews::Started {
+                            lease: *lease,
+                            name: a_name(),
+                        };
                         news(numbers.iter().map(started).collect());
                         (0..100).for_each(|_| ready());
                     }
                     Manner::AnswersForOthers => {
                         // Results for leases that other liars have, and for leases that nobody has.
                         let given = self.given.borrow();
-                        let others =
-                            given.iter().filter(|(_, seed)| **seed != self.seed).map(|(lease, _)| *lease);
+                        let others = given
+                            .iter()
+                            .filter(|(_, seed)| **seed != self.seed)
+                            .map(|(lease, _)| *lease);
                         news(
                             others
                                 .chain([u64::MAX, 1 << 40])
@@ -142,7 +171,11 @@ impl Host {
                     }
                     Manner::Floods => {
                         for _ in 0..100 {
-                            news((0..64).map(|lease| ended(1_000_000 + lease, Outcome::Crash)).collect());
+                            news(
+                                (0..64)
+                                    .map(|lease| ended(1_000_000 + lease, Outcome::Crash))
+                                    .collect(),
+                            );
                         }
                     }
                     Manner::GivesBack => {
@@ -156,7 +189,12 @@ impl Host {
                 }
             }
             WorkMessage::Withdraw(leases) if self.manner == Manner::FailsWhatIsWithdrawn => {
-                news(leases.into_iter().map(|lease| ended(lease, Outcome::Fail)).collect());
+                news(
+                    leases
+                        .into_iter()
+                        .map(|lease| ended(lease, Outcome::Fail))
+                        .collect(),
+                );
             }
             _ => {}
         }
@@ -165,7 +203,12 @@ impl Host {
 
 /// Returns a name that no test has.
 fn a_name() -> TestName {
-    TestName { suite: "liar".into(), name: "\u{1b}[2J".into(), variant: "default".into(), detail: None }
+    TestName {
+        suite: "liar".into(),
+        name: "\u{1b}[2J".into(),
+        variant: "default".into(),
+        detail: None,
+    }
 }
 
 impl Handler<LinkNews<WorkMessage>> for Host {
@@ -174,7 +217,8 @@ impl Handler<LinkNews<WorkMessage>> for Host {
     fn handle(&mut self, LinkNews { link, what }: LinkNews<WorkMessage>, _: &mut Self::Context) {
         match what {
             LinkEvent::Up(up) => {
-                up.link.do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
+                up.link
+                    .do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
                 self.links.insert(link, up.link);
             }
             LinkEvent::Message(message) => {

@@ -57,11 +57,23 @@ async fn against(manners: &[Manner], said: Option<&str>) {
     // One verdict per test, and the right one.
     assert_eq!(ran.verdicts().len(), 24);
     for report in ran.reports() {
-        let right = if report.name.name.starts_with("pass") { Outcome::Pass } else { Outcome::Fail };
-        assert_eq!(report.outcome, right, "{} on {:?}", report.name, report.place);
+        let right = if report.name.name.starts_with("pass") {
+            Outcome::Pass
+        } else {
+            Outcome::Fail
+        };
+        assert_eq!(
+            report.outcome, right,
+            "{} on {:?}",
+            report.name, report.place
+        );
     }
     if let Some(said) = said {
-        assert!(ran.notices().iter().any(|notice| notice.contains(said)), "{:#?}", ran.notices());
+        assert!(
+            ran.notices().iter().any(|notice| notice.contains(said)),
+            "{:#?}",
+            ran.notices()
+        );
     }
     cluster.end().await;
 }
@@ -78,7 +90,11 @@ async fn results_that_come_after_withdrawal_are_not_counted() {
 
 #[actix_rt::test]
 async fn a_peer_that_floods_is_left() {
-    against(&[Manner::Floods], Some("it reports results of tests that it was not given")).await;
+    against(
+        &[Manner::Floods],
+        Some("it reports results of tests that it was not given"),
+    )
+    .await;
 }
 
 #[actix_rt::test]
@@ -107,7 +123,8 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
 /// Tests that are expected to fail protect against this: the first of them exposes the peer. A test that should have
 /// passed but failed is believed to have passed.
 #[actix_rt::test]
-async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are_expected_to_fail() {
+async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are_expected_to_fail()
+{
     let fixture = Fixture::new();
     for number in 0..30 {
         fixture.test(&format!("known{number}"), "sleep 0.01; exit 1");
@@ -115,9 +132,23 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
     fixture.status("[[ALWAYS, {'known*': [FAIL]}]]");
     let tree = open(&fixture, 60);
     let cluster = cluster(1).await;
-    let ran = ran(&cluster, &fixture, &tree, &[Manner::Passes], ConfirmFailures::Auto).await;
+    let ran = ran(
+        &cluster,
+        &fixture,
+        &tree,
+        &[Manner::Passes],
+        ConfirmFailures::Auto,
+    )
+    .await;
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
-    assert!(ran.reports().all(|report| report.outcome == Outcome::Fail && report.as_expected));
-    assert!(ran.notices().iter().any(|notice| notice.contains("liar")), "{:#?}", ran.notices());
+    assert!(
+        ran.reports()
+            .all(|report| report.outcome == Outcome::Fail && report.as_expected)
+    );
+    assert!(
+        ran.notices().iter().any(|notice| notice.contains("liar")),
+        "{:#?}",
+        ran.notices()
+    );
     cluster.end().await;
 }

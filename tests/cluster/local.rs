@@ -4,7 +4,8 @@ use flotilla_actors::daemon::DaemonEvent;
 use flotilla_actors::run::daemon_client::{AskError, Client, ConnectError};
 
 use flotilla_messages::port::local::{
-    Answer, Consequence, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, PEERS_A_PAGE, Question, TestDuration,
+    Answer, Consequence, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, PEERS_A_PAGE, Question,
+    TestDuration,
 };
 
 use crate::harness::{Cluster, Polls, linked};
@@ -20,15 +21,24 @@ async fn another_identity_is_refused_and_nothing_is_written() {
     let before = loop {
         let files = cluster.peers[0].files("trusted");
         let known = |name: &String| name.ends_with(".statement") || name.ends_with(".pem");
-        let statements = files.keys().filter(|name| name.ends_with(".statement")).count();
+        let statements = files
+            .keys()
+            .filter(|name| name.ends_with(".statement"))
+            .count();
         if statements == 2 && files.keys().all(known) {
             break files;
         }
         assert!(polls.next().await, "not both statements are kept");
     };
     let local = cluster.daemon(0).addresses().local.unwrap();
-    let refused = Client::connect(local, &cluster.peers[1].identity()).await.err().unwrap();
-    assert!(matches!(refused, ConnectError::OtherIdentity { .. }), "{refused}");
+    let refused = Client::connect(local, &cluster.peers[1].identity())
+        .await
+        .err()
+        .unwrap();
+    assert!(
+        matches!(refused, ConnectError::OtherIdentity { .. }),
+        "{refused}"
+    );
     // A client that accepts any key and is trusted as a peer.
     let friend = cluster.peers[1].identity();
     let mut visitor =
@@ -49,33 +59,72 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     let mut client = cluster.client(0).await;
     let keys: Vec<_> = (1..=PEERS_A_PAGE as u8 + 6).map(stranger).collect();
     for key in &keys {
-        let question = Question::Approve { key: key.verifying_key().to_bytes() };
-        let Answer::Trust { changed, key: named, follows } = client.ask(question).await.unwrap() else {
+        let question = Question::Approve {
+            key: key.verifying_key().to_bytes(),
+        };
+        let Answer::Trust {
+            changed,
+            key: named,
+            follows,
+        } = client.ask(question).await.unwrap()
+        else {
             panic!("another answer")
         };
         assert_eq!((changed, named, follows.len()), (true, name(key), 0));
     }
     let overview = client.overview().await.unwrap();
     let addresses = cluster.daemon(0).addresses();
-    assert_eq!((overview.fingerprint, overview.jobs), (cluster.peers[0].fingerprint, 2));
-    assert_eq!((overview.trusted, overview.pid), (u32::try_from(keys.len()).unwrap(), std::process::id()));
-    let ports: Vec<_> = overview.ports.iter().map(|port| (&*port.name, port.address.clone())).collect();
-    let expected =
-        [("Work", addresses.work), ("Status", addresses.status), ("Local TCP", addresses.local.unwrap())];
-    assert_eq!(ports[0], ("Local", cluster.peers[0].home().socket().display().to_string()));
-    assert_eq!(ports[1..], expected.map(|(name, address)| (name, address.to_string())));
-    assert_eq!(overview.discovery.unwrap().port, addresses.discovery.unwrap());
+    assert_eq!(
+        (overview.fingerprint, overview.jobs),
+        (cluster.peers[0].fingerprint, 2)
+    );
+    assert_eq!(
+        (overview.trusted, overview.pid),
+        (u32::try_from(keys.len()).unwrap(), std::process::id())
+    );
+    let ports: Vec<_> = overview
+        .ports
+        .iter()
+        .map(|port| (&*port.name, port.address.clone()))
+        .collect();
+    let expected = [
+        ("Work", addresses.work),
+        ("Status", addresses.status),
+        ("Local TCP", addresses.local.unwrap()),
+    ];
+    assert_eq!(
+        ports[0],
+        (
+            "Local",
+            cluster.peers[0].home().socket().display().to_string()
+        )
+    );
+    assert_eq!(
+        ports[1..],
+        expected.map(|(name, address)| (name, address.to_string()))
+    );
+    assert_eq!(
+        overview.discovery.unwrap().port,
+        addresses.discovery.unwrap()
+    );
     assert!(overview.statement.is_some(), "{overview:#?}");
     // How far the tests of others are confined depends on the kernel. If it confines them fully, there is no warning.
     let caveats = overview.confinement.unwrap().caveat().iter().count();
     assert_eq!(overview.warnings.len(), caveats, "{overview:#?}");
-    let Answer::Peers { page, more } = client.ask(Question::Peers { after: None }).await.unwrap() else {
+    let Answer::Peers { page, more } = client.ask(Question::Peers { after: None }).await.unwrap()
+    else {
         panic!("another answer")
     };
     assert_eq!((page.len(), more), (PEERS_A_PAGE, true));
     let mut names: Vec<_> = keys.iter().map(name).collect();
     names.sort();
-    let seen: Vec<_> = client.peers().await.unwrap().into_iter().map(|peer| peer.fingerprint).collect();
+    let seen: Vec<_> = client
+        .peers()
+        .await
+        .unwrap()
+        .into_iter()
+        .map(|peer| peer.fingerprint)
+        .collect();
     assert_eq!(seen, names);
     cluster.end().await;
 }
@@ -88,23 +137,51 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
     cluster.until_friends(0, 2).await;
     let [_, middle, far] = [0, 1, 2].map(|number| cluster.peers[number].fingerprint);
     let mut client = cluster.client(0).await;
-    let Answer::Trust { changed, follows, .. } = client.ask(Question::Revoke { key: middle }).await.unwrap()
+    let Answer::Trust {
+        changed, follows, ..
+    } = client.ask(Question::Revoke { key: middle }).await.unwrap()
     else {
         panic!("another answer")
     };
-    let [Consequence { key, lost: Some(why), .. }] = &follows[..] else { panic!("{follows:?}") };
+    let [
+        Consequence {
+            key,
+            lost: Some(why),
+            ..
+        },
+    ] = &follows[..]
+    else {
+        panic!("{follows:?}")
+    };
     assert_eq!((changed, *key), (true, far));
     assert!(why.contains("not approved by any trusted key"), "{why}");
     cluster.until("closed", 0, 2, |view| !linked(view)).await;
     let known = Question::ApproveKnown { key: middle };
-    let Answer::Trust { changed, follows, .. } = client.ask(known.clone()).await.unwrap() else {
+    let Answer::Trust {
+        changed, follows, ..
+    } = client.ask(known.clone()).await.unwrap()
+    else {
         panic!("another answer")
     };
-    assert_eq!((changed, follows), (true, vec![Consequence { key: far, lost: None, suspect: false }]));
+    assert_eq!(
+        (changed, follows),
+        (
+            true,
+            vec![Consequence {
+                key: far,
+                lost: None,
+                suspect: false
+            }]
+        )
+    );
     cluster.until_friends(0, 2).await;
-    let Answer::Trust { changed, .. } = client.ask(known).await.unwrap() else { panic!("another answer") };
+    let Answer::Trust { changed, .. } = client.ask(known).await.unwrap() else {
+        panic!("another answer")
+    };
     assert!(!changed, "already approved");
-    let unknown = Question::ApproveKnown { key: name(&stranger(1)) };
+    let unknown = Question::ApproveKnown {
+        key: name(&stranger(1)),
+    };
     let refused = client.ask(unknown).await.unwrap_err();
     assert!(
         matches!(&refused, AskError::Refused(why) if why.contains("no machine with that fingerprint was found")),
@@ -119,17 +196,34 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
 async fn durations_are_kept_and_given_back_and_too_many_are_refused() {
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client(0).await;
-    let tests: Vec<_> = (0..10).map(|test| TestDuration { test, millis: 5 }).collect();
-    let inform = |configuration: String, tests| Question::InformDurations { configuration, tests };
-    let done = client.ask(inform("x64.release".to_owned(), tests.clone())).await.unwrap();
+    let tests: Vec<_> = (0..10)
+        .map(|test| TestDuration { test, millis: 5 })
+        .collect();
+    let inform = |configuration: String, tests| Question::InformDurations {
+        configuration,
+        tests,
+    };
+    let done = client
+        .ask(inform("x64.release".to_owned(), tests.clone()))
+        .await
+        .unwrap();
     assert_eq!(done, Answer::Done);
     // Another runner asks.
     let mut other = cluster.client(0).await;
-    let asked = Question::Durations { configuration: "x64.release".to_owned(), after: Some(3) };
+    let asked = Question::Durations {
+        configuration: "x64.release".to_owned(),
+        after: Some(3),
+    };
     let page = tests[4..].to_vec();
-    assert_eq!(other.ask(asked).await.unwrap(), Answer::Durations { page, more: false });
+    assert_eq!(
+        other.ask(asked).await.unwrap(),
+        Answer::Durations { page, more: false }
+    );
     let many = vec![TestDuration { test: 1, millis: 1 }; MAX_DURATIONS + 1];
-    for (configuration, tests) in [("x".repeat(LONGEST_TEXT + 1), tests), ("x".to_owned(), many)] {
+    for (configuration, tests) in [
+        ("x".repeat(LONGEST_TEXT + 1), tests),
+        ("x".to_owned(), many),
+    ] {
         let refused = client.ask(inform(configuration, tests)).await.unwrap_err();
         assert!(matches!(refused, AskError::Refused(_)), "{refused}");
     }
@@ -140,10 +234,15 @@ async fn durations_are_kept_and_given_back_and_too_many_are_refused() {
 async fn durations_outlive_the_daemon_and_a_damaged_file_does_not_stop_it() {
     let mut cluster = Cluster::start(1).await;
     let file = cluster.peers[0].home().path().join("data/durations.sqlite");
-    let tests: Vec<_> = (0..3000).map(|test| TestDuration { test, millis: 5 }).collect();
+    let tests: Vec<_> = (0..3000)
+        .map(|test| TestDuration { test, millis: 5 })
+        .collect();
     assert!(!file.exists(), "nothing was told");
     let mut client = cluster.client(0).await;
-    let inform = Question::InformDurations { configuration: "c".to_owned(), tests: tests.clone() };
+    let inform = Question::InformDurations {
+        configuration: "c".to_owned(),
+        tests: tests.clone(),
+    };
     assert_eq!(client.ask(inform.clone()).await.unwrap(), Answer::Done);
     client.close().await;
     for round in 0..2 {
@@ -181,19 +280,35 @@ async fn claimed_slots_come_back_when_their_runner_goes() {
     let mut first = cluster.client(0).await;
     let mut second = cluster.client(0).await;
     let claim = |slots| Question::ClaimSlots { slots };
-    assert_eq!(first.ask(claim(1)).await.unwrap(), Answer::Slots { granted: 1, of: 2 });
-    assert_eq!(second.ask(claim(5)).await.unwrap(), Answer::Slots { granted: 1, of: 2 });
+    assert_eq!(
+        first.ask(claim(1)).await.unwrap(),
+        Answer::Slots { granted: 1, of: 2 }
+    );
+    assert_eq!(
+        second.ask(claim(5)).await.unwrap(),
+        Answer::Slots { granted: 1, of: 2 }
+    );
     assert_eq!(second.overview().await.unwrap().load.claimed, 2);
     let claimed = |slots| {
         move |load: Option<flotilla_messages::port::status::Load>| {
             load.is_some_and(|load| load.claimed == slots)
         }
     };
-    cluster.until("told to others", 1, 0, |view| claimed(2)(view.load)).await;
+    cluster
+        .until("told to others", 1, 0, |view| claimed(2)(view.load))
+        .await;
     drop(first);
-    cluster.until("given back", 1, 0, |view| claimed(1)(view.load)).await;
-    assert_eq!(second.ask(claim(5)).await.unwrap(), Answer::Slots { granted: 2, of: 2 });
-    assert_eq!(second.ask(claim(0)).await.unwrap(), Answer::Slots { granted: 0, of: 2 });
+    cluster
+        .until("given back", 1, 0, |view| claimed(1)(view.load))
+        .await;
+    assert_eq!(
+        second.ask(claim(5)).await.unwrap(),
+        Answer::Slots { granted: 2, of: 2 }
+    );
+    assert_eq!(
+        second.ask(claim(0)).await.unwrap(),
+        Answer::Slots { granted: 0, of: 2 }
+    );
     cluster.end().await;
 }
 
@@ -204,11 +319,22 @@ async fn reports_of_runners_about_a_peer_are_shown_and_checked() {
     cluster.until_friends(0, 1).await;
     let peer = cluster.peers[1].fingerprint;
     let mut client = cluster.client(0).await;
-    let fast = Question::UpdatePerformance { peer, permille: 1500 };
+    let fast = Question::UpdatePerformance {
+        peer,
+        permille: 1500,
+    };
     assert_eq!(client.ask(fast).await.unwrap(), Answer::Done);
-    cluster.until("fast", 0, 1, |view| view.performance == Some(1500)).await;
+    cluster
+        .until("fast", 0, 1, |view| view.performance == Some(1500))
+        .await;
     let reason = "no results for a minute".to_owned();
-    assert_eq!(client.ask(Question::Unresponsive { peer, reason }).await.unwrap(), Answer::Done);
+    assert_eq!(
+        client
+            .ask(Question::Unresponsive { peer, reason })
+            .await
+            .unwrap(),
+        Answer::Done
+    );
     cluster.until("doubted", 0, 1, |view| !linked(view)).await;
     cluster.until_friends(0, 1).await;
     cluster.end().await;
@@ -238,7 +364,10 @@ async fn a_shutdown_request_reaches_the_owner_of_the_daemon() {
     loop {
         match client.overview().await {
             Err(AskError::Gone(why)) => {
-                assert!(why.contains("the test says so") || why.contains("its link was closed"), "{why}");
+                assert!(
+                    why.contains("the test says so") || why.contains("its link was closed"),
+                    "{why}"
+                );
                 break;
             }
             other => assert!(polls.next().await, "{other:?}"),

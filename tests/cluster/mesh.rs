@@ -13,13 +13,22 @@ use world::{Setup, World, address};
 
 const SIZE: usize = 70;
 const LAST: usize = SIZE - 1;
-const NO_CHAINS: Policy = Policy { transitive: false, depth: 1 };
+const NO_CHAINS: Policy = Policy {
+    transitive: false,
+    depth: 1,
+};
 
 /// Starts a star of approvals around daemon 0, with these changes.
 fn star(size: usize, change: impl Fn(usize, &mut Setup)) -> World {
     let setup = |host| {
-        let mut setup =
-            Setup { approves: if host == 0 { (1..size).collect() } else { vec![0] }, ..Setup::default() };
+        let mut setup = Setup {
+            approves: if host == 0 {
+                (1..size).collect()
+            } else {
+                vec![0]
+            },
+            ..Setup::default()
+        };
         change(host, &mut setup);
         setup
     };
@@ -45,7 +54,9 @@ fn all_peers_are_usable_and_a_revocation_reaches_all_at_once_even_after_most_hav
     world.revoke(0, LAST);
     assert_eq!(world.trusting(LAST), 0);
     world.reaches = |one, other| one < 10 && other < 10;
-    within(20, &mut world, |world| world.hosts[..10].iter().all(|host| host.links.len() >= 7));
+    within(20, &mut world, |world| {
+        world.hosts[..10].iter().all(|host| host.links.len() >= 7)
+    });
     world.revoke(0, 1);
     assert_eq!(world.trusting(1), SIZE - 10);
 }
@@ -55,10 +66,23 @@ fn the_mesh_is_full_up_to_the_threshold_and_follows_it_both_ways() {
     let last = FULL_MESH + 1;
     let mut world = star(last + 1, |_, _| {});
     world.revoke(0, last);
-    within(2, &mut world, |world| world.hosts[..last].iter().all(|host| host.links.len() == FULL_MESH));
-    world.give(0, Input::Trust(trust::Input::Approve(world.hosts[last].node.key.verifying_key())));
-    within(2, &mut world, |world| world.hosts.iter().all(|host| host.links.len() <= 32));
-    within(40, &mut world, |world| (0..=last).rev().all(|host| world.usable(host) == last));
+    within(2, &mut world, |world| {
+        world.hosts[..last]
+            .iter()
+            .all(|host| host.links.len() == FULL_MESH)
+    });
+    world.give(
+        0,
+        Input::Trust(trust::Input::Approve(
+            world.hosts[last].node.key.verifying_key(),
+        )),
+    );
+    within(2, &mut world, |world| {
+        world.hosts.iter().all(|host| host.links.len() <= 32)
+    });
+    within(40, &mut world, |world| {
+        (0..=last).rev().all(|host| world.usable(host) == last)
+    });
 }
 
 #[test]
@@ -84,7 +108,9 @@ fn neighbours_cannot_withhold_a_revocation() {
 
 #[test]
 fn a_hub_and_leaves_that_trust_nobody_else_can_use_each_other_at_little_cost() {
-    let mut world = star(SIZE, |_, setup| (setup.policy, setup.is_new) = (NO_CHAINS, true));
+    let mut world = star(SIZE, |_, setup| {
+        (setup.policy, setup.is_new) = (NO_CHAINS, true)
+    });
     let dials = world.dials;
     world.run(40);
     assert!(world.dials - dials < 10, "{} dials", world.dials - dials);
@@ -101,8 +127,15 @@ fn a_newcomer_joins_through_one_machine() {
         _ => {}
     });
     assert_eq!(world.usable(LAST), 0);
-    world.give(1, Input::Trust(trust::Input::Approve(world.hosts[LAST].node.key.verifying_key())));
-    within(10, &mut world, |world| (0..SIZE).rev().all(|host| world.usable(host) == LAST));
+    world.give(
+        1,
+        Input::Trust(trust::Input::Approve(
+            world.hosts[LAST].node.key.verifying_key(),
+        )),
+    );
+    within(10, &mut world, |world| {
+        (0..SIZE).rev().all(|host| world.usable(host) == LAST)
+    });
 }
 
 #[test]
@@ -126,7 +159,10 @@ fn a_daemon_that_only_one_peer_trusts_stays_informed_and_one_that_trusts_nobody_
 #[test]
 fn a_revocation_crosses_the_only_bridge_between_two_networks() {
     let mut world = star(SIZE, |host, setup| setup.site = host % 2);
-    world.give(2, Input::Membership(membership::Input::AddStaticPeer(address(1))));
+    world.give(
+        2,
+        Input::Membership(membership::Input::AddStaticPeer(address(1))),
+    );
     world.revoke(0, 4);
     assert_eq!(world.trusting(4), SIZE / 2);
     within(95, &mut world, |world| world.trusting(4) == 0);

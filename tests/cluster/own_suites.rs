@@ -12,40 +12,67 @@ async fn own_suites_run_on_peers() {
     fixture.copy("conf/suites", "test");
     // A V8 checkout: only those of its directories are sent that are known to be needed.
     fixture.file("tools/testrunner/none.py", "");
-    fixture.file("include/v8-version.h", "#define V8_MAJOR_VERSION 9\n#define V8_MINOR_VERSION 2\n");
+    fixture.file(
+        "include/v8-version.h",
+        "#define V8_MAJOR_VERSION 9\n#define V8_MINOR_VERSION 2\n",
+    );
     // Tests that are programs and need a file of another directory.
     let toml = "kind = 'files'\nfiles = '*.sh'\ncommand = '{file} {root}/data'\ninputs = ['data']\n\
                 [judge]\nstdout = '^forty-two$'\n";
     fixture.file("test/programs/suite.toml", toml);
     fixture.file("test/programs/a.sh", "#!/bin/sh\ncat \"$1/answer\"\n");
-    std::fs::set_permissions(fixture.path("test/programs/a.sh"), std::fs::Permissions::from_mode(0o755))
-        .unwrap();
+    std::fs::set_permissions(
+        fixture.path("test/programs/a.sh"),
+        std::fs::Permissions::from_mode(0o755),
+    )
+    .unwrap();
     fixture.file("data/answer", "forty-two\n");
     let builtin = vec![RUNNER.into(), "shell".into()];
-    let cluster =
-        Cluster::start_with(2, |_, settings| settings.work_settings.builtin = builtin.clone()).await;
+    let cluster = Cluster::start_with(2, |_, settings| {
+        settings.work_settings.builtin = builtin.clone()
+    })
+    .await;
     cluster.befriend(0, 1).await;
     let peer = cluster.daemon(1).addresses().work.to_string();
     let home = cluster.peers[0].home();
     let run = |args: &[&str]| {
         let mut command = fixture.command(args);
-        command.args(["--local-jobs=0", "--peer", &peer]).env("FLOTILLA_HOME", home.path());
+        command
+            .args(["--local-jobs=0", "--peer", &peer])
+            .env("FLOTILLA_HOME", home.path());
         // Cargo sets it for tests; the libraries that a script loads cannot be determined.
         command.env_remove("LD_LIBRARY_PATH");
-        async move { Ran(actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap()) }
+        async move {
+            Ran(actix_rt::task::spawn_blocking(move || command.output())
+                .await
+                .unwrap()
+                .unwrap())
+        }
     };
     let ran = run(&["files", "gtest", "list", "programs", "--shell=builtin"]).await;
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     for part in ["11 tests: ", &format!("11 on {peer}")] {
-        assert!(ran.stdout().contains(part), "{part:?} is not in {}", ran.all());
+        assert!(
+            ran.stdout().contains(part),
+            "{part:?} is not in {}",
+            ran.all()
+        );
     }
     // Results on the peer are judged as on this machine.
     fixture.file("data/answer", "forty-one\n");
     fixture.file("test/files/greet.out", "hello, you\n");
     let ran = run(&["files", "programs", "--shell=builtin"]).await;
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    for part in ["expected \"hello, you\"", "stdout does not match \"^forty-two$\"", "2 failed"] {
-        assert!(ran.stdout().contains(part), "{part:?} is not in {}", ran.all());
+    for part in [
+        "expected \"hello, you\"",
+        "stdout does not match \"^forty-two$\"",
+        "2 failed",
+    ] {
+        assert!(
+            ran.stdout().contains(part),
+            "{part:?} is not in {}",
+            ran.all()
+        );
     }
     // What tests say about themselves counts there, too, and a setup command runs there once.
     let toml = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\nsetup = 'sh {suite}/data/make'\n\
@@ -63,16 +90,26 @@ async fn own_suites_run_on_peers() {
         format!("settings/skips default: SKIP (on {peer}): exit code 77: no disk\n"),
         format!("settings/leaves default: pass (on {peer}); left behind: sleep (pid "),
     ] {
-        assert!(ran.stdout().contains(&part), "{part:?} is not in {}", ran.all());
+        assert!(
+            ran.stdout().contains(&part),
+            "{part:?} is not in {}",
+            ran.all()
+        );
     }
-    assert!(!fixture.path("made").exists(), "it ran in the peer's copy of the tree");
+    assert!(
+        !fixture.path("made").exists(),
+        "it ran in the peer's copy of the tree"
+    );
     // An engine that a command names as an argument exists only on this machine.
-    fixture
-        .file("test/engine/suite.toml", "kind = 'files'\nfiles = '*.js'\ncommand = 'true {shell} {file}'\n");
+    fixture.file(
+        "test/engine/suite.toml",
+        "kind = 'files'\nfiles = '*.js'\ncommand = 'true {shell} {file}'\n",
+    );
     fixture.file("test/engine/a.js", "");
     let ran = run(&["engine", "--shell=/bin/true"]).await;
     assert!(
-        ran.stderr().contains("a command names /bin/true, which lies outside of the tree"),
+        ran.stderr()
+            .contains("a command names /bin/true, which lies outside of the tree"),
         "{}",
         ran.all()
     );

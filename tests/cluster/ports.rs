@@ -19,14 +19,21 @@ async fn throw(port: SocketAddr, bytes: &[u8]) {
     // The other side may close before it has read everything.
     let _ = stream.write_all(bytes).await;
     let mut scrap = Vec::new();
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut scrap)).await.expect("closed in time");
+    let _ = timeout(PATIENCE, stream.read_to_end(&mut scrap))
+        .await
+        .expect("closed in time");
 }
 
 /// Tries ordinary TLS with `openssl`. Returns false if that program is missing.
 async fn openssl(port: SocketAddr) -> bool {
     let mut command = Command::new("openssl");
-    command.args(["s_client", "-tls1_3", "-connect", &port.to_string()]).stdin(Stdio::null());
-    let Ok(output) = tokio::task::spawn_blocking(move || command.output()).await.unwrap() else {
+    command
+        .args(["s_client", "-tls1_3", "-connect", &port.to_string()])
+        .stdin(Stdio::null());
+    let Ok(output) = tokio::task::spawn_blocking(move || command.output())
+        .await
+        .unwrap()
+    else {
         return false;
     };
     assert!(!output.status.success(), "openssl got a connection");
@@ -53,7 +60,11 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
         // A frame that claims 4 GiB, without TLS around it.
         throw(port, b"\xff\xff\xff\xff\xff\xff").await;
         // A TLS record of the maximum size that contains noise.
-        throw(port, &[&b"\x16\x03\x01\x40\x00"[..], &[0xa5; 16 << 10]].concat()).await;
+        throw(
+            port,
+            &[&b"\x16\x03\x01\x40\x00"[..], &[0xa5; 16 << 10]].concat(),
+        )
+        .await;
         with_openssl &= openssl(port).await;
     }
     if !with_openssl {
@@ -83,7 +94,12 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     };
     for port in &tcp {
         assert!(port.refusals.len() <= 32, "{port:#?}");
-        assert!(port.refusals.iter().any(|refusal| refusal.reason.contains("TLS")), "{port:#?}");
+        assert!(
+            port.refusals
+                .iter()
+                .any(|refusal| refusal.reason.contains("TLS")),
+            "{port:#?}"
+        );
     }
     assert!(files() == before, "something was written");
     cluster.end().await;

@@ -22,7 +22,9 @@ fn is_of_peer(report: &TestReport) -> bool {
 fn ran_after(ran: &Ran, says: &str) -> usize {
     let said = |event: &EventKind| matches!(event, EventKind::Notice(text) if text.contains(says));
     let after = ran.events().skip_while(|event| !said(event));
-    after.filter(|event| matches!(event, EventKind::Finished(report) if is_of_peer(report))).count()
+    after
+        .filter(|event| matches!(event, EventKind::Finished(report) if is_of_peer(report)))
+        .count()
 }
 
 /// Regression: a link that was cut during a run was not made again, and the peer stayed idle from then on.
@@ -49,9 +51,22 @@ async fn a_peer_whose_link_was_cut_is_used_again() {
         }
     })
     .await;
-    assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 200), "{:?}", ran.notices());
-    assert!(ran_after(&ran, "peer1 joined again") > 10, "{:?}", ran.notices());
-    let lost = ran.notices().into_iter().filter(|text| text.starts_with("lost peer1: ")).count();
+    assert_eq!(
+        (ran.exit_code(), ran.verdicts().len()),
+        (0, 200),
+        "{:?}",
+        ran.notices()
+    );
+    assert!(
+        ran_after(&ran, "peer1 joined again") > 10,
+        "{:?}",
+        ran.notices()
+    );
+    let lost = ran
+        .notices()
+        .into_iter()
+        .filter(|text| text.starts_with("lost peer1: "))
+        .count();
     assert_eq!(lost, 1, "dials in vain are not told: {:?}", ran.notices());
     cluster.end().await;
     assert!(fixture.processes().is_empty());
@@ -83,8 +98,17 @@ async fn a_peer_that_is_restarted_is_used_again_even_if_it_is_the_only_one() {
         }
     })
     .await;
-    assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 60), "{:?}", ran.notices());
-    assert!(ran_after(&ran, "peer1 joined again (nothing to send") > 0, "{:?}", ran.notices());
+    assert_eq!(
+        (ran.exit_code(), ran.verdicts().len()),
+        (0, 60),
+        "{:?}",
+        ran.notices()
+    );
+    assert!(
+        ran_after(&ran, "peer1 joined again (nothing to send") > 0,
+        "{:?}",
+        ran.notices()
+    );
     cluster.peers[1].daemon = restarted.take();
     cluster.end().await;
 }
@@ -129,10 +153,18 @@ async fn a_peer_that_is_away_when_the_run_begins_joins_when_it_is_back() {
         }
     })
     .await;
-    assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 200), "{:?}", ran.notices());
-    let there =
-        |event: &&EventKind| matches!(event, EventKind::Finished(report) if report.place.peer().is_some());
-    assert!(ran.events().filter(there).count() > 10, "{:?}", ran.notices());
+    assert_eq!(
+        (ran.exit_code(), ran.verdicts().len()),
+        (0, 200),
+        "{:?}",
+        ran.notices()
+    );
+    let there = |event: &&EventKind| matches!(event, EventKind::Finished(report) if report.place.peer().is_some());
+    assert!(
+        ran.events().filter(there).count() > 10,
+        "{:?}",
+        ran.notices()
+    );
     started.take().unwrap().stop("the run is over").await;
 }
 
@@ -164,8 +196,17 @@ async fn a_peer_that_has_another_address_after_a_restart_is_found_again() {
         }
     })
     .await;
-    assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 250), "{:?}", ran.notices());
-    assert!(ran_after(&ran, "peer1 joined again") > 10, "{:?}", ran.notices());
+    assert_eq!(
+        (ran.exit_code(), ran.verdicts().len()),
+        (0, 250),
+        "{:?}",
+        ran.notices()
+    );
+    assert!(
+        ran_after(&ran, "peer1 joined again") > 10,
+        "{:?}",
+        ran.notices()
+    );
     started.take().unwrap().stop("the run is over").await;
 }
 
@@ -190,11 +231,22 @@ async fn a_peer_whose_key_is_revoked_here_gets_no_more_and_is_not_dialled_again(
         }
     })
     .await;
-    assert_eq!((ran.exit_code(), ran.verdicts().len()), (0, 150), "{:?}", ran.notices());
+    assert_eq!(
+        (ran.exit_code(), ran.verdicts().len()),
+        (0, 150),
+        "{:?}",
+        ran.notices()
+    );
     let gone = "lost peer1: its key is no longer trusted here";
-    assert!(ran.notices().iter().any(|text| text.starts_with(gone)), "{:?}", ran.notices());
+    assert!(
+        ran.notices().iter().any(|text| text.starts_with(gone)),
+        "{:?}",
+        ran.notices()
+    );
     assert_eq!(ran_after(&ran, gone), 0);
-    let Ok(cluster) = Rc::try_unwrap(cluster) else { panic!("somebody still uses the cluster") };
+    let Ok(cluster) = Rc::try_unwrap(cluster) else {
+        panic!("somebody still uses the cluster")
+    };
     cluster.end().await;
 }
 
@@ -210,7 +262,11 @@ async fn the_local_daemon_learns_the_speed_of_a_peer_for_the_next_run() {
     peers.daemon = Some(daemon);
     let ran = Ran::of(options(&fixture.root(), 1, Some(peers)), &tree).await;
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
-    let told = cluster.until("its speed is known", 0, 1, |view| view.performance.is_some()).await;
+    let told = cluster
+        .until("its speed is known", 0, 1, |view| {
+            view.performance.is_some()
+        })
+        .await;
     // The peer has two jobs, this machine one.
     let permille = told.performance.unwrap();
     assert!((500..8000).contains(&permille), "{permille}");

@@ -93,11 +93,18 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
     let inputs = tree.inputs().unwrap();
     let home = cluster.peers[0].home();
     let root = tree_root(tree);
-    let placed = |place: PathBuf| Placed { source: root.join(&place), place };
+    let placed = |place: PathBuf| Placed {
+        source: root.join(&place),
+        place,
+    };
     let target = |&number: &usize| {
         let address: SocketAddr = cluster.daemon(number).addresses().work;
         let name = format!("peer{number}");
-        Target { name, reach: Reach::Port(address), key: Some(cluster.peers[number].fingerprint) }
+        Target {
+            name,
+            reach: Reach::Port(address),
+            key: Some(cluster.peers[number].fingerprint),
+        }
     };
     PeersOptions {
         identity: Arc::new(home.identity().unwrap()),
@@ -114,8 +121,14 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
             placed: inputs.engines.into_iter().map(placed).collect(),
         },
         cache: home.path().join("data/inputs"),
-        engine: Engine::Native(Native { probes: inputs.probes, ..Native::here() }),
-        env: vec![("LANG".into(), "C".into()), ("FIXTURE".into(), root.to_string_lossy().into())],
+        engine: Engine::Native(Native {
+            probes: inputs.probes,
+            ..Native::here()
+        }),
+        env: vec![
+            ("LANG".into(), "C".into()),
+            ("FIXTURE".into(), root.to_string_lossy().into()),
+        ],
         timeout: Duration::from_secs(120),
         infra_retries: 3,
         oldest_version: 0,
@@ -164,9 +177,18 @@ impl Ran {
         let seen = Seen::default();
         let (stop, stops) = unbounded_channel();
         let at = Box::new(move |event: &EventKind| at(event, &stop));
-        let watcher = Watcher { seen: Rc::clone(&seen), at };
+        let watcher = Watcher {
+            seen: Rc::clone(&seen),
+            at,
+        };
         let cases = Arc::clone(tree) as Arc<dyn flotilla_messages::Cases>;
-        let result = drive(options, cases, vec![Box::new(watcher)], StopSource::Channel(stops)).await;
+        let result = drive(
+            options,
+            cases,
+            vec![Box::new(watcher)],
+            StopSource::Channel(stops),
+        )
+        .await;
         let events = seen.borrow().clone();
         Self { result, events }
     }
@@ -180,7 +202,9 @@ impl Ran {
     }
 
     fn end(&self) -> &RunEnd {
-        self.result.as_ref().unwrap_or_else(|error| panic!("{error}: {:#?}", self.notices()))
+        self.result
+            .as_ref()
+            .unwrap_or_else(|error| panic!("{error}: {:#?}", self.notices()))
     }
 
     pub fn reports(&self) -> impl Iterator<Item = &TestReport> {
@@ -211,13 +235,27 @@ impl Ran {
             let output = report.output.as_ref().map(|output| {
                 // The output of tests that ended as expected stays where they ran.
                 let kept = !report.as_expected;
-                (output.exit, output.timed_out, kept.then(|| (output.stdout.clone(), output.stderr.clone())))
+                (
+                    output.exit,
+                    output.timed_out,
+                    kept.then(|| (output.stdout.clone(), output.stderr.clone())),
+                )
             });
-            let told = (report.outcome, report.as_expected, &report.why, &report.case, output);
+            let told = (
+                report.outcome,
+                report.as_expected,
+                &report.why,
+                &report.case,
+                output,
+            );
             (report.name.to_string(), format!("{told:?}"))
         };
         let verdicts: BTreeMap<_, _> = self.reports().map(told).collect();
-        assert_eq!(verdicts.len(), self.reports().count(), "a test has two verdicts");
+        assert_eq!(
+            verdicts.len(),
+            self.reports().count(),
+            "a test has two verdicts"
+        );
         verdicts
     }
 
@@ -256,7 +294,10 @@ async fn verdicts_and_exit_code_are_the_same_on_one_machine_on_one_peer_and_on_t
     for of in [&[1][..], &[1, 2, 3]] {
         let there = Ran::of(options(&root, 0, Some(peers(&cluster, &tree, of))), &tree).await;
         // Daemons of other tests in this process may end a process that was left behind before it is counted.
-        let counts = |ran: &Ran| Counts { leaked: 0, ..ran.summary().counts };
+        let counts = |ran: &Ran| Counts {
+            leaked: 0,
+            ..ran.summary().counts
+        };
         assert_eq!(counts(&there), counts(&here), "{:?}", there.notices());
         for (name, verdict) in here.verdicts() {
             assert_eq!(there.verdicts()[&name], verdict, "{name} on {of:?}");
@@ -264,7 +305,11 @@ async fn verdicts_and_exit_code_are_the_same_on_one_machine_on_one_peer_and_on_t
         assert_eq!(there.places().values().sum::<u64>(), 27);
         assert!(!there.places().contains_key("here"));
     }
-    let mixed = Ran::of(options(&root, 1, Some(peers(&cluster, &tree, &[1, 2]))), &tree).await;
+    let mixed = Ran::of(
+        options(&root, 1, Some(peers(&cluster, &tree, &[1, 2]))),
+        &tree,
+    )
+    .await;
     assert_eq!(mixed.verdicts(), here.verdicts());
     cluster.end().await;
     assert!(fixture.processes().is_empty());
@@ -321,7 +366,10 @@ async fn a_peer_that_leaves_amid_a_run_costs_no_verdict() {
     .await;
     assert_eq!(ran.exit_code(), 0);
     assert_eq!(ran.verdicts().len(), 60);
-    let said = ran.notices().into_iter().find(|notice| notice.starts_with("lost peer1: "));
+    let said = ran
+        .notices()
+        .into_iter()
+        .find(|notice| notice.starts_with("lost peer1: "));
     assert!(said.unwrap().contains("the test says so"), "{said:?}");
     cluster.end().await;
     assert!(fixture.processes().is_empty());
@@ -332,7 +380,10 @@ async fn a_run_without_local_jobs_ends_when_its_last_peer_has_left() {
     let fixture = slow_tree(60);
     let tree = open(&fixture, 60);
     let mut cluster = cluster(2).await;
-    let peers = PeersOptions { infra_wait: Duration::from_secs(1), ..peers(&cluster, &tree, &[1]) };
+    let peers = PeersOptions {
+        infra_wait: Duration::from_secs(1),
+        ..peers(&cluster, &tree, &[1])
+    };
     let options = options(&fixture.root(), 0, Some(peers));
     let mut leaving = cluster.peers[1].daemon.take();
     let ran = Ran::watched(options, &tree, move |event, _| {
@@ -344,7 +395,10 @@ async fn a_run_without_local_jobs_ends_when_its_last_peer_has_left() {
     })
     .await;
     let error = ran.result.unwrap_err().to_string();
-    assert!(error.contains("no usable peers") && error.contains("the test says so"), "{error}");
+    assert!(
+        error.contains("no usable peers") && error.contains("the test says so"),
+        "{error}"
+    );
     cluster.end().await;
 }
 
@@ -357,15 +411,25 @@ async fn a_peer_that_does_not_trust_this_machine_is_named_and_the_run_continues_
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let ran = Ran::of(options, &tree).await;
     assert_eq!(ran.exit_code(), 0);
-    let said = ran.notices().into_iter().find(|notice| notice.starts_with("peer1 is not used: "));
-    assert!(said.unwrap().contains("the peer does not trust our key"), "{said:?}");
+    let said = ran
+        .notices()
+        .into_iter()
+        .find(|notice| notice.starts_with("peer1 is not used: "));
+    assert!(
+        said.unwrap().contains("the peer does not trust our key"),
+        "{said:?}"
+    );
     cluster.down(1).await;
     cluster.end().await;
 }
 
 #[actix_rt::test]
 async fn an_interrupted_run_leaves_nothing_on_its_peers() {
-    let fixture = Fixture::with(&[("a", "sleep 1000"), ("b", "sleep 1000"), ("c", "sleep 1000")]);
+    let fixture = Fixture::with(&[
+        ("a", "sleep 1000"),
+        ("b", "sleep 1000"),
+        ("c", "sleep 1000"),
+    ]);
     let tree = open(&fixture, 1000);
     let cluster = cluster(2).await;
     let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1])));
@@ -406,25 +470,50 @@ async fn the_runner_itself_uses_a_peer_that_is_named() {
     let home = cluster.peers[0].home();
     let run = |args: &[&str]| {
         let mut command = fixture.command(args);
-        command.env("FLOTILLA_HOME", home.path()).env_remove("LD_LIBRARY_PATH");
+        command
+            .env("FLOTILLA_HOME", home.path())
+            .env_remove("LD_LIBRARY_PATH");
         async move {
             crate::support::Ran(
-                actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap(),
+                actix_rt::task::spawn_blocking(move || command.output())
+                    .await
+                    .unwrap()
+                    .unwrap(),
             )
         }
     };
-    let there = run(&["-t3", "--variants=default", "--local-jobs=0", "--peer", &peer]).await;
+    let there = run(&[
+        "-t3",
+        "--variants=default",
+        "--local-jobs=0",
+        "--peer",
+        &peer,
+    ])
+    .await;
     assert_eq!(there.code(), Some(1), "{}", there.all());
     let out = there.stdout();
-    for part in
-        [&format!("{peer} joined"), &format!("Ran on {peer}."), "27 tests: ", &format!("27 on {peer}")]
-    {
+    for part in [
+        &format!("{peer} joined"),
+        &format!("Ran on {peer}."),
+        "27 tests: ",
+        &format!("27 on {peer}"),
+    ] {
         assert!(out.contains(part), "{part:?} is not in {}", there.all());
     }
     let nobody = run(&["--local-jobs=0", "--peer", "127.0.0.1:1"]).await;
-    assert!(nobody.stderr().contains("no usable peers"), "{}", nobody.all());
+    assert!(
+        nobody.stderr().contains("no usable peers"),
+        "{}",
+        nobody.all()
+    );
     let bound = run(&["--command-prefix=env", "--peer", &peer, "mjsunit/pass1"]).await;
-    assert!(bound.stderr().contains("all tests run on this machine: --command-prefix"), "{}", bound.all());
+    assert!(
+        bound
+            .stderr()
+            .contains("all tests run on this machine: --command-prefix"),
+        "{}",
+        bound.all()
+    );
     assert_eq!(bound.code(), Some(0));
     cluster.end().await;
 }
@@ -438,16 +527,38 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
     }
     let home = cluster.peers[0].home();
     let claim = home.claim().unwrap();
-    let flotilla_actors::daemon::Addresses { local, work, status, discovery } = cluster.daemon(0).addresses();
-    claim.publish(&Ports { local, work, status, discovery, web: None }).unwrap();
+    let flotilla_actors::daemon::Addresses {
+        local,
+        work,
+        status,
+        discovery,
+    } = cluster.daemon(0).addresses();
+    claim
+        .publish(&Ports {
+            local,
+            work,
+            status,
+            discovery,
+            web: None,
+        })
+        .unwrap();
     let mut command = fixture.command(&["-j1", "--variants=default", "--network-min-seconds=0"]);
-    command.env("FLOTILLA_HOME", home.path()).env_remove("LD_LIBRARY_PATH");
-    let ran = actix_rt::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    command
+        .env("FLOTILLA_HOME", home.path())
+        .env_remove("LD_LIBRARY_PATH");
+    let ran = actix_rt::task::spawn_blocking(move || command.output())
+        .await
+        .unwrap()
+        .unwrap();
     let ran = crate::support::Ran(ran);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     for peer in [1, 2] {
         let part = format!("{} joined", cluster.daemon(peer).addresses().work);
-        assert!(ran.stdout().contains(&part), "{part:?} is not in {}", ran.all());
+        assert!(
+            ran.stdout().contains(&part),
+            "{part:?} is not in {}",
+            ran.all()
+        );
     }
     cluster.end().await;
 }
@@ -475,7 +586,10 @@ fn sent(ran: &Ran) -> BTreeMap<String, f64> {
 async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other() {
     let fixture = Fixture::new();
     for number in 0..60 {
-        fixture.test(&format!("pass{number}"), "test $(wc -c < \"$FIXTURE/large\") = 5000000; sleep 0.2");
+        fixture.test(
+            &format!("pass{number}"),
+            "test $(wc -c < \"$FIXTURE/large\") = 5000000; sleep 0.2",
+        );
     }
     fixture.file("large", crate::blobs::noise(5_000_000));
     let tree = open(&fixture, 60);
@@ -535,6 +649,10 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
         .notices()
         .into_iter()
         .find(|notice| notice.starts_with("peer1 gets the inputs as they are now: "));
-    assert!(said.unwrap().contains("data: it has changed since the run began"), "{said:?}");
+    assert!(
+        said.unwrap()
+            .contains("data: it has changed since the run began"),
+        "{said:?}"
+    );
     cluster.end().await;
 }

@@ -13,16 +13,25 @@ use crate::harness::{Cluster, Polls};
 use crate::visitor::{Visitor, name, stranger};
 
 fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_secs()
 }
 
 fn approving(key: &SigningKey, serial: u64, issued: u64, whom: Fingerprint) -> Vec<u8> {
-    let statement = Statement::new(key.verifying_key(), serial, issued, [whom]).sign(key).unwrap();
+    let statement = Statement::new(key.verifying_key(), serial, issued, [whom])
+        .sign(key)
+        .unwrap();
     statement.bytes().to_vec()
 }
 
 fn call(cluster: &Cluster, key: &SigningKey) -> Visitor<StatusMessage> {
-    Visitor::call(key, cluster.peers[0].fingerprint, cluster.daemon(0).addresses().status)
+    Visitor::call(
+        key,
+        cluster.peers[0].fingerprint,
+        cluster.daemon(0).addresses().status,
+    )
 }
 
 #[actix_rt::test]
@@ -33,13 +42,23 @@ async fn a_stranger_that_trusts_this_machine_is_shown_and_nothing_is_written() {
     let own = cluster.peers[0].fingerprint;
     let mut visitor = call(&cluster, &key);
     visitor.up().await;
-    visitor.say(StatusMessage::TrustYouNow(ByteBuf::from(approving(&key, 1, now(), own)))).await;
+    visitor
+        .say(StatusMessage::TrustYouNow(ByteBuf::from(approving(
+            &key,
+            1,
+            now(),
+            own,
+        ))))
+        .await;
     let end = visitor.end().await.to_string();
     assert!(end.contains("key not trusted"), "{end}");
     let mut polls = Polls::new();
     let shown = loop {
         let shown = cluster.shown(0).await.peers;
-        if let Some(shown) = shown.into_iter().find(|peer| peer.fingerprint == name(&key)) {
+        if let Some(shown) = shown
+            .into_iter()
+            .find(|peer| peer.fingerprint == name(&key))
+        {
             break shown;
         }
         assert!(polls.next().await, "it is not shown");
@@ -51,7 +70,11 @@ async fn a_stranger_that_trusts_this_machine_is_shown_and_nothing_is_written() {
     let mut client = cluster.client(0).await;
     let question = flotilla_messages::port::local::Question::ApproveKnown { key: name(&key) };
     client.ask(question).await.unwrap();
-    assert_eq!(cluster.peers[0].files("trusted").len(), before.len() + 2, "its key and its statement");
+    assert_eq!(
+        cluster.peers[0].files("trusted").len(),
+        before.len() + 2,
+        "its key and its statement"
+    );
     cluster.end().await;
 }
 
@@ -65,7 +88,10 @@ async fn unknown_keys_that_crowd_the_status_port_keep_no_trusted_one_out() {
         crowd.push(visitor);
     }
     for visitor in &mut crowd[..8] {
-        assert!(!visitor.end().await.in_order(), "it is evicted before its time is over");
+        assert!(
+            !visitor.end().await.in_order(),
+            "it is evicted before its time is over"
+        );
     }
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
@@ -124,13 +150,19 @@ async fn unsigned_statements_and_those_of_strangers_change_nothing() {
     let known = cluster.shown(0).await.peers.len();
     assert_eq!((cluster.peers[0].files("trusted"), known), (before, 1));
     // A valid statement of the friend counts.
-    visitor.say(StatusMessage::TrustYouNow(ByteBuf::from(real.clone()))).await;
-    cluster.until("said", 0, 1, |view| view.trusts_me == [own]).await;
+    visitor
+        .say(StatusMessage::TrustYouNow(ByteBuf::from(real.clone())))
+        .await;
+    cluster
+        .until("said", 0, 1, |view| view.trusts_me == [own])
+        .await;
     let statement = format!("{}.statement", cluster.peers[1].fingerprint);
     assert_eq!(cluster.peers[0].files("trusted")[&statement], real);
     // A statement with a lower serial does not replace it.
     let lower = approving(friend.signing_key(), 8, now(), name(&stranger(7)));
-    visitor.say(StatusMessage::TrustYouNow(ByteBuf::from(lower))).await;
+    visitor
+        .say(StatusMessage::TrustYouNow(ByteBuf::from(lower)))
+        .await;
     visitor.say(StatusMessage::Want(vec![own])).await;
     loop {
         if let StatusMessage::Statement(_) = visitor.message().await {
@@ -146,8 +178,13 @@ async fn replayed_and_forged_datagrams_change_nothing() {
     let cluster = Cluster::start(2).await;
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
-    let seen = cluster.until("heard", 0, 1, |view| view.heard.is_some()).await;
-    let files = [cluster.peers[0].files("trusted"), cluster.peers[0].files("data")];
+    let seen = cluster
+        .until("heard", 0, 1, |view| view.heard.is_some())
+        .await;
+    let files = [
+        cluster.peers[0].files("trusted"),
+        cluster.peers[0].files("data"),
+    ];
     let heard = cluster.shown(0).await.heard.unwrap();
     let presence = Presence {
         boot: 1,
@@ -163,13 +200,25 @@ async fn replayed_and_forged_datagrams_change_nothing() {
     };
     let key = cluster.peers[1].identity();
     let socket = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
-    let to = ("127.0.0.1", cluster.daemon(0).addresses().discovery.unwrap());
+    let to = (
+        "127.0.0.1",
+        cluster.daemon(0).addresses().discovery.unwrap(),
+    );
     // Datagrams of an earlier boot, as somebody may have recorded them.
-    for kind in [DatagramKind::Announce, DatagramKind::Reply, DatagramKind::Goodbye] {
-        socket.send_to(&presence.sign(kind, key.signing_key()), to).unwrap();
+    for kind in [
+        DatagramKind::Announce,
+        DatagramKind::Reply,
+        DatagramKind::Goodbye,
+    ] {
+        socket
+            .send_to(&presence.sign(kind, key.signing_key()), to)
+            .unwrap();
     }
     // A datagram of a later boot, but altered.
-    let later = Presence { boot: u64::MAX, ..presence };
+    let later = Presence {
+        boot: u64::MAX,
+        ..presence
+    };
     let mut forged = later.sign(DatagramKind::Goodbye, key.signing_key());
     *forged.last_mut().unwrap() ^= 1;
     socket.send_to(&forged, to).unwrap();
@@ -184,7 +233,16 @@ async fn replayed_and_forged_datagrams_change_nothing() {
         assert!(polls.next().await, "{now:?} after {heard:?}");
     }
     let after = cluster.view(0, 1).await.unwrap();
-    assert_eq!((after.address, after.jobs, after.obstacle), (seen.address, seen.jobs, None));
-    assert_eq!([cluster.peers[0].files("trusted"), cluster.peers[0].files("data")], files);
+    assert_eq!(
+        (after.address, after.jobs, after.obstacle),
+        (seen.address, seen.jobs, None)
+    );
+    assert_eq!(
+        [
+            cluster.peers[0].files("trusted"),
+            cluster.peers[0].files("data")
+        ],
+        files
+    );
     cluster.end().await;
 }

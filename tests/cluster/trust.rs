@@ -13,15 +13,29 @@ async fn two_that_approve_each_other_find_and_use_each_other() {
     assert!(stranger.obstacle.unwrap().contains("not trusted"));
     cluster.approve(0, 1).await;
     let waiting = cluster
-        .until("known not to trust back", 0, 1, |view| matches!(view.link, LinkView::Down { .. }))
+        .until("known not to trust back", 0, 1, |view| {
+            matches!(view.link, LinkView::Down { .. })
+        })
         .await;
-    assert!(waiting.obstacle.unwrap().contains("does not trust this machine"));
+    assert!(
+        waiting
+            .obstacle
+            .unwrap()
+            .contains("does not trust this machine")
+    );
     cluster.approve(1, 0).await;
     for (who, whom) in [(0, 1), (1, 0)] {
         let view = cluster.until_usable(who, whom).await;
         assert_eq!((view.jobs, view.chain.len()), (Some(2), 1));
-        assert_eq!(view.platform.unwrap(), format!("{} {}", std::env::consts::OS, std::env::consts::ARCH));
-        cluster.until("known to trust", who, whom, |view| view.trusts_me.len() == 1).await;
+        assert_eq!(
+            view.platform.unwrap(),
+            format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)
+        );
+        cluster
+            .until("known to trust", who, whom, |view| {
+                view.trusts_me.len() == 1
+            })
+            .await;
     }
     cluster.end().await;
 }
@@ -33,12 +47,21 @@ async fn trust_spreads_over_a_chain_and_a_revocation_closes_the_link() {
         cluster.approve(who, whom).await;
     }
     let seen = cluster.until_usable(0, 2).await;
-    assert_eq!(seen.chain, [cluster.peers[1].fingerprint, cluster.peers[2].fingerprint]);
+    assert_eq!(
+        seen.chain,
+        [cluster.peers[1].fingerprint, cluster.peers[2].fingerprint]
+    );
     cluster.until_usable(2, 0).await;
     cluster.revoke(1, 2).await;
-    let gone = cluster.until("closed", 0, 2, |view| view.chain.is_empty() && !linked(view)).await;
+    let gone = cluster
+        .until("closed", 0, 2, |view| {
+            view.chain.is_empty() && !linked(view)
+        })
+        .await;
     assert!(gone.obstacle.unwrap().starts_with("revoked by") && gone.remedy.is_none());
-    cluster.until("closed there", 2, 0, |view| !linked(view)).await;
+    cluster
+        .until("closed there", 2, 0, |view| !linked(view))
+        .await;
     assert!(cluster.view(1, 2).await.unwrap().barred);
     // The key stays barred, whichever chain leads to it, until it is approved again.
     cluster.approve(0, 2).await;
@@ -59,10 +82,17 @@ async fn without_chains_only_those_approved_here_are_trusted() {
     cluster.befriend(1, 2).await;
     cluster.until_friends(0, 1).await;
     cluster.until_friends(1, 2).await;
-    let off =
-        cluster.until_obstacle(0, 2, "approved only by a trusted key, and trust.transitive is off").await;
+    let off = cluster
+        .until_obstacle(
+            0,
+            2,
+            "approved only by a trusted key, and trust.transitive is off",
+        )
+        .await;
     assert!(off.chain.is_empty());
-    let cold = cluster.until_obstacle(2, 0, "does not trust this machine").await;
+    let cold = cluster
+        .until_obstacle(2, 0, "does not trust this machine")
+        .await;
     assert_eq!(cold.chain.len(), 2, "the other end may go by chains");
     cluster.befriend(0, 2).await;
     cluster.until_friends(0, 2).await;
@@ -79,11 +109,18 @@ async fn trust_goes_over_four_keys_and_not_over_five() {
         cluster.until_usable(who, whom).await;
         // A link may be up before the last statement of the chain has arrived.
         let whole = |view: &PeerView| (view.chain.len(), view.trusts_me.len()) == (4, 4);
-        cluster.until("seen in both directions", who, whom, whole).await;
+        cluster
+            .until("seen in both directions", who, whom, whole)
+            .await;
     }
     for (who, whom) in [(0, 5), (5, 0)] {
-        let deep =
-            cluster.until_obstacle(who, whom, "chain of approvals has 5 keys, and the limit is 4").await;
+        let deep = cluster
+            .until_obstacle(
+                who,
+                whom,
+                "chain of approvals has 5 keys, and the limit is 4",
+            )
+            .await;
         assert!(deep.chain.is_empty() && !linked(&deep));
     }
     cluster.end().await;
@@ -101,10 +138,16 @@ async fn a_revocation_that_was_issued_during_a_cut_takes_effect_when_it_heals() 
     cluster.until("cut", 0, 1, |view| !usable(view)).await;
     cluster.until("cut", 0, 2, |view| !usable(view)).await;
     cluster.revoke(1, 2).await;
-    assert_eq!(cluster.view(0, 2).await.unwrap().chain.len(), 2, "who cannot be told goes on trusting");
+    assert_eq!(
+        cluster.view(0, 2).await.unwrap().chain.len(),
+        2,
+        "who cannot be told goes on trusting"
+    );
     cluster.cable(0, 1, Cable::Whole);
     cluster.cable(0, 2, Cable::Whole);
-    cluster.until("withdrawn", 0, 2, |view| view.chain.is_empty()).await;
+    cluster
+        .until("withdrawn", 0, 2, |view| view.chain.is_empty())
+        .await;
     cluster.until_friends(0, 1).await;
     cluster.until("closed", 0, 2, |view| !linked(view)).await;
     cluster.end().await;
@@ -143,9 +186,16 @@ async fn approvals_bars_and_statements_survive_a_restart() {
     assert_eq!((friend.chain.len(), friend.trusts_me.len()), (1, 1));
     cluster.up(1).await;
     cluster.until_friends(0, 1).await;
-    assert_eq!(cluster.peers[0].files("trusted"), before, "nothing new was said");
+    assert_eq!(
+        cluster.peers[0].files("trusted"),
+        before,
+        "nothing new was said"
+    );
     // The revoked key is still known.
-    cluster.command(0, Command::ApproveKnown(cluster.peers[2].fingerprint)).await.unwrap();
+    cluster
+        .command(0, Command::ApproveKnown(cluster.peers[2].fingerprint))
+        .await
+        .unwrap();
     cluster.up(2).await;
     cluster.until_friends(0, 2).await;
     cluster.end().await;
@@ -154,16 +204,29 @@ async fn approvals_bars_and_statements_survive_a_restart() {
 #[actix_rt::test]
 async fn invalid_commands_are_refused_with_a_reason() {
     let cluster = Cluster::start(1).await;
-    let own = cluster.command(0, Command::Approve(cluster.peers[0].key)).await.unwrap_err();
-    assert!(own.to_string().contains("is this machine's own key"), "{own}");
+    let own = cluster
+        .command(0, Command::Approve(cluster.peers[0].key))
+        .await
+        .unwrap_err();
+    assert!(
+        own.to_string().contains("is this machine's own key"),
+        "{own}"
+    );
     let unknown = flotilla_messages::Fingerprint([7; 32]);
-    let unknown = cluster.command(0, Command::ApproveKnown(unknown)).await.unwrap_err();
+    let unknown = cluster
+        .command(0, Command::ApproveKnown(unknown))
+        .await
+        .unwrap_err();
     assert!(matches!(unknown, CommandError::Unknown(_)));
     // The identity point, for which anybody can sign.
     let mut weak = [0; 32];
     weak[0] = 1;
     assert!(cluster.command(0, Command::Approve(weak)).await.is_err());
-    assert_eq!(cluster.peers[0].files("trusted").len(), 2, "its own key and statement");
+    assert_eq!(
+        cluster.peers[0].files("trusted").len(),
+        2,
+        "its own key and statement"
+    );
     cluster.end().await;
 }
 
@@ -171,19 +234,33 @@ async fn invalid_commands_are_refused_with_a_reason() {
 async fn an_unsaved_statement_is_reported_until_it_is_saved() {
     let mut cluster = Cluster::new(2);
     let own = cluster.peers[0].fingerprint;
-    let file = cluster.peers[0].home().path().join(format!("trusted/{own}.statement"));
+    let file = cluster.peers[0]
+        .home()
+        .path()
+        .join(format!("trusted/{own}.statement"));
     std::fs::create_dir(&file).unwrap();
     cluster.up(0).await;
     let standings = cluster.shown(0).await.standings;
     assert!(standings.unsaved_reason.unwrap().contains(&own.to_string()));
     assert_eq!(standings.statement, None, "what is not on disk is not said");
-    let unsaved = cluster.command(0, Command::Approve(cluster.peers[1].key)).await.unwrap_err();
-    assert!(unsaved.to_string().contains("the change is lost if peerd stops now"), "{unsaved}");
+    let unsaved = cluster
+        .command(0, Command::Approve(cluster.peers[1].key))
+        .await
+        .unwrap_err();
+    assert!(
+        unsaved
+            .to_string()
+            .contains("the change is lost if peerd stops now"),
+        "{unsaved}"
+    );
     std::fs::remove_dir(&file).unwrap();
     // The next statement replaces the one that was not written.
     cluster.revoke(0, 1).await;
     let standings = cluster.shown(0).await.standings;
-    assert!(standings.unsaved_reason.is_none() && standings.statement.is_some(), "{standings:#?}");
+    assert!(
+        standings.unsaved_reason.is_none() && standings.statement.is_some(),
+        "{standings:#?}"
+    );
     assert!(file.is_file());
     cluster.end().await;
 }

@@ -62,7 +62,8 @@ impl<M: WireMessage> Visitor<M> {
 
     async fn event(&mut self) -> LinkEvent<M> {
         let news = tokio::time::timeout(PATIENCE, self.news.recv()).await;
-        news.expect("news within the time").expect("a link that lives")
+        news.expect("news within the time")
+            .expect("a link that lives")
     }
 
     /// Waits until the link is up.

@@ -18,7 +18,11 @@ async fn one_with_a_friend() -> Cluster {
 fn runner(cluster: &Cluster) -> Visitor<WorkMessage> {
     let daemon = cluster.peers[0].fingerprint;
     let identity = cluster.peers[1].identity();
-    Visitor::call(identity.signing_key(), daemon, cluster.daemon(0).addresses().work)
+    Visitor::call(
+        identity.signing_key(),
+        daemon,
+        cluster.daemon(0).addresses().work,
+    )
 }
 
 async fn place(runner: &mut Visitor<WorkMessage>) -> u16 {
@@ -39,8 +43,12 @@ async fn clients_learn_their_position_and_invalid_packets_are_refused() {
     assert_eq!(place(&mut second).await, 1);
     let mut client = cluster.client(0).await;
     assert_eq!(client.overview().await.unwrap().load.waiting, 2);
-    first.say(WorkMessage::Packet(ByteBuf::from(vec![0; 1000]))).await;
-    let WorkMessage::Refused { reason } = first.message().await else { panic!("no refusal") };
+    first
+        .say(WorkMessage::Packet(ByteBuf::from(vec![0; 1000])))
+        .await;
+    let WorkMessage::Refused { reason } = first.message().await else {
+        panic!("no refusal")
+    };
     assert!(reason.contains("a work packet of"), "{reason}");
     first.end().await;
     assert_eq!(place(&mut second).await, 0, "the next one moves up");

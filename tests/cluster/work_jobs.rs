@@ -38,18 +38,23 @@ async fn peer_with(clients: usize, change: fn(usize, &mut Settings)) -> Cluster 
 pub async fn connect(cluster: &Cluster, who: usize) -> Client {
     let address = cluster.daemon(PEER).addresses().work;
     let identity = cluster.peers[who].identity();
-    Client::connect(identity, cluster.peers[PEER].fingerprint, address).await.unwrap()
+    Client::connect(identity, cluster.peers[PEER].fingerprint, address)
+        .await
+        .unwrap()
 }
 
 /// Returns the peer's workspace for this client.
 pub fn workspace(cluster: &Cluster, client: usize) -> PathBuf {
     let work = cluster.peers[PEER].home().path().join("work");
-    work.join(cluster.peers[client].fingerprint.to_string()).join("root")
+    work.join(cluster.peers[client].fingerprint.to_string())
+        .join("root")
 }
 
 fn temporary(cluster: &Cluster) -> Vec<PathBuf> {
     let tmp = cluster.peers[PEER].home().path().join("work/tmp");
-    let Ok(entries) = std::fs::read_dir(tmp) else { return Vec::new() };
+    let Ok(entries) = std::fs::read_dir(tmp) else {
+        return Vec::new();
+    };
     entries.map(|entry| entry.unwrap().path()).collect()
 }
 
@@ -76,7 +81,10 @@ async fn until_gone(cluster: &Cluster, client: usize) {
 async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test() {
     let cluster = peer_of(1).await;
     let files = Files::new(&[
-        ("late", "trap 'echo got TERM; exit 0' TERM; echo started; while :; do sleep 0.01; done"),
+        (
+            "late",
+            "trap 'echo got TERM; exit 0' TERM; echo started; while :; do sleep 0.01; done",
+        ),
         ("differs", "echo a; echo c"),
     ]);
     std::fs::write(files.root().join("test/differs.out"), "a\nb\n").unwrap();
@@ -98,14 +106,30 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
     differs.case.expected_file = Some(Arg::Path("test/differs.out".into()));
     client.say(WorkMessage::Assign(vec![late, differs]));
     let endings = client.endings(2).await;
-    let RemoteEnding::Judged(JudgedRun { output, judgement, difference }) = &endings[&1] else {
+    let RemoteEnding::Judged(JudgedRun {
+        output,
+        judgement,
+        difference,
+    }) = &endings[&1]
+    else {
         panic!("{endings:?}")
     };
     assert_eq!(output.stdout.text(), "started\ngot TERM\n");
-    assert_eq!((judgement.outcome, output.exit, difference), (Outcome::Timeout, Exit::Code(0), &None));
-    assert!(output.memory.max_rss > 0 && output.memory.max_vms > 0, "{output:?}");
-    assert_eq!(output.started, None, "its clock is no business of the client's");
-    let RemoteEnding::Judged(JudgedRun { difference, .. }) = &endings[&2] else { panic!("{endings:?}") };
+    assert_eq!(
+        (judgement.outcome, output.exit, difference),
+        (Outcome::Timeout, Exit::Code(0), &None)
+    );
+    assert!(
+        output.memory.max_rss > 0 && output.memory.max_vms > 0,
+        "{output:?}"
+    );
+    assert_eq!(
+        output.started, None,
+        "its clock is no business of the client's"
+    );
+    let RemoteEnding::Judged(JudgedRun { difference, .. }) = &endings[&2] else {
+        panic!("{endings:?}")
+    };
     let wanted = "Output does not match expectation:\n--- test/differs.out\n+++ <actual>\n@@ -1,2 +1,2 @@\n a\n-b\n+c\n";
     assert_eq!(difference.as_deref(), Some(wanted));
     client.done().await;
@@ -120,7 +144,10 @@ async fn tests_are_run_and_judged_and_know_nothing_of_this_machine() {
             "good",
             "pwd; echo \"$0\"; echo \"$TMPDIR $HOME\"; cd \"$TMPDIR\" && pwd && echo x > y && mkdir -m 0 z",
         ),
-        ("bad", "echo \"$LANG ${LD_PRELOAD-none} ${FLOTILLA_HOME-none}\" >&2; exit 3"),
+        (
+            "bad",
+            "echo \"$LANG ${LD_PRELOAD-none} ${FLOTILLA_HOME-none}\" >&2; exit 3",
+        ),
         ("quiet", "echo something"),
     ]);
     let mut client = connect(&cluster, 1).await;
@@ -128,10 +155,16 @@ async fn tests_are_run_and_judged_and_know_nothing_of_this_machine() {
     assert_eq!(credit, 10, "two jobs, and eight ahead");
     let mut quiet = lease(9, "quiet");
     quiet.keep_output = false;
-    client.say(WorkMessage::Assign(vec![lease(7, "good"), lease(8, "bad"), quiet]));
+    client.say(WorkMessage::Assign(vec![
+        lease(7, "good"),
+        lease(8, "bad"),
+        quiet,
+    ]));
     let endings = client.endings(3).await;
     let judged = |lease| match &endings[&lease] {
-        RemoteEnding::Judged(JudgedRun { output, judgement, .. }) => (output, judgement.outcome),
+        RemoteEnding::Judged(JudgedRun {
+            output, judgement, ..
+        }) => (output, judgement.outcome),
         other => panic!("{other:?}"),
     };
     let root = files.root().display();
@@ -143,7 +176,10 @@ async fn tests_are_run_and_judged_and_know_nothing_of_this_machine() {
     assert_eq!(outcome, Outcome::Fail);
     assert_eq!(output.stderr.text(), "de_DE.UTF-8 none none\n");
     let (output, outcome) = judged(9);
-    assert_eq!((outcome, output.stdout.text().as_ref(), output.stdout.total), (Outcome::Pass, "", 0));
+    assert_eq!(
+        (outcome, output.stdout.text().as_ref(), output.stdout.total),
+        (Outcome::Pass, "", 0)
+    );
     client.done().await;
 
     // The same tree again: no blob is requested, and no temporary file of the first job is left.
@@ -160,10 +196,14 @@ async fn a_packet_for_somebody_else_or_of_another_link_or_key_is_refused() {
     let files = Files::new(&[]);
     let root = files.tree().root;
     let mut last = [0; 32];
-    for (number, words) in
-        ["not for this machine", "another connection", "not by this link's key", "cannot be read"]
-            .into_iter()
-            .enumerate()
+    for (number, words) in [
+        "not for this machine",
+        "another connection",
+        "not by this link's key",
+        "cannot be read",
+    ]
+    .into_iter()
+    .enumerate()
     {
         let mut client = connect(&cluster, 1).await;
         client.turn().await;
@@ -200,7 +240,12 @@ async fn a_key_that_is_revoked_is_worked_for_no_longer() {
     client.end().await;
     until_gone(&cluster, 1).await;
     let address = cluster.daemon(PEER).addresses().work;
-    let again = Client::connect(cluster.peers[1].identity(), cluster.peers[PEER].fingerprint, address).await;
+    let again = Client::connect(
+        cluster.peers[1].identity(),
+        cluster.peers[PEER].fingerprint,
+        address,
+    )
+    .await;
     assert!(again.is_err());
     cluster.end().await;
 }
@@ -232,14 +277,19 @@ async fn clients_wait_in_a_queue_and_know_their_position() {
 async fn a_client_that_is_cut_off_leaves_nothing_behind_and_the_next_one_is_served() {
     let cluster = peer_with(2, serial).await;
     let files = Files::new(&[
-        ("long", "setsid sleep 1000 & echo $TMPDIR > tmp; exec sleep 1000"),
+        (
+            "long",
+            "setsid sleep 1000 & echo $TMPDIR > tmp; exec sleep 1000",
+        ),
         ("good", "exit 0"),
     ]);
     let work = cluster.daemon(PEER).addresses().work;
     cluster.cables.status_port(PEER, work.port());
     let address = cluster.cables.lead(1, work);
     let peer = cluster.peers[PEER].fingerprint;
-    let mut client = Client::connect(cluster.peers[1].identity(), peer, address).await.unwrap();
+    let mut client = Client::connect(cluster.peers[1].identity(), peer, address)
+        .await
+        .unwrap();
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
     let at = workspace(&cluster, 1);
@@ -258,14 +308,23 @@ async fn a_client_that_is_cut_off_leaves_nothing_behind_and_the_next_one_is_serv
 #[actix_rt::test]
 async fn a_daemon_that_ends_leaves_nothing_behind() {
     let mut cluster = peer_of(1).await;
-    let files = Files::new(&[("long", "trap '' TERM; echo $$ > pid; while :; do sleep 1; done")]);
+    let files = Files::new(&[(
+        "long",
+        "trap '' TERM; echo $$ > pid; while :; do sleep 1; done",
+    )]);
     let mut client = connect(&cluster, 1).await;
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "long")]));
     written(workspace(&cluster, 1).join("pid")).await;
     cluster.down(PEER).await;
     // This is not a refusal: the peer may be back soon.
-    assert!(client.end().await.to_string().contains("closed by the peer: the test says so"));
+    assert!(
+        client
+            .end()
+            .await
+            .to_string()
+            .contains("closed by the peer: the test says so")
+    );
     assert_eq!(temporary(&cluster), Vec::<PathBuf>::new());
     until_gone(&cluster, 1).await;
     // The store and the workspace are free for the next job.
@@ -286,11 +345,23 @@ async fn a_case_with_paths_outside_the_root_fails_without_starting_its_program()
     up.case.args = vec![Arg::Path("../../../identity.key".into())];
     let mut library = lease(3, "good");
     library.case.env.insert("LD_PRELOAD".into(), "/x.so".into());
-    client.say(WorkMessage::Assign(vec![absolute, up, library, lease(4, "good")]));
+    client.say(WorkMessage::Assign(vec![
+        absolute,
+        up,
+        library,
+        lease(4, "good"),
+    ]));
     let endings = client.endings(4).await;
-    for (lease, words) in [(1, "not below the root"), (2, "is outside the root"), (3, "LD_PRELOAD")] {
+    for (lease, words) in [
+        (1, "not below the root"),
+        (2, "is outside the root"),
+        (3, "LD_PRELOAD"),
+    ] {
         match &endings[&lease] {
-            RemoteEnding::Failed { outcome: Outcome::Fail, reason } => {
+            RemoteEnding::Failed {
+                outcome: Outcome::Fail,
+                reason,
+            } => {
                 assert!(reason.contains(words), "{reason}");
             }
             other => panic!("{other:?}"),
@@ -307,12 +378,20 @@ async fn blobs_that_were_not_requested_are_refused() {
     let tree = files.tree();
     let pack = |digest: Digest, bytes: &[u8]| {
         let mut packer = Packer::new().unwrap();
-        packer.add(PackPart { digest, total: bytes.len() as u64, offset: 0, bytes }).unwrap();
+        packer
+            .add(PackPart {
+                digest,
+                total: bytes.len() as u64,
+                offset: 0,
+                bytes,
+            })
+            .unwrap();
         WorkMessage::Pack(packer.finish().unwrap())
     };
-    for (digest, words) in
-        [(tree.root, "arrived with the content of"), (Digest::of(b"text"), "not requested")]
-    {
+    for (digest, words) in [
+        (tree.root, "arrived with the content of"),
+        (Digest::of(b"text"), "not requested"),
+    ] {
         let mut client = connect(&cluster, 1).await;
         client.turn().await;
         client.say_packet(&client.packet(&files, tree.root));
@@ -334,15 +413,27 @@ async fn withdrawn_leases_end_once_whether_they_run_or_wait() {
     let files = Files::new(&[("long", "exec sleep 1000"), ("good", "exit 0")]);
     let mut client = connect(&cluster, 1).await;
     client.ready(&files).await;
-    client.say(WorkMessage::Assign((1..=9).map(|number| lease(number, "long")).collect()));
+    client.say(WorkMessage::Assign(
+        (1..=9).map(|number| lease(number, "long")).collect(),
+    ));
     client.started(1).await;
     client.say(WorkMessage::Withdraw((1..=9).chain([77]).collect()));
     let endings = client.endings(9).await;
-    assert!(endings.values().all(|ending| *ending == RemoteEnding::Withdrawn), "{endings:?}");
+    assert!(
+        endings
+            .values()
+            .all(|ending| *ending == RemoteEnding::Withdrawn),
+        "{endings:?}"
+    );
     client.say(WorkMessage::Assign(vec![lease(10, "good")]));
-    assert!(matches!(client.endings(1).await[&10], RemoteEnding::Judged(_)));
+    assert!(matches!(
+        client.endings(1).await[&10],
+        RemoteEnding::Judged(_)
+    ));
     // More leases than the credit allows.
-    client.say(WorkMessage::Assign((11..=21).map(|number| lease(number, "long")).collect()));
+    client.say(WorkMessage::Assign(
+        (11..=21).map(|number| lease(number, "long")).collect(),
+    ));
     assert!(client.refusal().await.contains("10 leases"));
     cluster.end().await;
 }
@@ -365,7 +456,10 @@ async fn a_test_that_this_machine_cannot_run_has_no_verdict() {
     client.turn().await;
     let mut packet = client.packet(&files, files.tree().root);
     let probes = vec![vec!["bin/engine".into(), "--version".into()]];
-    packet.engine = Engine::Native(Native { probes, ..Native::here() });
+    packet.engine = Engine::Native(Native {
+        probes,
+        ..Native::here()
+    });
     client.say_packet(&packet);
     let refusal = client.refusal().await;
     assert!(
@@ -382,12 +476,18 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
     let mut client = connect(&cluster, 1).await;
     assert_eq!(client.ready(&files).await, 10);
     let local = cluster.daemon(PEER).addresses().local.unwrap();
-    let mut own = daemon_client::Client::connect(local, &cluster.peers[PEER].identity()).await.unwrap();
+    let mut own = daemon_client::Client::connect(local, &cluster.peers[PEER].identity())
+        .await
+        .unwrap();
     assert_eq!(
         own.ask(Question::ClaimSlots { slots: 9 }).await.unwrap(),
         Answer::Slots { granted: 2, of: 2 }
     );
-    assert_eq!(client.message().await, WorkMessage::Ready { credit: 9 }, "one slot is left to it");
+    assert_eq!(
+        client.message().await,
+        WorkMessage::Ready { credit: 9 },
+        "one slot is left to it"
+    );
     let numbered = |number: u64| {
         let mut lease = lease(number, "long");
         lease.case.args.push(Arg::Text(number.to_string()));
@@ -403,7 +503,8 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
                 break;
             }
             WorkMessage::News(news) => {
-                let second = |news: &RemoteNews| matches!(news, RemoteNews::Started { lease: 2, .. });
+                let second =
+                    |news: &RemoteNews| matches!(news, RemoteNews::Started { lease: 2, .. });
                 assert!(!news.iter().any(second), "two run where one slot is left");
             }
             other => panic!("{other:?}"),

@@ -6,7 +6,11 @@ use crate::checks::{ends, is_as_here};
 use crate::site::Site;
 use crate::support::Fixture;
 
-const THERE: [&str; 3] = ["--remote=grpc://127.0.0.1:50061", "--remote-jobs=2", "--local-jobs=0"];
+const THERE: [&str; 3] = [
+    "--remote=grpc://127.0.0.1:50061",
+    "--remote-jobs=2",
+    "--local-jobs=0",
+];
 /// The directories that actions need for `sh` and the C library.
 const SYSTEM: [&str; 4] = ["/usr", "/bin", "/lib", "/lib64"];
 
@@ -19,10 +23,16 @@ fn site(mounts: &[&str]) -> Option<Site> {
     let mut line = format!("start_buildbox '{dir}'");
     for mount in mounts {
         if let Ok(real) = std::fs::canonicalize(mount) {
-            line.push_str(&format!(" --runner-arg=--bind-mount={}:{mount}", real.display()));
+            line.push_str(&format!(
+                " --runner-arg=--bind-mount={}:{mount}",
+                real.display()
+            ));
         }
     }
-    Site::start(&[&format!("{dir}/buildbox-casd"), "bwrap", "fusermount3"], &line)
+    Site::start(
+        &[&format!("{dir}/buildbox-casd"), "bwrap", "fusermount3"],
+        &line,
+    )
 }
 
 #[test]
@@ -45,5 +55,9 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
 fn a_missing_loader_is_named() {
     let Some(site) = site(&[]) else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
-    ends(&site.ran(&tree.root(), &THERE), 5, &["its interpreter or loader does not"]);
+    ends(
+        &site.ran(&tree.root(), &THERE),
+        5,
+        &["its interpreter or loader does not"],
+    );
 }

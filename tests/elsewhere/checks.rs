@@ -13,13 +13,23 @@ use crate::support::{self, Fixture, RUNNER, Ran};
 pub fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(RUNNER);
     command.args(args).arg("--root").arg(root);
-    command.args(["--no-history", "--variants=default", "--random-seed=7", "--exit-after-n-failures=0"]);
-    for (name, dir) in
-        [("FLOTILLA_HOME", "no-home"), ("XDG_CACHE_HOME", "cache"), ("XDG_CONFIG_HOME", "config")]
-    {
+    command.args([
+        "--no-history",
+        "--variants=default",
+        "--random-seed=7",
+        "--exit-after-n-failures=0",
+    ]);
+    for (name, dir) in [
+        ("FLOTILLA_HOME", "no-home"),
+        ("XDG_CACHE_HOME", "cache"),
+        ("XDG_CONFIG_HOME", "config"),
+    ] {
         command.env(name, home.join(dir));
     }
-    command.env_remove("LD_LIBRARY_PATH").env_remove("GITHUB_ACTIONS").stdin(Stdio::null());
+    command
+        .env_remove("LD_LIBRARY_PATH")
+        .env_remove("GITHUB_ACTIONS")
+        .stdin(Stdio::null());
     command
 }
 
@@ -48,16 +58,33 @@ pub fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
     ]);
     let demo = Fixture::new();
     demo.copy("tests/demo", "demo");
-    let trees =
-        [(bad.root(), "--timeout=4", 1), (demo.root().join("demo"), "--exclude=mjsunit/status/flaky", 0)];
+    let trees = [
+        (bad.root(), "--timeout=4", 1),
+        (
+            demo.root().join("demo"),
+            "--exclude=mjsunit/status/flaky",
+            0,
+        ),
+    ];
     for (root, option, code) in trees {
         let reports = |more: &[&str]| {
             let files = ["json", "xml"].map(|name| demo.path(name));
             let [json, junit] = files.each_ref().map(|file| file.to_str().unwrap());
-            let args = [option, "--json-test-results", json, "--junitout", junit, "--confirm-failures=off"];
+            let args = [
+                option,
+                "--json-test-results",
+                json,
+                "--junitout",
+                junit,
+                "--confirm-failures=off",
+            ];
             let ran = runner(&root, &[&args, more].concat());
             ends(&ran, code, &[]);
-            (ran, comparable_json(support::json(&files[0])), comparable_junit(&files[1]))
+            (
+                ran,
+                comparable_json(support::json(&files[0])),
+                comparable_junit(&files[1]),
+            )
         };
         let there = [there, &["--local-jobs=0"]].concat();
         let here = reports(&[]);
@@ -67,7 +94,10 @@ pub fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
         assert_eq!(here.2, elsewhere.2);
     }
     ends(
-        &runner(&bad.root(), &[there, &["--local-jobs=0", "mjsunit/passes"]].concat()),
+        &runner(
+            &bad.root(),
+            &[there, &["--local-jobs=0", "mjsunit/passes"]].concat(),
+        ),
         0,
         &["(nothing sent)"],
     );
@@ -75,11 +105,36 @@ pub fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
 
 /// Leaves out times, memory, places and order.
 fn comparable_json(mut all: Value) -> Value {
-    let keys = ["result", "exit_code", "stdout", "stderr", "expected", "command", "flags"];
-    let result = |one: &Value| (one["name"].to_string(), keys.map(|key| one.get(key).unwrap().clone()));
-    let results: BTreeMap<_, _> = all["results"].as_array().unwrap().iter().map(result).collect();
+    let keys = [
+        "result",
+        "exit_code",
+        "stdout",
+        "stderr",
+        "expected",
+        "command",
+        "flags",
+    ];
+    let result = |one: &Value| {
+        (
+            one["name"].to_string(),
+            keys.map(|key| one.get(key).unwrap().clone()),
+        )
+    };
+    let results: BTreeMap<_, _> = all["results"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(result)
+        .collect();
     sort(&mut all["verdicts"]);
-    json!([results, all["verdicts"], all["counts"], all["test_total"], all["skipped"], all["not_run"]])
+    json!([
+        results,
+        all["verdicts"],
+        all["counts"],
+        all["test_total"],
+        all["skipped"],
+        all["not_run"]
+    ])
 }
 
 fn sort(value: &mut Value) {
@@ -93,8 +148,11 @@ fn sort(value: &mut Value) {
 /// Returns the test cases in order, without times and places.
 fn comparable_junit(file: &Path) -> Vec<String> {
     let text = std::fs::read_to_string(file).unwrap();
-    let varies =
-        |line: &str| ["peer", "queued", "transfer"].iter().any(|it| line.contains(&format!("name=\"{it}\"")));
+    let varies = |line: &str| {
+        ["peer", "queued", "transfer"]
+            .iter()
+            .any(|it| line.contains(&format!("name=\"{it}\"")))
+    };
     let timeless = |line: &str| line.split(" time=").next().unwrap().to_owned();
     let case = |text: &str| {
         text.lines()
@@ -130,10 +188,18 @@ pub struct Running {
 impl Running {
     /// Starts a run, and waits for a line that has `text`.
     pub fn until(mut command: Command, text: &str) -> Self {
-        let mut process =
-            command.arg("-pverbose").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut process = command
+            .arg("-pverbose")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let output = BufReader::new(process.stdout.take().unwrap());
-        let mut running = Self { process, output, seen: String::new() };
+        let mut running = Self {
+            process,
+            output,
+            seen: String::new(),
+        };
         running.wait_for(text);
         running
     }
@@ -141,13 +207,21 @@ impl Running {
     /// Reads on until the output has `text`.
     pub fn wait_for(&mut self, text: &str) {
         while !self.seen.contains(text) {
-            assert_ne!(self.output.read_line(&mut self.seen).unwrap(), 0, "no {text:?} in {}", self.seen);
+            assert_ne!(
+                self.output.read_line(&mut self.seen).unwrap(),
+                0,
+                "no {text:?} in {}",
+                self.seen
+            );
         }
     }
 
     /// Waits for the end.
     pub fn end(mut self) -> Ran {
         self.output.read_to_string(&mut self.seen).unwrap();
-        Ran(std::process::Output { stdout: self.seen.into(), ..self.process.wait_with_output().unwrap() })
+        Ran(std::process::Output {
+            stdout: self.seen.into(),
+            ..self.process.wait_with_output().unwrap()
+        })
     }
 }

@@ -7,14 +7,21 @@ use crate::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
 use crate::site::Site;
 use crate::support::{self, Fixture, Ran};
 
-const THERE: [&str; 3] = ["--remote=grpc://10.77.0.11:50051/main", "--remote-jobs=4", "--local-jobs=0"];
+const THERE: [&str; 3] = [
+    "--remote=grpc://10.77.0.11:50051/main",
+    "--remote-jobs=4",
+    "--local-jobs=0",
+];
 
 fn site() -> Option<Site> {
     let Ok(venv) = std::env::var("FLOTILLA_BUILDGRID") else {
         skipped("BuildGrid (FLOTILLA_BUILDGRID)");
         return None;
     };
-    Site::start(&[&format!("{venv}/bin/bgd")], &format!("start_buildgrid '{venv}' 4"))
+    Site::start(
+        &[&format!("{venv}/bin/bgd")],
+        &format!("start_buildgrid '{venv}' 4"),
+    )
 }
 
 #[test]
@@ -38,7 +45,11 @@ fn a_server_that_is_killed_gives_no_verdict() {
     site.run("start_server");
     ends(&run.end(), 0, &[ALL_PASSED]);
     // This machine takes over.
-    ends(&start(&mut site, &[THERE[0], THERE[1], "--local-jobs=1"]).end(), 0, &[ALL_PASSED]);
+    ends(
+        &start(&mut site, &[THERE[0], THERE[1], "--local-jobs=1"]).end(),
+        0,
+        &[ALL_PASSED],
+    );
     // Nothing does.
     site.run("start_server");
     let ran = start(&mut site, &[&THERE[..], &["--infra-wait=1"]].concat()).end();
@@ -54,16 +65,26 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
     let reports = Fixture::new();
     let cached = |mode: &str| {
         let json = format!("--json-test-results={}", reports.path("json").display());
-        let ran =
-            site.ran(&tree.root(), &[&THERE[..], &["-pverbose", &json, "--remote-cache", mode]].concat());
+        let ran = site.ran(
+            &tree.root(),
+            &[&THERE[..], &["-pverbose", &json, "--remote-cache", mode]].concat(),
+        );
         ends(&ran, 1, &["1 passed, 1 failed"]);
         let all = support::json(&reports.path("json"));
-        assert_eq!(ran.stdout().contains("; cached"), all["counts"]["cached"] == 1, "{}", ran.all());
+        assert_eq!(
+            ran.stdout().contains("; cached"),
+            all["counts"]["cached"] == 1,
+            "{}",
+            ran.all()
+        );
         all["cached"].clone()
     };
     let none = json!(null);
     let first = json!({ "default": { "mjsunit": ["a"] } });
-    assert_eq!(["off", "read", "on", "off"].map(cached), [&none; 4].map(Clone::clone));
+    assert_eq!(
+        ["off", "read", "on", "off"].map(cached),
+        [&none; 4].map(Clone::clone)
+    );
     assert_eq!(["read", "on"].map(cached), [&first; 2].map(Clone::clone));
     tree.test("a", "true");
     assert_eq!(cached("on"), none);
@@ -74,7 +95,10 @@ fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
     let Some(site) = site() else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
     ends(
-        &site.ran(&tree.root(), &["--remote=grpc://10.77.0.11:50051/other", "--local-jobs=0"]),
+        &site.ran(
+            &tree.root(),
+            &["--remote=grpc://10.77.0.11:50051/other", "--local-jobs=0"],
+        ),
         5,
         &["other"],
     );
@@ -96,7 +120,12 @@ fn headers_that_others_could_read_on_their_way_get_a_warning() {
     let header = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret")];
     assert!(warns("grpc://0.0.0.0:1", &header));
     assert!(!warns("grpc://0.0.0.0:1", &[]));
-    for url in ["grpcs://0.0.0.0:1", "grpc://127.0.0.1:1", "grpc://[::1]:1", "grpc://localhost:1"] {
+    for url in [
+        "grpcs://0.0.0.0:1",
+        "grpc://127.0.0.1:1",
+        "grpc://[::1]:1",
+        "grpc://localhost:1",
+    ] {
         assert!(!warns(url, &header), "{url}");
     }
 }

@@ -30,10 +30,22 @@ impl Site {
         }
         let unshare = || {
             let mut command = Command::new("unshare");
-            command.args(["--pid", "--fork", "--kill-child", "--mount-proc", "--net", "--uts"]);
+            command.args([
+                "--pid",
+                "--fork",
+                "--kill-child",
+                "--mount-proc",
+                "--net",
+                "--uts",
+            ]);
             command
         };
-        if !unshare().args(["ip", "link", "add", "hub", "type", "bridge"]).output().unwrap().status.success()
+        if !unshare()
+            .args(["ip", "link", "add", "hub", "type", "bridge"])
+            .output()
+            .unwrap()
+            .status
+            .success()
         {
             skipped("root, for network namespaces");
             return None;
@@ -41,12 +53,24 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/elsewhere/site.sh");
         let mut process = unshare();
-        process.arg("bash").arg(script).arg(dir.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut site = Self { process: process.spawn().unwrap(), dir };
+        process
+            .arg("bash")
+            .arg(script)
+            .arg(dir.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        let mut site = Self {
+            process: process.spawn().unwrap(),
+            dir,
+        };
         // A tree's own file is not where people keep their hosts.
         let config = site.path("config/flotilla/runner.toml");
         fs::create_dir_all(config.parent().unwrap()).unwrap();
-        fs::write(&config, format!("launch.ssh.args = ['-F', {:?}]\n", site.path("ssh_config"))).unwrap();
+        fs::write(
+            &config,
+            format!("launch.ssh.args = ['-F', {:?}]\n", site.path("ssh_config")),
+        )
+        .unwrap();
         fs::set_permissions(config, fs::Permissions::from_mode(0o600)).unwrap();
         site.run(first);
         Some(site)
@@ -59,7 +83,9 @@ impl Site {
 
     /// Adds lines to the user's `runner.toml`.
     pub fn configure(&self, lines: &str) {
-        let file = fs::OpenOptions::new().append(true).open(self.path("config/flotilla/runner.toml"));
+        let file = fs::OpenOptions::new()
+            .append(true)
+            .open(self.path("config/flotilla/runner.toml"));
         writeln!(file.unwrap(), "{lines}").unwrap();
     }
 
@@ -67,26 +93,39 @@ impl Site {
     pub fn holds(&mut self, line: &str) -> bool {
         writeln!(self.process.stdin.as_mut().unwrap(), "{line}").unwrap();
         let mut answer = String::new();
-        BufReader::new(self.process.stdout.as_mut().unwrap()).read_line(&mut answer).unwrap();
+        BufReader::new(self.process.stdout.as_mut().unwrap())
+            .read_line(&mut answer)
+            .unwrap();
         answer == "ok\n"
     }
 
     /// The same for a line that must succeed.
     pub fn run(&mut self, line: &str) {
-        assert!(self.holds(line), "{line}\n{}", fs::read_to_string(self.path("site.log")).unwrap());
+        assert!(
+            self.holds(line),
+            "{line}\n{}",
+            fs::read_to_string(self.path("site.log")).unwrap()
+        );
     }
 
     /// Waits until no worker, job host or test is left.
     pub fn until_idle(&mut self) {
-        until("the workers have ended", || !self.holds("pgrep -f 'runner-|flotilla-|^sleep'"));
+        until("the workers have ended", || {
+            !self.holds("pgrep -f 'runner-|flotilla-|^sleep'")
+        });
     }
 
     /// Returns the command of a runner on the site's first machine.
     pub fn runner(&self, root: &Path, args: &[&str]) -> Command {
         let inner = command(root, self.dir.path(), args);
         let mut outer = Command::new("nsenter");
-        outer.args(["net", "uts"].map(|kind| format!("--{kind}=/proc/{}/ns/{kind}", self.process.id())));
-        outer.arg(inner.get_program()).args(inner.get_args()).stdin(Stdio::null());
+        outer.args(
+            ["net", "uts"].map(|kind| format!("--{kind}=/proc/{}/ns/{kind}", self.process.id())),
+        );
+        outer
+            .arg(inner.get_program())
+            .args(inner.get_args())
+            .stdin(Stdio::null());
         for (name, value) in inner.get_envs() {
             match value {
                 Some(value) => outer.env(name, value),

@@ -14,15 +14,22 @@ fn site() -> Option<Site> {
 }
 
 fn until_nothing_is_left(site: &mut Site) {
-    until("the queue is empty", || site.holds("[ -z \"$(squeue --noheader)\" ]"));
-    until("the job's directory is gone", || site.holds("[ -z \"$(ls cache/flotilla/slurm)\" ]"));
+    until("the queue is empty", || {
+        site.holds("[ -z \"$(squeue --noheader)\" ]")
+    });
+    until("the job's directory is gone", || {
+        site.holds("[ -z \"$(ls cache/flotilla/slurm)\" ]")
+    });
     site.until_idle();
 }
 
 #[test]
 fn the_reports_are_those_of_a_local_run() {
     let Some(mut site) = site() else { return };
-    is_as_here(|root, args| site.ran(root, args), &["--slurm=1", "--slurm-args=-c 2 -w node1"]);
+    is_as_here(
+        |root, args| site.ran(root, args),
+        &["--slurm=1", "--slurm-args=-c 2 -w node1"],
+    );
     until_nothing_is_left(&mut site);
 }
 
@@ -58,21 +65,33 @@ fn a_pilot_needs_the_token_of_its_run() {
     let tree = Fixture::with(&[("a", "exit 0")]);
     let start = || {
         Running::until(
-            site.runner(&tree.root(), &["--slurm=1", "--slurm-args=--hold", "--local-jobs=0"]),
+            site.runner(
+                &tree.root(),
+                &["--slurm=1", "--slurm-args=--hold", "--local-jobs=0"],
+            ),
             "submitted",
         )
     };
     let files = || {
-        fs::read_dir(site.path("cache/flotilla/slurm")).unwrap().map(|it| it.unwrap().path().join("token"))
+        fs::read_dir(site.path("cache/flotilla/slurm"))
+            .unwrap()
+            .map(|it| it.unwrap().path().join("token"))
     };
     let run = start();
     let own = files().next().unwrap();
     let other_run = start();
     let other = files().find(|file| *file != own).unwrap();
     assert_eq!(own.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    let [own, other] =
-        [own, other].map(|file| fs::read_to_string(file).unwrap().parse::<toml::Table>().unwrap());
-    for (key, words) in [("token", "does not accept this token"), ("runner", "cannot reach the runner")] {
+    let [own, other] = [own, other].map(|file| {
+        fs::read_to_string(file)
+            .unwrap()
+            .parse::<toml::Table>()
+            .unwrap()
+    });
+    for (key, words) in [
+        ("token", "does not accept this token"),
+        ("runner", "cannot reach the runner"),
+    ] {
         let mut wrong = own.clone();
         wrong[key] = other[key].clone();
         fs::write(site.path("wrong"), wrong.to_string()).unwrap();
@@ -96,12 +115,31 @@ fn a_refused_job_and_an_address_that_nodes_cannot_reach_are_named() {
         ("--slurm-args=-p nowhere", "Invalid partition"),
         ("--slurm-listen=127.0.0.1:7000", "127.0.0.1:7000"),
     ] {
-        ends(&site.ran(&tree.root(), &["--slurm=1", option, "--local-jobs=0"]), 5, &[words]);
-        ends(&site.ran(&tree.root(), &["--slurm=1", option]), 0, &["1 passed"]);
+        ends(
+            &site.ran(&tree.root(), &["--slurm=1", option, "--local-jobs=0"]),
+            5,
+            &[words],
+        );
+        ends(
+            &site.ran(&tree.root(), &["--slurm=1", option]),
+            0,
+            &["1 passed"],
+        );
     }
-    ends(&site.ran(&tree.root(), &["--slurm=1", "--slurm-args=-Q"]), 2, &["cannot have -Q"]);
-    let many = site.ran(&tree.root(), &["--slurm=8", "--slurm-args=-p nowhere", "--local-jobs=0"]);
-    assert!(many.all().matches("Invalid partition").count() <= 3, "{}", many.all());
+    ends(
+        &site.ran(&tree.root(), &["--slurm=1", "--slurm-args=-Q"]),
+        2,
+        &["cannot have -Q"],
+    );
+    let many = site.ran(
+        &tree.root(),
+        &["--slurm=8", "--slurm-args=-p nowhere", "--local-jobs=0"],
+    );
+    assert!(
+        many.all().matches("Invalid partition").count() <= 3,
+        "{}",
+        many.all()
+    );
     until_nothing_is_left(&mut site);
 }
 
@@ -110,7 +148,16 @@ fn a_refused_job_and_an_address_that_nodes_cannot_reach_are_named() {
 fn a_job_at_its_time_limit_gives_no_verdict() {
     let Some(mut site) = site() else { return };
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
-    let args = ["--slurm=1", "--slurm-args=-c 2 --time=1", "--local-jobs=0", "--timeout=1000"];
-    ends(&site.ran(&tree.root(), &args), 5, &["its time limit", "1 passed", "1 not run"]);
+    let args = [
+        "--slurm=1",
+        "--slurm-args=-c 2 --time=1",
+        "--local-jobs=0",
+        "--timeout=1000",
+    ];
+    ends(
+        &site.ran(&tree.root(), &args),
+        5,
+        &["its time limit", "1 passed", "1 not run"],
+    );
     until_nothing_is_left(&mut site);
 }

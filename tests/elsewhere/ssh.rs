@@ -11,7 +11,10 @@ fn site() -> Option<Site> {
 #[test]
 fn the_reports_are_those_of_a_local_run() {
     let Some(mut site) = site() else { return };
-    is_as_here(|root, args| site.ran(root, args), &["--ssh=root@node1:22*2"]);
+    is_as_here(
+        |root, args| site.ran(root, args),
+        &["--ssh=root@node1:22*2"],
+    );
     site.until_idle();
 }
 
@@ -19,10 +22,25 @@ fn the_reports_are_those_of_a_local_run() {
 fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
     let Some(site) = site() else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
-    let words = ["cannot type a password: use a key (`ssh-copy-id asks`)", "check it with `ssh stranger`"];
-    ends(&site.ran(&tree.root(), &["--ssh=asks,stranger", "--local-jobs=0"]), 5, &words);
-    ends(&site.ran(&tree.root(), &["peers", "--ssh=asks,stranger"]), 1, &words);
-    ends(&site.ran(&tree.root(), &["--ssh=asks,stranger"]), 0, &["1 passed"]);
+    let words = [
+        "cannot type a password: use a key (`ssh-copy-id asks`)",
+        "check it with `ssh stranger`",
+    ];
+    ends(
+        &site.ran(&tree.root(), &["--ssh=asks,stranger", "--local-jobs=0"]),
+        5,
+        &words,
+    );
+    ends(
+        &site.ran(&tree.root(), &["peers", "--ssh=asks,stranger"]),
+        1,
+        &words,
+    );
+    ends(
+        &site.ran(&tree.root(), &["--ssh=asks,stranger"]),
+        0,
+        &["1 passed"],
+    );
 }
 
 #[test]
@@ -34,7 +52,12 @@ fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner()
     site.run("pkill -KILL -f subcommand=worker");
     let ran = run.end();
     ends(&ran, 0, &[ALL_PASSED]);
-    assert_eq!(ran.all().matches("gets this version of runner").count(), 1, "{}", ran.all());
+    assert_eq!(
+        ran.all().matches("gets this version of runner").count(),
+        1,
+        "{}",
+        ran.all()
+    );
 
     tree.test("t9", "sleep 1000");
     let mut run = Running::until(site.runner(&tree.root(), &args), ": pass");
@@ -48,7 +71,11 @@ fn an_open_control_master_is_used_and_stays_open() {
     let Some(mut site) = site() else { return };
     site.run("echo ControlPath $PWD/master >>ssh_config; ssh -F ssh_config -fNM node1; rm key");
     let tree = Fixture::with(&[("a", "exit 0")]);
-    ends(&site.ran(&tree.root(), &["--ssh=node1", "--local-jobs=0"]), 0, &["1 on node1"]);
+    ends(
+        &site.ran(&tree.root(), &["--ssh=node1", "--local-jobs=0"]),
+        0,
+        &["1 on node1"],
+    );
     site.until_idle();
     site.run("ssh -F ssh_config -O check node1");
 }

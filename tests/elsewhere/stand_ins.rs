@@ -26,7 +26,10 @@ struct Desk {
 
 impl Desk {
     fn new() -> Self {
-        let desk = Self { tree: Fixture::with(&[("a", "exit 0")]), home: Fixture::new() };
+        let desk = Self {
+            tree: Fixture::with(&[("a", "exit 0")]),
+            home: Fixture::new(),
+        };
         // A worker of root runs its tests as another user.
         fs::set_permissions(desk.home.root(), fs::Permissions::from_mode(0o755)).unwrap();
         desk
@@ -40,14 +43,24 @@ impl Desk {
 
     fn command(&self, args: &[&str]) -> Command {
         let mut command = command(&self.tree.root(), &self.home.root(), args);
-        let path = format!("{}:{}", self.home.path("bin").display(), std::env::var("PATH").unwrap());
+        let path = format!(
+            "{}:{}",
+            self.home.path("bin").display(),
+            std::env::var("PATH").unwrap()
+        );
         command.arg("--local-jobs=0").env("PATH", path);
-        command.env("SITE", self.home.root()).env("FAR", self.home.path("far"));
+        command
+            .env("SITE", self.home.root())
+            .env("FAR", self.home.path("far"));
         command
     }
 
     fn ran(&self, args: &[&str], env: &[(&str, &str)]) -> Ran {
-        Ran(self.command(args).envs(env.iter().copied()).output().unwrap())
+        Ran(self
+            .command(args)
+            .envs(env.iter().copied())
+            .output()
+            .unwrap())
     }
 
     fn set_mode(&self, path: &str, mode: u32) {
@@ -56,7 +69,10 @@ impl Desk {
 
     /// Returns the only file in a directory.
     fn only_file(&self, dir: &str) -> PathBuf {
-        let mut all: Vec<_> = fs::read_dir(self.home.path(dir)).unwrap().flatten().collect();
+        let mut all: Vec<_> = fs::read_dir(self.home.path(dir))
+            .unwrap()
+            .flatten()
+            .collect();
         assert_eq!(all.len(), 1, "{all:?}");
         all.remove(0).path()
     }
@@ -68,27 +84,56 @@ fn a_host_with_an_unusable_home_keeps_the_program_in_the_store() {
     desk.install("ssh", SSH);
     let no_home = ("FAR", "/dev/null");
     let refused = desk.ran(&[BY_SSH], &[no_home]);
-    ends(&refused, 5, &["cannot keep runner in /dev/null/.cache/flotilla/bin", "set launch.ssh.store"]);
-    assert!(!refused.all().contains("Private system"), "{}", refused.all());
-    ends(&desk.ran(&["peers", BY_SSH], &[no_home]), 1, &["set launch.ssh.store"]);
+    ends(
+        &refused,
+        5,
+        &[
+            "cannot keep runner in /dev/null/.cache/flotilla/bin",
+            "set launch.ssh.store",
+        ],
+    );
+    assert!(
+        !refused.all().contains("Private system"),
+        "{}",
+        refused.all()
+    );
+    ends(
+        &desk.ran(&["peers", BY_SSH], &[no_home]),
+        1,
+        &["set launch.ssh.store"],
+    );
 
     let store = desk.home.path("disk");
-    let store = ("FLOTILLA_RUNNER__LAUNCH__SSH__STORE", store.to_str().unwrap());
+    let store = (
+        "FLOTILLA_RUNNER__LAUNCH__SSH__STORE",
+        store.to_str().unwrap(),
+    );
     ends(&desk.ran(&[BY_SSH], &[no_home, store]), 0, &["1 on board"]);
     desk.only_file("disk/bin");
-    ends(&desk.ran(&[BY_SSH], &[(store.0, "~/in the home")]), 0, &["1 on board"]);
+    ends(
+        &desk.ran(&[BY_SSH], &[(store.0, "~/in the home")]),
+        0,
+        &["1 on board"],
+    );
     desk.only_file("far/in the home/bin");
 }
 
 #[test]
 fn a_home_that_is_full_or_noexec_is_named_with_the_way_out() {
-    if !Command::new("unshare").args(["--mount", "true"]).output().is_ok_and(|it| it.status.success()) {
+    if !Command::new("unshare")
+        .args(["--mount", "true"])
+        .output()
+        .is_ok_and(|it| it.status.success())
+    {
         return skipped("root, for mounts");
     }
     let desk = Desk::new();
     fs::create_dir(desk.home.path("far")).unwrap();
     desk.install("login", SSH);
-    desk.install("mounted", r#"mount -t tmpfs -o $OPTIONS home "$FAR" && exec login "$@""#);
+    desk.install(
+        "mounted",
+        r#"mount -t tmpfs -o $OPTIONS home "$FAR" && exec login "$@""#,
+    );
     desk.install("ssh", r#"exec unshare --mount mounted "$@""#);
     desk.tree.file("test/mjsunit/large", vec![1; 8 << 20]);
     let only_the_program = format!("size={}", fs::metadata(RUNNER).unwrap().len() + (1 << 20));
@@ -114,22 +159,40 @@ fn a_damaged_program_on_a_host_is_replaced() {
     let damages: [fn(fs::File); 3] = [
         |file| file.set_len(1000).unwrap(),
         |file| file.write_all_at(b"rot", 0).unwrap(),
-        |file| file.set_permissions(fs::Permissions::from_mode(0o644)).unwrap(),
+        |file| {
+            file.set_permissions(fs::Permissions::from_mode(0o644))
+                .unwrap()
+        },
     ];
     for damage in damages {
-        let open = || fs::File::options().write(true).open(desk.only_file("far/.cache/flotilla/bin"));
+        let open = || {
+            fs::File::options()
+                .write(true)
+                .open(desk.only_file("far/.cache/flotilla/bin"))
+        };
         until("no worker runs the program", || open().is_ok());
         damage(open().unwrap());
         ends(&desk.ran(&[BY_SSH], &[]), 0, &[SENT, "1 on board"]);
     }
-    ends(&desk.ran(&["peers", BY_SSH], &[]), 0, &["it has this version"]);
+    ends(
+        &desk.ran(&["peers", BY_SSH], &[]),
+        0,
+        &["it has this version"],
+    );
 }
 
 #[test]
 fn a_banner_is_not_the_reason_why_a_host_is_not_used() {
     let desk = Desk::new();
-    desk.install("ssh", "echo 'Private system' >&2; printf 'Your account has expired'; exit 1");
-    ends(&desk.ran(&[BY_SSH], &[]), 5, &["without running the command", "Your account has expired"]);
+    desk.install(
+        "ssh",
+        "echo 'Private system' >&2; printf 'Your account has expired'; exit 1",
+    );
+    ends(
+        &desk.ran(&[BY_SSH], &[]),
+        5,
+        &["without running the command", "Your account has expired"],
+    );
     desk.install("ssh", &format!("exec </dev/null{SSH}"));
     ends(&desk.ran(&[BY_SSH], &[]), 5, &["StdinNull"]);
 }
@@ -145,7 +208,10 @@ fn with_slurm() -> Desk {
         [ -n "$CALLS" ] || start-pilot
         eval "$LAST""#,
     );
-    desk.install("start-pilot", r#"SLURM_ARRAY_TASK_ID=1 sh $(cat "$SITE/job") >/dev/null 2>&1 &"#);
+    desk.install(
+        "start-pilot",
+        r#"SLURM_ARRAY_TASK_ID=1 sh $(cat "$SITE/job") >/dev/null 2>&1 &"#,
+    );
     desk.install(
         "squeue",
         r#"echo >>"$SITE/calls"; calls=$(wc -l <"$SITE/calls")
@@ -153,13 +219,19 @@ fn with_slurm() -> Desk {
         env | grep ^SQUEUE_ >>"$SITE/leaked"
         [ $calls = 1 ] || echo '1 PENDING Priority'"#,
     );
-    desk.install("scancel", r#"env | grep -q ^SCANCEL_ || echo "$*" >"$SITE/cancelled""#);
+    desk.install(
+        "scancel",
+        r#"env | grep -q ^SCANCEL_ || echo "$*" >"$SITE/cancelled""#,
+    );
     desk
 }
 
 fn by_slurm(desk: &Desk, env: &[(&str, &str)]) -> Ran {
     let _ = fs::remove_file(desk.home.path("cancelled"));
-    desk.ran(&["--slurm=1", "--slurm-listen=127.0.0.1:0"], &[&[("SBATCH_ACCOUNT", "lab")], env].concat())
+    desk.ran(
+        &["--slurm=1", "--slurm-listen=127.0.0.1:0"],
+        &[&[("SBATCH_ACCOUNT", "lab")], env].concat(),
+    )
 }
 
 fn cancelled(desk: &Desk) -> String {
@@ -173,7 +245,10 @@ fn the_id_of_a_job_is_found_in_whatever_a_wrapper_of_sbatch_prints() {
         ("echo 'Budget: 7'; echo 81; echo '3 jobs are yours'", "81"),
         ("echo '81;west'; exit 1", "--clusters=west 81"),
         ("echo 'Submitted batch job 81'; echo 81", "81"),
-        ("echo 'site: Submitted batch job 81 on cluster west'", "--clusters=west 81"),
+        (
+            "echo 'site: Submitted batch job 81 on cluster west'",
+            "--clusters=west 81",
+        ),
     ] {
         ends(&by_slurm(&desk, &[("LAST", last)]), 0, &["1 on slurm-1"]);
         assert_eq!(cancelled(&desk), format!("--quiet {arguments}\n"), "{last}");
@@ -184,7 +259,11 @@ fn the_id_of_a_job_is_found_in_whatever_a_wrapper_of_sbatch_prints() {
 fn a_job_without_a_clear_id_is_left_to_the_user_and_a_refusal_is_quoted() {
     let desk = with_slurm();
     for last in ["true", "echo Queued", "echo 81; echo 7"] {
-        ends(&by_slurm(&desk, &[("LAST", last), ("CALLS", "1")]), 5, &["cancel it with scancel"]);
+        ends(
+            &by_slurm(&desk, &[("LAST", last), ("CALLS", "1")]),
+            5,
+            &["cancel it with scancel"],
+        );
         assert_eq!(cancelled(&desk), "");
     }
     let refused = by_slurm(&desk, &[("SBATCH_ACCOUNT", "")]);
@@ -195,7 +274,12 @@ fn a_job_without_a_clear_id_is_left_to_the_user_and_a_refusal_is_quoted() {
 #[test]
 fn neither_an_empty_answer_nor_the_users_filters_hide_a_job() {
     let desk = with_slurm();
-    let env = [("LAST", "echo 81"), ("CALLS", "2"), ("SQUEUE_USERS", "bob"), ("SCANCEL_STATE", "RUNNING")];
+    let env = [
+        ("LAST", "echo 81"),
+        ("CALLS", "2"),
+        ("SQUEUE_USERS", "bob"),
+        ("SCANCEL_STATE", "RUNNING"),
+    ];
     ends(&by_slurm(&desk, &env), 0, &["1 on slurm-1"]);
     assert_eq!(fs::read_to_string(desk.home.path("leaked")).unwrap(), "");
     assert_eq!(cancelled(&desk), "--quiet 81\n");
@@ -225,17 +309,38 @@ const OTHER: u32 = 4711;
 fn placed_by_ssh(desk: &Desk) -> Ran {
     desk.install("ssh", &format!("umask 000{SSH}"));
     let place = desk.home.path("place");
-    desk.ran(&[BY_SSH], &[("FLOTILLA_RUNNER__LAUNCH__SSH__STORE", place.to_str().unwrap())])
+    desk.ran(
+        &[BY_SSH],
+        &[(
+            "FLOTILLA_RUNNER__LAUNCH__SSH__STORE",
+            place.to_str().unwrap(),
+        )],
+    )
 }
 
 fn placed_by_slurm(desk: &Desk) -> Ran {
     let runner = desk.command(&["--slurm=1", "--slurm-listen=127.0.0.1:0"]);
     let mut shell = Command::new("sh");
-    shell.args(["-c", r#"umask 000; exec "$@""#, "sh", RUNNER]).args(runner.get_args());
-    shell.envs(runner.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    shell.env_remove("LD_LIBRARY_PATH").env_remove("GITHUB_ACTIONS");
-    shell.env("FLOTILLA_RUNNER__LAUNCH__SLURM__DIRECTORY", desk.home.path("place"));
-    Ran(shell.env("SBATCH_ACCOUNT", "lab").env("LAST", "echo 81").output().unwrap())
+    shell
+        .args(["-c", r#"umask 000; exec "$@""#, "sh", RUNNER])
+        .args(runner.get_args());
+    shell.envs(
+        runner
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    shell
+        .env_remove("LD_LIBRARY_PATH")
+        .env_remove("GITHUB_ACTIONS");
+    shell.env(
+        "FLOTILLA_RUNNER__LAUNCH__SLURM__DIRECTORY",
+        desk.home.path("place"),
+    );
+    Ran(shell
+        .env("SBATCH_ACCOUNT", "lab")
+        .env("LAST", "echo 81")
+        .output()
+        .unwrap())
 }
 
 fn is_root() -> bool {
@@ -250,7 +355,11 @@ fn the_directories_of_a_program_are_private_whatever_the_umask() {
         for dir in ["place", "place/bin"] {
             // The tests of root run as another user, who must reach the program.
             let expected = if is_root() { 0o711 } else { 0o700 };
-            assert_eq!(desk.home.path(dir).metadata().unwrap().mode() & 0o777, expected, "{dir}");
+            assert_eq!(
+                desk.home.path(dir).metadata().unwrap().mode() & 0o777,
+                expected,
+                "{dir}"
+            );
         }
     }
 }
@@ -266,7 +375,11 @@ fn no_program_is_kept_below_a_directory_that_others_can_change() {
         for (dir, mode) in dirs.into_iter().zip([0o775, 0o757, 0o777]) {
             desk.set_mode(dir, mode);
             let name = dir.rsplit('/').next().unwrap();
-            ends(&run(&desk), 5, &["other users can write to", &format!("/{name} (chmod go-w)")]);
+            ends(
+                &run(&desk),
+                5,
+                &["other users can write to", &format!("/{name} (chmod go-w)")],
+            );
             desk.set_mode(dir, 0o755);
         }
         desk.set_mode("shared", 0o1777);
@@ -298,8 +411,19 @@ fn a_program_or_a_directory_of_another_user_is_not_used() {
 fn a_host_name_that_a_shell_would_expand_does_not_reach_ssh() {
     let desk = Desk::new();
     desk.install("ssh", r#": >"$SITE/called""#);
-    for host in ["a;id", "$(id)", "`id`@board", "a|b", "a'b", "ada@-oProxyCommand"] {
-        ends(&desk.ran(&[&format!("--ssh={host}")], &[]), 2, &["USER", "HOST"]);
+    for host in [
+        "a;id",
+        "$(id)",
+        "`id`@board",
+        "a|b",
+        "a'b",
+        "ada@-oProxyCommand",
+    ] {
+        ends(
+            &desk.ran(&[&format!("--ssh={host}")], &[]),
+            2,
+            &["USER", "HOST"],
+        );
     }
     assert!(!desk.home.path("called").exists());
 }

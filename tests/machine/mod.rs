@@ -42,7 +42,11 @@ pub struct Machine {
 impl Machine {
     /// Creates a machine without a home.
     pub fn bare() -> Self {
-        Self { dir: tempfile::tempdir().unwrap(), words: vec![PEERD.into()], user: None }
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            words: vec![PEERD.into()],
+            user: None,
+        }
     }
 
     /// Creates a machine whose home is set up.
@@ -62,7 +66,11 @@ impl Machine {
 
     /// The same for a user other than root.
     pub fn unprivileged() -> Self {
-        if geteuid().is_root() { Self::of_user(54320) } else { Self::new() }
+        if geteuid().is_root() {
+            Self::of_user(54320)
+        } else {
+            Self::new()
+        }
     }
 
     /// The same for this user, with a `peerd` that all users can reach. Needs root.
@@ -71,10 +79,21 @@ impl Machine {
         let program = dir.path().join("peerd");
         if fs::hard_link(PEERD, &program).is_err() {
             // Not by this process: a child that another test starts meanwhile would keep the file busy.
-            assert!(Command::new("cp").arg(PEERD).arg(&program).status().unwrap().success());
+            assert!(
+                Command::new("cp")
+                    .arg(PEERD)
+                    .arg(&program)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
         }
         chown(dir.path(), Some(id), Some(id)).unwrap();
-        let machine = Self { dir, words: vec![program], user: Some(id) };
+        let machine = Self {
+            dir,
+            words: vec![program],
+            user: Some(id),
+        };
         machine.done(&["setup"]);
         machine
     }
@@ -165,14 +184,28 @@ impl Machine {
         let key = peer.name();
         until("the peer is usable", || self.peer(&key)["usable"] == true);
         let mut runner = Command::new(env!("CARGO_BIN_EXE_runner"));
-        runner.args(["--no-config", "--no-history", "--variants=default", "--local-jobs=0", "--timeout=600"]);
+        runner.args([
+            "--no-config",
+            "--no-history",
+            "--variants=default",
+            "--local-jobs=0",
+            "--timeout=600",
+        ]);
         runner
             .arg("--root")
             .arg(root)
             .env("FLOTILLA_HOME", self.path(""))
             .env("XDG_CACHE_HOME", self.path("cache"));
-        runner.env_remove("GITHUB_ACTIONS").env_remove("LD_LIBRARY_PATH");
-        KilledOnDrop(runner.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap())
+        runner
+            .env_remove("GITHUB_ACTIONS")
+            .env_remove("LD_LIBRARY_PATH");
+        KilledOnDrop(
+            runner
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap(),
+        )
     }
 
     /// Returns the machine's fingerprint.
@@ -183,14 +216,21 @@ impl Machine {
     /// Returns the path of the public key that is passed on to others.
     pub fn pem(&self) -> String {
         let name = fs::read_to_string(self.path("data/mypubkey")).unwrap();
-        self.path(&format!("trusted/{}.pem", name.trim_end())).to_str().unwrap().to_owned()
+        self.path(&format!("trusted/{}.pem", name.trim_end()))
+            .to_str()
+            .unwrap()
+            .to_owned()
     }
 
     /// Returns the entry of one other machine in `peers --json`.
     pub fn peer(&self, name: &str) -> serde_json::Value {
         let lines = self.done(&["peers", "--json"]);
-        let mut values = lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-        values.find(|value| value["fingerprint"] == name).unwrap_or_default()
+        let mut values = lines
+            .lines()
+            .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        values
+            .find(|value| value["fingerprint"] == name)
+            .unwrap_or_default()
     }
 
     /// Returns the process id of the running daemon.
@@ -239,7 +279,13 @@ pub struct Lan(pub u16);
 
 impl Lan {
     pub fn new() -> Self {
-        Self(UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port())
+        Self(
+            UdpSocket::bind("127.0.0.1:0")
+                .unwrap()
+                .local_addr()
+                .unwrap()
+                .port(),
+        )
     }
 
     pub fn start(&self, machine: &Machine) {
@@ -250,7 +296,12 @@ impl Lan {
     pub fn start_on(&self, machine: &Machine, host: &str) {
         let port = format!("discovery.port={}", self.0);
         let work = format!("work.address={host}:0");
-        let settings = ["discovery.enabled=true", r#"discovery.interfaces=["lo"]"#, &port, &work];
+        let settings = [
+            "discovery.enabled=true",
+            r#"discovery.interfaces=["lo"]"#,
+            &port,
+            &work,
+        ];
         machine.start(&settings.map(|setting| ["--set", setting]).concat());
     }
 }

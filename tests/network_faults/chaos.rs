@@ -143,7 +143,10 @@ fn plan(dice: &mut fastrand::Rng) -> Vec<(usize, Fault)> {
     let mut plan = Vec::from_iter(dice.bool().then_some((0, Fault::PeersOnly)));
     for _ in 0..dice.usize(1..=3) {
         let fault = Fault::thrown(dice);
-        if !plan.iter().any(|&(_, other)| fault.excludes(other) || other.excludes(fault)) {
+        if !plan
+            .iter()
+            .any(|&(_, other)| fault.excludes(other) || other.excludes(fault))
+        {
             plan.push((dice.usize(5..70), fault));
         }
     }
@@ -178,14 +181,23 @@ impl Scene<'_> {
             .then(|| Lossy::new(&self.fleet.bridge, &self.fleet.all(), 100, 1.0, self.seed));
         if slow.is_some() {
             // Laying the slow cables cuts the links for a moment, and a run without any executor does not start.
-            self.fleet.peers.iter().for_each(|peer| self.fleet.until_usable(peer));
+            self.fleet
+                .peers
+                .iter()
+                .for_each(|peer| self.fleet.until_usable(peer));
         }
         for peer in (0..4).filter(|peer| self.has(Fault::Damage(*peer))) {
             damage_store(self.peer(peer), self.seed);
         }
-        let jobs = if self.has(Fault::PeersOnly) { "--local-jobs=0" } else { "--local-jobs=1" };
+        let jobs = if self.has(Fault::PeersOnly) {
+            "--local-jobs=0"
+        } else {
+            "--local-jobs=1"
+        };
         let mut run = Run::start(&self.fleet.own, self.known, &[jobs]);
-        let rival = self.has(Fault::Rival).then(|| Run::start(&self.fleet.own, rival, &["mjsunit/pass*"]));
+        let rival = self
+            .has(Fault::Rival)
+            .then(|| Run::start(&self.fleet.own, rival, &["mjsunit/pass*"]));
         for (verdicts, fault) in &self.plan {
             // If the run is over before that, the fault happens to an idle fleet.
             run.reaches(|run| run.verdicts() >= *verdicts);
@@ -243,8 +255,9 @@ impl Scene<'_> {
             Fault::Sleep => {
                 run.freeze(true);
                 // A frozen or dead peer does not become free before it is mended.
-                let keeps_busy =
-                    |other: Fault| other.peer().is_some() || matches!(other, Fault::Rival | Fault::RebootAll);
+                let keeps_busy = |other: Fault| {
+                    other.peer().is_some() || matches!(other, Fault::Rival | Fault::RebootAll)
+                };
                 if !self.plan.iter().any(|(_, other)| keeps_busy(*other)) {
                     fleet.until_free();
                 }
@@ -270,17 +283,28 @@ impl Scene<'_> {
 }
 
 fn setting(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|value| value.parse().expect(name))
+    std::env::var(name)
+        .ok()
+        .map(|value| value.parse().expect(name))
 }
 
 /// Plays the run of this seed, checks it and the fleet, and returns the number of verdicts.
 fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize {
     let begun = Instant::now();
-    let scene = Scene { fleet, known, plan: plan(&mut fastrand::Rng::with_seed(seed)), seed };
+    let scene = Scene {
+        fleet,
+        known,
+        plan: plan(&mut fastrand::Rng::with_seed(seed)),
+        seed,
+    };
     let (ended, second) = scene.play(rival);
     ended.iter().for_each(|ended| ended.is_right(known));
     if let Some(second) = &second {
-        assert_eq!((second.status.code(), second.verdicts.len()), (Some(0), TESTS / 3), "{second:#?}");
+        assert_eq!(
+            (second.status.code(), second.verdicts.len()),
+            (Some(0), TESTS / 3),
+            "{second:#?}"
+        );
     }
     let ran = begun.elapsed();
     until("no process is left", || rival.tree.processes().is_empty());
@@ -304,11 +328,18 @@ fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
         let known = Known::mixed(TESTS).with_large_file();
         let rival = Known::of(TESTS / 3, "sleep 0.1");
         loop {
-            let Some(seed) = next_seed() else { return results };
-            let result = catch_unwind(AssertUnwindSafe(|| checked_run(&fleet, &known, &rival, seed)));
+            let Some(seed) = next_seed() else {
+                return results;
+            };
+            let result = catch_unwind(AssertUnwindSafe(|| {
+                checked_run(&fleet, &known, &rival, seed)
+            }));
             results.push(result.as_ref().copied().map_err(|_| seed));
             if result.is_err() {
-                println!("seed {seed} FAILED: {:?}", plan(&mut fastrand::Rng::with_seed(seed)));
+                println!(
+                    "seed {seed} FAILED: {:?}",
+                    plan(&mut fastrand::Rng::with_seed(seed))
+                );
                 break;
             }
         }
@@ -328,8 +359,9 @@ fn many_runs_with_random_faults_lose_nothing() {
     let seeds = Mutex::new((first..first + MAX_SEEDS).filter(is_wanted).take(runs));
     let one_fleet = || series(|| seeds.lock().unwrap().next());
     let results = std::thread::scope(|scope| {
-        let others: Vec<_> =
-            (1..setting("FLOTILLA_CHAOS_FLEETS").unwrap_or(1)).map(|_| scope.spawn(one_fleet)).collect();
+        let others: Vec<_> = (1..setting("FLOTILLA_CHAOS_FLEETS").unwrap_or(1))
+            .map(|_| scope.spawn(one_fleet))
+            .collect();
         let mut results = one_fleet();
         results.extend(others.into_iter().flat_map(|other| other.join().unwrap()));
         results
@@ -340,5 +372,8 @@ fn many_runs_with_random_faults_lose_nothing() {
         results.iter().flatten().sum::<usize>()
     );
     let failed: Vec<u64> = results.into_iter().filter_map(Result::err).collect();
-    assert!(failed.is_empty(), "to repeat one of {failed:?}: FLOTILLA_CHAOS_RUNS=1 FLOTILLA_CHAOS_SEED=...");
+    assert!(
+        failed.is_empty(),
+        "to repeat one of {failed:?}: FLOTILLA_CHAOS_RUNS=1 FLOTILLA_CHAOS_SEED=..."
+    );
 }

@@ -17,7 +17,13 @@ impl Disk {
     pub fn mount(at: &Path, size: u32) -> Result<Self, String> {
         fs::create_dir_all(at).map_err(|error| error.to_string())?;
         let at = at.canonicalize().map_err(|error| error.to_string())?;
-        tool("mount", &format!("-t tmpfs -o size={size}m,mode=700 flotilla-test {}", at.display()))?;
+        tool(
+            "mount",
+            &format!(
+                "-t tmpfs -o size={size}m,mode=700 flotilla-test {}",
+                at.display()
+            ),
+        )?;
         Ok(Self(at))
     }
 

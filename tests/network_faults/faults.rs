@@ -19,15 +19,30 @@ const UNDER_WAY: usize = 20;
 #[test]
 fn silence_of_any_machine_costs_nothing() {
     const SCENES: [(&str, fn()); 4] = [
-        ("a peer stands still", a_paused_peer_costs_nothing_and_continues_later),
-        ("a peer's cable", a_peer_whose_cable_is_pulled_out_costs_nothing_and_is_back_with_it),
-        ("the runner's cable", a_runner_whose_own_cable_is_pulled_out_does_the_rest_alone),
-        ("the runner sleeps", a_runner_that_sleeps_until_its_peers_have_given_it_up_gets_all_its_verdicts),
+        (
+            "a peer stands still",
+            a_paused_peer_costs_nothing_and_continues_later,
+        ),
+        (
+            "a peer's cable",
+            a_peer_whose_cable_is_pulled_out_costs_nothing_and_is_back_with_it,
+        ),
+        (
+            "the runner's cable",
+            a_runner_whose_own_cable_is_pulled_out_does_the_rest_alone,
+        ),
+        (
+            "the runner sleeps",
+            a_runner_that_sleeps_until_its_peers_have_given_it_up_gets_all_its_verdicts,
+        ),
     ];
     // A panic names its thread, and so the scene that failed. The scope waits for all of them and panics if one did.
     std::thread::scope(|scope| {
         for (name, scene) in SCENES {
-            std::thread::Builder::new().name(name.into()).spawn_scoped(scope, scene).unwrap();
+            std::thread::Builder::new()
+                .name(name.into())
+                .spawn_scoped(scope, scene)
+                .unwrap();
         }
     });
 }
@@ -55,7 +70,9 @@ fn a_runner_that_is_killed_leaves_nothing_on_any_machine_and_the_peers_are_free(
     let mut run = fleet.run(&endless);
     run.amid(&fleet.all(), 0);
     // Nine at a time, with three processes each.
-    until("tests run everywhere", || endless.tree.processes().len() > 20);
+    until("tests run everywhere", || {
+        endless.tree.processes().len() > 20
+    });
     run.kill();
     assert_eq!(run.end().status.code(), None);
     fleet.is_well(&endless);
@@ -140,11 +157,16 @@ fn delay_and_loss_cost_nothing() {
 #[test]
 fn a_full_disk_does_not_fail_a_test() {
     // The first peer's disk has no room for the inputs; the second one's fills up while tests run.
-    let Some(fleet) = Fleet::with_disks(&[Some(6), Some(40), None, None]) else { return };
+    let Some(fleet) = Fleet::with_disks(&[Some(6), Some(40), None, None]) else {
+        return;
+    };
     let known = Known::of(TESTS, &format!("{WRITES} && sleep 0.1"));
     known.tree.file("test/mjsunit/large.bin", vec![7; 9 << 20]);
     let mut run = fleet.run(&known);
-    run.amid(&[&fleet.peers[1], &fleet.peers[2], &fleet.peers[3]], UNDER_WAY);
+    run.amid(
+        &[&fleet.peers[1], &fleet.peers[2], &fleet.peers[3]],
+        UNDER_WAY,
+    );
     fleet.disks[1].fill();
     let ended = run.end();
     ended.is_right(&known);

@@ -53,7 +53,12 @@ impl Fleet {
             fs::write(machine.path("peerd.toml"), "[work]\njobs = 2\n").unwrap();
             peers.push(Host::with(&bridge, name, machine));
         }
-        let fleet = Self { own, peers, disks, bridge };
+        let fleet = Self {
+            own,
+            peers,
+            disks,
+            bridge,
+        };
         for peer in &fleet.peers {
             fleet.own.approve(peer);
             peer.approve(&fleet.own);
@@ -69,7 +74,11 @@ impl Fleet {
     fn start_daemons(&self) {
         let start = |host: &Host| -> Child {
             let mut command = host.command(&["start", "--allow-root"]);
-            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+            command
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap()
         };
         let starting: Vec<Child> = self.peers.iter().chain([&self.own]).map(start).collect();
         succeeded_all(starting);
@@ -89,7 +98,9 @@ impl Fleet {
 
     /// Waits until the daemon reports that this peer can be used.
     pub fn until_usable(&self, peer: &Host) {
-        support::until(&format!("{} can be used", peer.name), || usable(&self.own.sees(peer)));
+        support::until(&format!("{} can be used", peer.name), || {
+            usable(&self.own.sees(peer))
+        });
     }
 
     /// Starts a run of the whole tree, over all peers.
@@ -119,7 +130,11 @@ impl Fleet {
     /// Asserts that a peer alone can run all tests of the next run.
     pub fn works_alone(&self, known: &Known, peer: &Host) {
         let ended = self.next(known, &["--local-jobs=0", "--peer", &peer.address]);
-        assert_eq!(ended.places.get(&peer.address), Some(&NEXT_TESTS), "{ended:#?}");
+        assert_eq!(
+            ended.places.get(&peer.address),
+            Some(&NEXT_TESTS),
+            "{ended:#?}"
+        );
     }
 
     /// Asserts that the next run succeeds.
@@ -143,12 +158,15 @@ impl Fleet {
 
 /// Freezes a machine's daemon, or lets it continue.
 pub fn freeze(peer: &Host, frozen: bool) {
-    peer.machine.send(if frozen { Signal::STOP } else { Signal::CONT });
+    peer.machine
+        .send(if frozen { Signal::STOP } else { Signal::CONT });
 }
 
 /// Kills the daemons of these machines at once, and starts them again.
 pub fn kill_and_start(peers: &[Host]) {
-    peers.iter().for_each(|peer| peer.machine.send(Signal::KILL));
+    peers
+        .iter()
+        .for_each(|peer| peer.machine.send(Signal::KILL));
     for peer in peers {
         support::until("it is dead", || peer.machine.pid().is_none());
         peer.start_again();
@@ -159,8 +177,9 @@ pub fn kill_and_start(peers: &[Host]) {
 pub fn kill_job_hosts(peer: &Host) {
     let parent = format!("PPid:\t{}\n", peer.machine.pid().unwrap());
     for process in fs::read_dir("/proc").unwrap().flatten() {
-        let has =
-            |file, text| fs::read_to_string(process.path().join(file)).is_ok_and(|all| all.contains(text));
+        let has = |file, text| {
+            fs::read_to_string(process.path().join(file)).is_ok_and(|all| all.contains(text))
+        };
         if has("status", parent.as_str()) && has("cmdline", "--job-host") {
             let pid = Pid::from_raw(process.file_name().to_str().unwrap().parse().unwrap());
             // It may have ended by now.
@@ -172,9 +191,17 @@ pub fn kill_job_hosts(peer: &Host) {
 /// Cuts each blob and pack of an idle peer or flips a bit in it, and empties the workspaces so that they are needed.
 pub fn damage_store(peer: &Host, seed: u64) {
     let mut dice = fastrand::Rng::with_seed(seed);
-    let entries = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let entries = |path| {
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
     for file in entries(peer.machine.path("blobs")).flat_map(entries) {
-        let Some(mut bytes) = fs::read(&file).ok().filter(|bytes| !bytes.is_empty()) else { continue };
+        let Some(mut bytes) = fs::read(&file).ok().filter(|bytes| !bytes.is_empty()) else {
+            continue;
+        };
         let at = dice.usize(..bytes.len());
         if dice.bool() {
             bytes.truncate(at);

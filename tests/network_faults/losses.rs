@@ -15,7 +15,9 @@ fn tests_pass_although_all_peers_are_killed_twice() {
     let known = Known::of(8, "sleep 3");
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
     for joined in [" joined (", " joined again ("] {
-        run.reaches(|run| run.seen.iter().filter(|line| line.contains(joined)).count() >= fleet.peers.len());
+        run.reaches(|run| {
+            run.seen.iter().filter(|line| line.contains(joined)).count() >= fleet.peers.len()
+        });
         kill_and_start(&fleet.peers);
     }
     run.end().is_right(&known);
@@ -28,7 +30,12 @@ fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
     let known = Known::of(8, "exit 0");
     fleet.bridge.plug(&fleet.own.name, false);
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
-    run.reaches(|run| fleet.peers.iter().all(|peer| run.says(&[&format!("{} is not used", peer.name)])));
+    run.reaches(|run| {
+        fleet
+            .peers
+            .iter()
+            .all(|peer| run.says(&[&format!("{} is not used", peer.name)]))
+    });
     fleet.bridge.plug(&fleet.own.name, true);
     run.end().is_right(&known);
 }
@@ -43,7 +50,9 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
         ("restart", |fleet| fleet.restart_peers(&[])),
         ("restart --now", |fleet| fleet.restart_peers(&["--now"])),
         ("kill -9 of all", |fleet| kill_and_start(&fleet.peers)),
-        ("rolling kill -9", |fleet| fleet.peers.chunks(1).for_each(kill_and_start)),
+        ("rolling kill -9", |fleet| {
+            fleet.peers.chunks(1).for_each(kill_and_start)
+        }),
         ("rolling kill -9, a second apart", |fleet| {
             for peer in fleet.peers.chunks(1) {
                 kill_and_start(peer);
@@ -81,9 +90,13 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
             let mut without_peers = Duration::ZERO;
             run.reaches(|run| {
                 match run.seen.last() {
-                    Some(line) if line.contains("no peer is left") => deserted = Some(Instant::now()),
+                    Some(line) if line.contains("no peer is left") => {
+                        deserted = Some(Instant::now())
+                    }
                     Some(line) if line.contains(" joined") => {
-                        without_peers += deserted.take().map_or(Duration::ZERO, |since| since.elapsed());
+                        without_peers += deserted
+                            .take()
+                            .map_or(Duration::ZERO, |since| since.elapsed());
                     }
                     _ => {}
                 }
@@ -103,7 +116,9 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
 /// Regression: tests that failed before the peer noticed its full disk were FAIL.
 #[test]
 fn a_full_disk_is_no_verdict() {
-    let Some(fleet) = Fleet::with_disks(&[Some(24), Some(24), Some(24), None]) else { return };
+    let Some(fleet) = Fleet::with_disks(&[Some(24), Some(24), Some(24), None]) else {
+        return;
+    };
     let known = Known::of(150, &format!("sleep 0.03 && {WRITES}"));
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
     run.reaches(|run| run.verdicts() >= 20);

@@ -43,9 +43,16 @@ impl Run {
     /// Starts a runner on this machine and this tree, with one local job unless `args` set another number.
     pub fn start(on: &Host, known: &Known, args: &[&str]) -> Self {
         let reports = tempfile::tempdir().unwrap();
-        let mut command = known.tree.command(&["-t60", "--variants=default", "--progress=stream"]);
+        let mut command = known
+            .tree
+            .command(&["-t60", "--variants=default", "--progress=stream"]);
         command
-            .args(["--env=FIXTURE", "--network", "--network-min-seconds=0", "--local-jobs=1"])
+            .args([
+                "--env=FIXTURE",
+                "--network",
+                "--network-min-seconds=0",
+                "--local-jobs=1",
+            ])
             .arg("--junitout")
             .arg(reports.path().join("junit.xml"))
             .arg("--json-test-results")
@@ -55,7 +62,11 @@ impl Run {
             .env("TMPDIR", known.tree.path("out"))
             .env_remove("LD_LIBRARY_PATH");
         let mut command = inside(&on.namespace, &command);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let out = child.stdout.take().unwrap();
         let mut err = child.stderr.take().unwrap();
         let (say, lines) = channel();
@@ -73,7 +84,13 @@ impl Run {
             err.read_to_end(&mut said).unwrap();
             String::from_utf8_lossy(&said).into_owned()
         });
-        Self { child, lines, seen: Vec::new(), complaints: Some(complaints), reports }
+        Self {
+            child,
+            lines,
+            seen: Vec::new(),
+            complaints: Some(complaints),
+            reports,
+        }
     }
 
     /// Waits until `holds` returns true. Returns false if the runner ends before that.
@@ -95,7 +112,10 @@ impl Run {
     /// Waits for the runner's end, but no longer than this.
     pub fn within(&mut self, time: Duration) {
         let end = Instant::now() + time;
-        while let Ok(line) = self.lines.recv_timeout(end.saturating_duration_since(Instant::now())) {
+        while let Ok(line) = self
+            .lines
+            .recv_timeout(end.saturating_duration_since(Instant::now()))
+        {
             self.seen.push(line);
         }
     }
@@ -104,9 +124,15 @@ impl Run {
     pub fn amid(&mut self, peers: &[&Host], verdicts: usize) {
         let there = self.reaches(|run| {
             run.verdicts() >= verdicts
-                && peers.iter().all(|peer| run.says(&[&format!("{} joined", peer.name)]))
+                && peers
+                    .iter()
+                    .all(|peer| run.says(&[&format!("{} joined", peer.name)]))
         });
-        let told: Vec<&String> = self.seen.iter().filter(|line| !line.starts_with("PASS: ")).collect();
+        let told: Vec<&String> = self
+            .seen
+            .iter()
+            .filter(|line| !line.starts_with("PASS: "))
+            .collect();
         let complaints = if there { None } else { self.complaints.take() };
         let complaints = complaints.map(|complaints| complaints.join().unwrap());
         assert!(there, "it ended before: {told:#?} {complaints:?}");
@@ -114,14 +140,18 @@ impl Run {
 
     /// Returns the number of verdicts so far.
     pub fn verdicts(&self) -> usize {
-        let verdict =
-            |line: &&String| line.split_once(": ").is_some_and(|(_, name)| name.starts_with("mjsunit/"));
+        let verdict = |line: &&String| {
+            line.split_once(": ")
+                .is_some_and(|(_, name)| name.starts_with("mjsunit/"))
+        };
         self.seen.iter().filter(verdict).count()
     }
 
     /// Returns true if one line contains all of `parts`.
     pub fn says(&self, parts: &[&str]) -> bool {
-        self.seen.iter().any(|line| parts.iter().all(|part| line.contains(part)))
+        self.seen
+            .iter()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
     }
 
     /// Kills the runner with SIGKILL.
@@ -153,20 +183,31 @@ impl Run {
 
     /// Reads the reports, and asserts that they agree.
     fn read(&self, ended: &mut Ended) {
-        let Ok(junit) = std::fs::read_to_string(self.reports.path().join("junit.xml")) else { return };
+        let Ok(junit) = std::fs::read_to_string(self.reports.path().join("junit.xml")) else {
+            return;
+        };
         let report = Report::deserialize_from_str(&junit).unwrap();
         let mut failed = Vec::new();
-        for case in report.test_suites.iter().flat_map(|suite| &suite.test_cases) {
+        for case in report
+            .test_suites
+            .iter()
+            .flat_map(|suite| &suite.test_cases)
+        {
             let name = case.name.as_str().trim_end_matches(" (default)").to_owned();
             let verdict = match &case.status {
                 TestCaseStatus::Success { .. } => "PASS".to_owned(),
                 TestCaseStatus::NonSuccess { ty, .. } => {
                     failed.push(name.clone());
-                    ty.as_ref().map(|ty| ty.as_str().to_owned()).unwrap_or_default()
+                    ty.as_ref()
+                        .map(|ty| ty.as_str().to_owned())
+                        .unwrap_or_default()
                 }
                 TestCaseStatus::Skipped { .. } => "skipped".to_owned(),
             };
-            let peer = case.properties.iter().find(|property| property.name.as_str() == "peer");
+            let peer = case
+                .properties
+                .iter()
+                .find(|property| property.name.as_str() == "peer");
             let place = peer.map_or("here", |property| property.value.as_str());
             *ended.places.entry(place.to_owned()).or_default() += 1;
             let before = ended.verdicts.insert(name, verdict);
@@ -174,7 +215,12 @@ impl Run {
         }
         let results = json(&self.reports.path().join("results.json"));
         let names = |result: &serde_json::Value| result["name"].as_str().unwrap().to_owned();
-        let mut told: Vec<String> = results["results"].as_array().unwrap().iter().map(names).collect();
+        let mut told: Vec<String> = results["results"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(names)
+            .collect();
         told.sort();
         failed.sort();
         assert_eq!(told, failed, "{:#?}\n{}", ended.told(), ended.complaints);
@@ -206,16 +252,26 @@ impl Ended {
 
     /// Returns the printed lines except those of passed tests.
     pub fn told(&self) -> Vec<&String> {
-        self.out.iter().filter(|line| !line.starts_with("PASS: ")).collect()
+        self.out
+            .iter()
+            .filter(|line| !line.starts_with("PASS: "))
+            .collect()
     }
 
     /// Returns true if one line contains all of `parts`.
     pub fn says(&self, parts: &[&str]) -> bool {
-        self.out.iter().any(|line| parts.iter().all(|part| line.contains(part)))
+        self.out
+            .iter()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
     }
 
     /// Asserts that one line contains all of `parts`.
     pub fn said(&self, parts: &[&str]) {
-        assert!(self.says(parts), "{parts:?} is in no line of {:#?}\n{}", self.told(), self.complaints);
+        assert!(
+            self.says(parts),
+            "{parts:?} is in no line of {:#?}\n{}",
+            self.told(),
+            self.complaints
+        );
     }
 }

@@ -8,7 +8,11 @@ use crate::support::Fixture;
 const ODD: [(&str, &str, &str); 3] = [
     ("fail", "FAIL", "echo to stdout; echo to stderr >&2; exit 3"),
     ("crash", "CRASH", "kill -SEGV $$"),
-    ("flood", "FAIL", "head -c 3000000 /dev/zero | tr '\\0' x; exit 1"),
+    (
+        "flood",
+        "FAIL",
+        "head -c 3000000 /dev/zero | tr '\\0' x; exit 1",
+    ),
 ];
 
 /// A script that fails if the disk is full.
@@ -38,7 +42,10 @@ impl Known {
 
     /// Creates a tree with this many tests that run this script and pass.
     pub fn of(tests: usize, script: &str) -> Self {
-        let mut known = Self { tree: Fixture::new(), verdicts: BTreeMap::new() };
+        let mut known = Self {
+            tree: Fixture::new(),
+            verdicts: BTreeMap::new(),
+        };
         for number in 0..tests {
             known.test(&format!("pass{number}"), "PASS", script);
         }
@@ -51,13 +58,18 @@ impl Known {
     /// Adds a file that peers get from one another, and a test that reads it.
     pub fn with_large_file(mut self) -> Self {
         self.tree.file("test/mjsunit/large", "y\n".repeat(600_000));
-        self.test("large", "PASS", "yes | head -n 600000 | cmp - test/mjsunit/large");
+        self.test(
+            "large",
+            "PASS",
+            "yes | head -n 600000 | cmp - test/mjsunit/large",
+        );
         self
     }
 
     fn test(&mut self, name: &str, verdict: &str, script: &str) {
         self.tree.test(name, script);
-        self.verdicts.insert(format!("mjsunit/{name}"), verdict.to_owned());
+        self.verdicts
+            .insert(format!("mjsunit/{name}"), verdict.to_owned());
     }
 
     /// Returns the exit code of a run of the whole tree.

@@ -30,37 +30,71 @@ impl Lossy {
     ///
     /// # Errors
     /// Why that is not possible on this machine.
-    pub fn new(bridge: &Bridge, hosts: &[&Host], delay: u32, loss: f32, seed: u64) -> Result<Self, String> {
-        let mut lossy = Self { undo: Vec::new(), copier: None };
+    pub fn new(
+        bridge: &Bridge,
+        hosts: &[&Host],
+        delay: u32,
+        loss: f32,
+        seed: u64,
+    ) -> Result<Self, String> {
+        let mut lossy = Self {
+            undo: Vec::new(),
+            copier: None,
+        };
         match lossy.netem(bridge, hosts, delay, loss) {
             Ok(()) => Ok(lossy),
             Err(without) => {
                 drop(lossy);
-                Self::copying(bridge, hosts, delay, loss, seed).map_err(|error| format!("{without}; {error}"))
+                Self::copying(bridge, hosts, delay, loss, seed)
+                    .map_err(|error| format!("{without}; {error}"))
             }
         }
     }
 
-    fn netem(&mut self, bridge: &Bridge, hosts: &[&Host], delay: u32, loss: f32) -> Result<(), String> {
+    fn netem(
+        &mut self,
+        bridge: &Bridge,
+        hosts: &[&Host],
+        delay: u32,
+        loss: f32,
+    ) -> Result<(), String> {
         for host in hosts {
             let port = format!("port{}", bridge.number(&host.name));
-            for (namespace, device) in [(bridge.hub(), port.as_str()), (host.namespace.clone(), "eth0")] {
+            for (namespace, device) in [
+                (bridge.hub(), port.as_str()),
+                (host.namespace.clone(), "eth0"),
+            ] {
                 let rest = format!("netem delay {}ms loss {loss}%", delay / 2);
-                tool("tc", &format!("-n {namespace} qdisc add dev {device} root {rest}"))?;
-                self.undo.push(format!("tc -n {namespace} qdisc del dev {device} root"));
+                tool(
+                    "tc",
+                    &format!("-n {namespace} qdisc add dev {device} root {rest}"),
+                )?;
+                self.undo
+                    .push(format!("tc -n {namespace} qdisc del dev {device} root"));
             }
         }
         Ok(())
     }
 
-    fn copying(bridge: &Bridge, hosts: &[&Host], delay: u32, loss: f32, seed: u64) -> Result<Self, String> {
-        let mut lossy = Self { undo: Vec::new(), copier: None };
+    fn copying(
+        bridge: &Bridge,
+        hosts: &[&Host],
+        delay: u32,
+        loss: f32,
+        seed: u64,
+    ) -> Result<Self, String> {
+        let mut lossy = Self {
+            undo: Vec::new(),
+            copier: None,
+        };
         let hub = bridge.hub();
         // On all hosts: frames from other hosts to a slow one pass through the copier as well.
         for host in bridge.hosts() {
             let mut plain = Command::new("python3");
             plain.args(["-c", PLAIN]);
-            let done = inside(&bridge.host(host), &plain).output().map_err(|error| error.to_string())?;
+            let done = inside(&bridge.host(host), &plain)
+                .output()
+                .map_err(|error| error.to_string())?;
             if !done.status.success() {
                 return Err(String::from_utf8_lossy(&done.stderr).into_owned());
             }
@@ -68,16 +102,25 @@ impl Lossy {
         let mut pairs = Vec::new();
         for host in hosts {
             let number = bridge.number(&host.name);
-            ip(&format!("-n {hub} link add slow{number} type veth peer name wire{number}"))?;
-            lossy.undo.push(format!("ip -n {hub} link del slow{number}"));
+            ip(&format!(
+                "-n {hub} link add slow{number} type veth peer name wire{number}"
+            ))?;
+            lossy
+                .undo
+                .push(format!("ip -n {hub} link del slow{number}"));
             ip(&format!("-n {hub} link set wire{number} up"))?;
             ip(&format!("-n {hub} link set port{number} nomaster"))?;
-            lossy.undo.push(format!("ip -n {hub} link set port{number} master br0"));
+            lossy
+                .undo
+                .push(format!("ip -n {hub} link set port{number} master br0"));
             ip(&format!("-n {hub} link set slow{number} master br0 up"))?;
             pairs.push(format!("port{number}:wire{number}"));
         }
         let mut command = Command::new("python3");
-        command.arg(WIRE).arg(format!("{}", f64::from(delay) / 2.0)).arg(loss.to_string());
+        command
+            .arg(WIRE)
+            .arg(format!("{}", f64::from(delay) / 2.0))
+            .arg(loss.to_string());
         command.arg(seed.to_string()).args(pairs);
         let mut command = inside(&hub, &command);
         let mut child = command
@@ -89,7 +132,11 @@ impl Lossy {
         let out = child.stdout.take().ok_or("no output")?;
         let read = BufReader::new(out).read_line(&mut line);
         lossy.copier = Some(child);
-        if read.is_ok() && line == "ready\n" { Ok(lossy) } else { Err("nothing copies frames".into()) }
+        if read.is_ok() && line == "ready\n" {
+            Ok(lossy)
+        } else {
+            Err("nothing copies frames".into())
+        }
     }
 }
 

@@ -25,7 +25,11 @@ fn an_entry_with_an_extension_is_about_that_file_alone() {
     let script = "parallel/test-a";
     let module = "parallel/test-a (default, mjs)";
     for (name, text, expected) in [
-        ("deno.jsonc", r#"{"tests": {"parallel/test-a.js": {}, "parallel/test-b.js": {}}}"#, script),
+        (
+            "deno.jsonc",
+            r#"{"tests": {"parallel/test-a.js": {}, "parallel/test-b.js": {}}}"#,
+            script,
+        ),
         (
             "deno.jsonc",
             r#"{"tests": {"parallel/test-a.js": {"ignore": true}, "parallel/test-a.mjs": {}}}"#,
@@ -39,24 +43,40 @@ fn an_entry_with_an_extension_is_about_that_file_alone() {
             module,
         ),
     ] {
-        assert_eq!(names(&tree, &[&expecting(&tree, name, text)]), expected, "{text}");
+        assert_eq!(
+            names(&tree, &[&expecting(&tree, name, text)]),
+            expected,
+            "{text}"
+        );
     }
     let list = expecting(&tree, "list.txt", "parallel/test-b.js");
-    ended(&tree.run(&[&list, "--warn-unused"]), 0, &["'parallel/test-b.js' matches no test"]);
+    ended(
+        &tree.run(&[&list, "--warn-unused"]),
+        0,
+        &["'parallel/test-b.js' matches no test"],
+    );
 }
 
 #[test]
 fn a_written_list_tells_a_script_from_the_module_of_its_name() {
-    for (script, module, expected) in
-        [("exit 1", "", "parallel/test-a.js FAIL"), ("", "exit 1", "parallel/test-a.mjs FAIL")]
-    {
+    for (script, module, expected) in [
+        ("exit 1", "", "parallel/test-a.js FAIL"),
+        ("", "exit 1", "parallel/test-a.mjs FAIL"),
+    ] {
         let tree = twins(script, module);
         let list = tree.path("list.txt").display().to_string();
         tree.file("test/parallel/test-b.mjs", "exit 1");
         ended(&tree.run(&["--write-expectations", &list]), 1, &[]);
         let written = fs::read_to_string(&list).unwrap();
-        assert_eq!(written.lines().skip(1).collect::<Vec<_>>(), [expected, "parallel/test-b FAIL"]);
-        ended(&tree.run(&["--expectations", &list]), 0, &["1 passed, 2 failed as expected"]);
+        assert_eq!(
+            written.lines().skip(1).collect::<Vec<_>>(),
+            [expected, "parallel/test-b FAIL"]
+        );
+        ended(
+            &tree.run(&["--expectations", &list]),
+            0,
+            &["1 passed, 2 failed as expected"],
+        );
     }
 }
 
@@ -66,8 +86,14 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
     let list = tree.path("list.txt");
     let write = format!("--write-expectations={}", list.display());
     for (before, after) in [
-        ("parallel/test-a FAIL\n", "parallel/test-a FAIL\nparallel/test-a.mjs (default) PASS\n"),
-        ("parallel/test-a.mjs FAIL\n", "parallel/test-a.mjs PASS\nparallel/test-a.js FAIL\n"),
+        (
+            "parallel/test-a FAIL\n",
+            "parallel/test-a FAIL\nparallel/test-a.mjs (default) PASS\n",
+        ),
+        (
+            "parallel/test-a.mjs FAIL\n",
+            "parallel/test-a.mjs PASS\nparallel/test-a.js FAIL\n",
+        ),
     ] {
         let read = expecting(&tree, "list.txt", before);
         ended(&tree.run(&[&read, &write]), 1, &[]);
@@ -81,8 +107,15 @@ fn denos_time_limit_is_used_and_an_unknown_key_is_named() {
     let tree = twins("", "");
     let text = r#"{"tests": {"parallel/test-b.mjs": {"timeoutMs": 2500, "memoryMb": 1}}}"#;
     let list = expecting(&tree, "deno.jsonc", text);
-    assert_eq!(listed(&tree, &[&list, "-t", "1", "parallel/test-b"])["timeout"], 2.5);
-    ended(&tree.run(&[&list]), 0, &["deno.jsonc:1: unknown key 'memoryMb'"]);
+    assert_eq!(
+        listed(&tree, &[&list, "-t", "1", "parallel/test-b"])["timeout"],
+        2.5
+    );
+    ended(
+        &tree.run(&[&list]),
+        0,
+        &["deno.jsonc:1: unknown key 'memoryMb'"],
+    );
 }
 
 #[test]
@@ -96,7 +129,11 @@ fn only_node_must_have_its_known_issues() {
     tree.file("other.toml", "");
     ended(&tree.run(&["known_issues"]), 1, &["1 failed"]);
     ended(
-        &tree.run(&["known_issues", "--host", &tree.path("other.toml").display().to_string()]),
+        &tree.run(&[
+            "known_issues",
+            "--host",
+            &tree.path("other.toml").display().to_string(),
+        ]),
         0,
         &["1 passed"],
     );

@@ -9,7 +9,11 @@ use crate::support::{Fixture, Ran};
 pub fn ended(ran: &Ran, code: i32, parts: &[&str]) {
     assert_eq!(ran.code(), Some(code), "{}", ran.all());
     for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in:\n{}", ran.all());
+        assert!(
+            ran.all().contains(part),
+            "{part:?} is not in:\n{}",
+            ran.all()
+        );
     }
 }
 
@@ -18,7 +22,11 @@ pub fn ended(ran: &Ran, code: i32, parts: &[&str]) {
 pub fn names(tree: &Fixture, args: &[&str]) -> String {
     let ran = tree.run(&[&["--list"], args].concat());
     ended(&ran, 0, &[]);
-    ran.stdout().replace(" (default)", "").lines().collect::<Vec<_>>().join(" ")
+    ran.stdout()
+        .replace(" (default)", "")
+        .lines()
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Returns the first test that these options list.

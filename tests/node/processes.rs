@@ -16,14 +16,28 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
     let tree = Fixture::node(&[("parallel/test-a.js", script)]);
     let temp = tempfile::tempdir().unwrap();
     let mut command = tree.command(&["--repeat=6", "-j2"]);
-    command.env("NODE_TEST_DIR", temp.path().join("new")).env("NODE_PATH", "x").env("NODE_OPTIONS", "x");
+    command
+        .env("NODE_TEST_DIR", temp.path().join("new"))
+        .env("NODE_PATH", "x")
+        .env("NODE_OPTIONS", "x");
     ended(&Ran(command.output().unwrap()), 0, &["6 passed"]);
     let seen = fs::read_to_string(tree.path("seen")).unwrap();
     let lines: Vec<Vec<&str>> = seen.lines().map(|line| line.split(' ').collect()).collect();
-    assert_eq!(lines.iter().map(|line| line[0]).collect::<BTreeSet<_>>().len(), 6, "{seen}");
+    assert_eq!(
+        lines
+            .iter()
+            .map(|line| line[0])
+            .collect::<BTreeSet<_>>()
+            .len(),
+        6,
+        "{seen}"
+    );
     for line in lines {
         assert!(["0", "1"].contains(&line[1]) && line[2] == "1", "{seen}");
-        assert!(line[3].contains("/new/") && line[3].ends_with(&format!("/{}", line[1])), "{seen}");
+        assert!(
+            line[3].contains("/new/") && line[3].ends_with(&format!("/{}", line[1])),
+            "{seen}"
+        );
     }
     assert_eq!(fs::read_dir(temp.path().join("new")).unwrap().count(), 0);
 }
@@ -32,7 +46,10 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
 fn limits_and_the_umask_are_those_of_nodes_runner() {
     let tree = Fixture::node(&[
         ("abort/test-core.js", "test $(ulimit -Hc) = 0"),
-        ("parallel/test-space.js", "# // RLIMIT_AS: 1073741824\ntest $(ulimit -v) = 1048576"),
+        (
+            "parallel/test-space.js",
+            "# // RLIMIT_AS: 1073741824\ntest $(ulimit -v) = 1048576",
+        ),
         ("parallel/test-umask.js", "test $(umask) = 0022"),
     ]);
     let mut command = Command::new("sh");
@@ -45,13 +62,21 @@ fn limits_and_the_umask_are_those_of_nodes_runner() {
         "--no-history",
         "--no-network",
     ]);
-    ended(&Ran(command.current_dir(tree.root()).output().unwrap()), 0, &["3 passed"]);
+    ended(
+        &Ran(command.current_dir(tree.root()).output().unwrap()),
+        0,
+        &["3 passed"],
+    );
 }
 
 #[test]
 fn a_test_that_cannot_be_started_does_not_pass_as_a_known_issue() {
     let tree = Fixture::node(&[("known_issues/test-a.js", "# // RLIMIT_AS: 1073741824")]);
-    ended(&tree.run(&["--special-command=/nowhere@"]), 1, &["cannot start /nowhere"]);
+    ended(
+        &tree.run(&["--special-command=/nowhere@"]),
+        1,
+        &["cannot start /nowhere"],
+    );
 }
 
 #[test]
@@ -92,9 +117,12 @@ fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
 /// parallel/test-cluster-primary-error timed out, because the runner adopted its workers and did not reap them.
 #[test]
 fn an_orphan_that_has_ended_is_gone_while_its_test_still_runs() {
-    let script =
-        "pid=$(sh -c 'sleep 0.05 >/dev/null & echo $!'); while [ -e /proc/$pid ]; do sleep 0.01; done";
-    ended(&Fixture::node(&[("parallel/test-a.js", script)]).run(&["-t30"]), 0, &["1 passed"]);
+    let script = "pid=$(sh -c 'sleep 0.05 >/dev/null & echo $!'); while [ -e /proc/$pid ]; do sleep 0.01; done";
+    ended(
+        &Fixture::node(&[("parallel/test-a.js", script)]).run(&["-t30"]),
+        0,
+        &["1 passed"],
+    );
 }
 
 /// parallel/test-net-connect-options-fd failed, because the path of its socket was too long.
@@ -116,16 +144,32 @@ fn abort_on_timeout_sends_sigabrt() {
 
 #[test]
 fn a_flood_of_output_is_cut_and_its_end_is_kept() {
-    let tree = Fixture::node(&[("parallel/test-a.js", "yes | head -c 30000000; echo the end; exit 1")]);
-    ended(&tree.run(&["--max-output=100"]), 1, &["29999908 bytes cut", "the end"]);
+    let tree = Fixture::node(&[(
+        "parallel/test-a.js",
+        "yes | head -c 30000000; echo the end; exit 1",
+    )]);
+    ended(
+        &tree.run(&["--max-output=100"]),
+        1,
+        &["29999908 bytes cut", "the end"],
+    );
 }
 
 #[test]
 fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
     let script = "echo out; echo \"$0:3 100%\" >&2; echo new >&2; exit 1";
-    let tree =
-        Fixture::node(&[("message/a.js", script), ("message/a.out", "out\n*%(basename)s:* 100%%\nold")]);
-    ended(&tree.run(&[]), 1, &["line 3 of the output is \"new\", expected \"old\"", "-old\n+new"]);
+    let tree = Fixture::node(&[
+        ("message/a.js", script),
+        ("message/a.out", "out\n*%(basename)s:* 100%%\nold"),
+    ]);
+    ended(
+        &tree.run(&[]),
+        1,
+        &[
+            "line 3 of the output is \"new\", expected \"old\"",
+            "-old\n+new",
+        ],
+    );
     tree.run(&["--update"]);
     assert_eq!(
         fs::read_to_string(tree.path("test/message/a.out")).unwrap(),
@@ -136,8 +180,7 @@ fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
 
 #[test]
 fn a_terminal_is_the_controlling_one_gets_the_input_and_hides_the_exit() {
-    let script =
-        r#"test -t 0 && test -t 2 && read word < /dev/tty && printf "got $word \033[0m \n"; kill -KILL $$"#;
+    let script = r#"test -t 0 && test -t 2 && read word < /dev/tty && printf "got $word \033[0m \n"; kill -KILL $$"#;
     let files = [
         ("pseudo-tty/a.js", script),
         ("pseudo-tty/a.in", "hello"),

@@ -23,11 +23,25 @@ fn verify_compares_with_test_py() {
     ];
     ended(&verify(&["--node-args=--more"]), 0, &same);
     let twice = ["a test that is listed twice runs once", "1 test: the same"];
-    ended(&verify(&["sequential", "test/sequential/test-b.js"]), 0, &twice);
+    ended(
+        &verify(&["sequential", "test/sequential/test-b.js"]),
+        0,
+        &twice,
+    );
 
-    ended(&verify(&["--type=unheard-of"]), 5, &["cannot ask tools/test.py", "There is no such type."]);
+    ended(
+        &verify(&["--type=unheard-of"]),
+        5,
+        &["cannot ask tools/test.py", "There is no such type."],
+    );
 
-    tree.file("test/parallel/parallel.status", "prefix parallel\ntest-a: FAIL\n");
-    let differs = ["2 tests: FAIL is expected instead of PASS", "2 of 3 tests: different from tools/test.py"];
+    tree.file(
+        "test/parallel/parallel.status",
+        "prefix parallel\ntest-a: FAIL\n",
+    );
+    let differs = [
+        "2 tests: FAIL is expected instead of PASS",
+        "2 of 3 tests: different from tools/test.py",
+    ];
     ended(&verify(&[]), 1, &differs);
 }

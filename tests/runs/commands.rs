@@ -21,10 +21,20 @@ fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
     }
     runner(&tree, "mjsunit/passes", 0);
     assert_eq!(store.numbers().unwrap(), Vec::from_iter(2..=21));
-    assert_eq!([0, 1].map(|back| store.open(&RunRef::Last(back)).unwrap().is_own()), [true, false]);
+    assert_eq!(
+        [0, 1].map(|back| store.open(&RunRef::Last(back)).unwrap().is_own()),
+        [true, false]
+    );
     let mut from_outside = command(&tree, "runs replay 1 --root");
     says(
-        &ended(from_outside.arg(tree.root()).current_dir(Path::new("/")).spawn().unwrap(), 2),
+        &ended(
+            from_outside
+                .arg(tree.root())
+                .current_dir(Path::new("/"))
+                .spawn()
+                .unwrap(),
+            2,
+        ),
         "there is no run 1",
     );
 }
@@ -34,15 +44,28 @@ fn the_list_says_when_what_where_and_how() {
     let tree = Fixture::new();
     let log = include_str!("logs/1.0.ndjson");
     tree.file("whole", log);
-    tree.file("cut", log.split_inclusive('\n').take(12).collect::<String>());
+    tree.file(
+        "cut",
+        log.split_inclusive('\n').take(12).collect::<String>(),
+    );
     tree.file("other", log.replace("mjsunit", "webkit"));
     for words in ["runs import whole", "runs import cut"] {
         runner(&tree, words, 0);
     }
-    says(&runner(&tree, "runs merge 1 other", 3), "which is incomplete: 24 not run (interrupted)");
+    says(
+        &runner(&tree, "runs merge 1 other", 3),
+        "which is incomplete: 24 not run (interrupted)",
+    );
     insta::assert_snapshot!(
         "list",
-        ended(command(&tree, "runs list").env("TZ", "JST-9").spawn().unwrap(), 0).stdout()
+        ended(
+            command(&tree, "runs list")
+                .env("TZ", "JST-9")
+                .spawn()
+                .unwrap(),
+            0
+        )
+        .stdout()
     );
 }
 
@@ -50,9 +73,18 @@ fn the_list_says_when_what_where_and_how() {
 fn until_fail_keeps_its_last_round_and_logs_all() {
     let tree = Fixture::with(&[("third", "echo >> rounds; [ $(wc -l < rounds) -lt 3 ]")]);
     runner(&tree, "--no-variants --until-fail --events=log", 1);
-    assert_eq!(listed(&tree).iter().map(|run| &run["status"]).collect::<Vec<_>>(), ["failed"]);
+    assert_eq!(
+        listed(&tree)
+            .iter()
+            .map(|run| &run["status"])
+            .collect::<Vec<_>>(),
+        ["failed"]
+    );
     assert_eq!(text(&tree, "log").matches("run_finished").count(), 3);
-    says(&runner(&tree, "runs replay log", 2), "the file has more than one run");
+    says(
+        &runner(&tree, "runs replay log", 2),
+        "the file has more than one run",
+    );
 }
 
 #[test]
@@ -63,17 +95,32 @@ fn runs_are_compared_as_their_results_are_and_their_failures_run_again() {
     tree.test("passes", "exit 1");
     tree.status("[[ALWAYS, {'known': [SKIP]}]]\n");
     runner(&tree, "--no-variants --json-test-results=2.json", 1);
-    for (of_runs, of_files) in
-        [("runs diff", "diff 1.json 2.json"), ("runs diff 2 1 --json", "diff 2.json 1.json --json")]
-    {
-        assert_eq!(runner(&tree, of_runs, 1).stdout(), runner(&tree, of_files, 1).stdout());
+    for (of_runs, of_files) in [
+        ("runs diff", "diff 1.json 2.json"),
+        ("runs diff 2 1 --json", "diff 2.json 1.json --json"),
+    ] {
+        assert_eq!(
+            runner(&tree, of_runs, 1).stdout(),
+            runner(&tree, of_files, 1).stdout()
+        );
     }
     runner(&tree, "runs export 1 first.zip", 0);
     for run in ["1", "last~1", "first.zip"] {
-        let tests = runner(&tree, &format!("--no-variants --list --rerun-failed {run} mjsunit"), 0).stdout();
-        assert_eq!(tests, "mjsunit/crashes (default)\nmjsunit/fails (default)\n");
+        let tests = runner(
+            &tree,
+            &format!("--no-variants --list --rerun-failed {run} mjsunit"),
+            0,
+        )
+        .stdout();
+        assert_eq!(
+            tests,
+            "mjsunit/crashes (default)\nmjsunit/fails (default)\n"
+        );
     }
-    says(&runner(&tree, "--no-variants --rerun-failed 1", 1), "2 tests: 1 passed, 1 failed");
+    says(
+        &runner(&tree, "--no-variants --rerun-failed 1", 1),
+        "2 tests: 1 passed, 1 failed",
+    );
 }
 
 #[test]
@@ -81,19 +128,34 @@ fn merged_shards_are_the_whole_run() {
     let tree = mixed();
     runner(&tree, "--json-test-results=whole.json", 1);
     for shard in 1..=2 {
-        command(&tree, &format!("--shard-count=2 --shard-run={shard} --events={shard}.ndjson"))
-            .output()
-            .unwrap();
+        command(
+            &tree,
+            &format!("--shard-count=2 --shard-run={shard} --events={shard}.ndjson"),
+        )
+        .output()
+        .unwrap();
     }
-    says(&runner(&tree, "runs merge 2", 2), "cannot merge: shard 2 of 2 is missing");
-    says(&runner(&tree, "runs merge 1 1", 2), "is in both run 1 and run 1");
-    says(&runner(&tree, "runs merge 2 2.ndjson", 0), "Merged into run 4.");
+    says(
+        &runner(&tree, "runs merge 2", 2),
+        "cannot merge: shard 2 of 2 is missing",
+    );
+    says(
+        &runner(&tree, "runs merge 1 1", 2),
+        "is in both run 1 and run 1",
+    );
+    says(
+        &runner(&tree, "runs merge 2 2.ndjson", 0),
+        "Merged into run 4.",
+    );
     runner(&tree, "runs replay --json-test-results=merged.json", 1);
     let [whole, merged] = ["whole.json", "merged.json"].map(|file| json(&tree.path(file)));
     for field in ["counts", "skipped", "test_total"] {
         assert_eq!(merged[field], whole[field]);
     }
-    assert_eq!(runner(&tree, "runs diff 1 4", 0).stdout(), runner(&tree, "runs diff 1 1", 0).stdout());
+    assert_eq!(
+        runner(&tree, "runs diff 1 4", 0).stdout(),
+        runner(&tree, "runs diff 1 1", 0).stdout()
+    );
 }
 
 #[test]
@@ -115,7 +177,10 @@ fn a_run_that_cannot_begin_is_the_last_run() {
     let tree = mixed();
     runner(&tree, "mjsunit/passes", 0);
     runner(&tree, "mjsunit/passes --shell /nope", 5);
-    says(&runner(&tree, "runs replay --junitout=xml", 5), "replaying run 2 of 20");
+    says(
+        &runner(&tree, "runs replay --junitout=xml", 5),
+        "replaying run 2 of 20",
+    );
     assert!(text(&tree, "xml").contains("/nope"));
 }
 
@@ -124,7 +189,9 @@ fn shards_of_different_runs_are_not_merged() {
     let tree = mixed();
     let shard = |commit: &str, words: &str| {
         tree.file(".git/HEAD", commit.repeat(40));
-        command(&tree, &format!("--shard-count=2 --shard-run={words}")).output().unwrap();
+        command(&tree, &format!("--shard-count=2 --shard-run={words}"))
+            .output()
+            .unwrap();
     };
     shard("a", "1 --no-variants");
     for (commit, words, what) in [
@@ -133,7 +200,10 @@ fn shards_of_different_runs_are_not_merged() {
         ("a", "2 --variants=default,stress", "variants"),
     ] {
         shard(commit, words);
-        says(&runner(&tree, "runs merge 1 last", 2), &format!("the {what} differ"));
+        says(
+            &runner(&tree, "runs merge 1 last", 2),
+            &format!("the {what} differ"),
+        );
     }
     runner(&tree, "mjsunit/passes", 0);
     says(&runner(&tree, "runs merge last", 2), "at least two runs");

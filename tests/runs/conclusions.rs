@@ -39,15 +39,28 @@ impl Seen {
 
     /// Reads the object that JSON files have.
     fn of_conclusion(conclusion: &Value) -> Self {
-        let has = |list: &str| conclusion[list].as_array().is_some_and(|list| !list.is_empty());
+        let has = |list: &str| {
+            conclusion[list]
+                .as_array()
+                .is_some_and(|list| !list.is_empty())
+        };
         Self::of(has("failures"), has("gaps"))
     }
 
     /// Reads words for people.
     fn of_words(text: &str) -> Self {
         let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-        let gaps = ["incomplete", "not run", "not all tests", "could not start", "lacks tests"];
-        Self::of(has(&["failed", "unexpectedly", "counts as a failure"]), has(&gaps))
+        let gaps = [
+            "incomplete",
+            "not run",
+            "not all tests",
+            "could not start",
+            "lacks tests",
+        ];
+        Self::of(
+            has(&["failed", "unexpectedly", "counts as a failure"]),
+            has(&gaps),
+        )
     }
 }
 
@@ -62,7 +75,11 @@ struct Ended {
 
 /// Returns a checkout of Node whose tests `test-a`, `test-b` and `test-c` pass.
 fn node() -> Fixture {
-    Fixture::node(&[("parallel/test-a.js", ""), ("parallel/test-b.js", ""), ("parallel/test-c.js", "")])
+    Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("parallel/test-b.js", ""),
+        ("parallel/test-c.js", ""),
+    ])
 }
 
 fn v8(tests: &[(&str, &str)]) -> Fixture {
@@ -72,7 +89,11 @@ fn v8(tests: &[(&str, &str)]) -> Fixture {
 /// Runs a tree while it is green, has it changed, and runs it again with these options.
 fn end(tree: Fixture, change: impl FnOnce(&Fixture), options: &str, exit_code: i32) -> Ended {
     let has_scores = tree.path("src/node_version.h").exists();
-    let scores = if has_scores { "--conformance c.md" } else { "--no-variants" };
+    let scores = if has_scores {
+        "--conformance c.md"
+    } else {
+        "--no-variants"
+    };
     let words = format!("-j1 --no-sorting -t 300 {scores} {REPORTS}");
     runner(&tree, &words, 0);
     fs::copy(tree.path("r.json"), tree.path("green.json")).unwrap();
@@ -80,34 +101,65 @@ fn end(tree: Fixture, change: impl FnOnce(&Fixture), options: &str, exit_code: i
 
     change(&tree);
     let mut command = command(&tree, &format!("{words} {options}"));
-    command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
+    command
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
     let ran = Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap());
     assert_eq!(ran.code(), Some(exit_code), "{}", ran.all());
-    Ended { tree, ran, exit_code, has_scores }
+    Ended {
+        tree,
+        ran,
+        exit_code,
+        has_scores,
+    }
 }
 
 /// The same in a checkout of Node, whose second test becomes this script.
 fn end_with(script: &str, options: &str, exit_code: i32) -> Ended {
-    end(node(), |tree| tree.file("test/parallel/test-b.js", script), options, exit_code)
+    end(
+        node(),
+        |tree| tree.file("test/parallel/test-b.js", script),
+        options,
+        exit_code,
+    )
 }
 
 impl Ended {
     fn junit(&self) -> Seen {
         let report = Report::deserialize_from_str(&text(&self.tree, "r.xml")).unwrap();
-        let cases = || report.test_suites.iter().flat_map(|suite| &suite.test_cases);
-        let failed: Vec<_> =
-            cases().filter(|case| matches!(case.status, TestCaseStatus::NonSuccess { .. })).collect();
+        let cases = || {
+            report
+                .test_suites
+                .iter()
+                .flat_map(|suite| &suite.test_cases)
+        };
+        let failed: Vec<_> = cases()
+            .filter(|case| matches!(case.status, TestCaseStatus::NonSuccess { .. }))
+            .collect();
         assert_eq!(report.failures + report.errors, failed.len());
-        Seen::of(!failed.is_empty(), failed.iter().any(|case| case.classname.as_deref() == Some("runner")))
+        Seen::of(
+            !failed.is_empty(),
+            failed
+                .iter()
+                .any(|case| case.classname.as_deref() == Some("runner")),
+        )
     }
 
     fn tap(&self) -> Seen {
         let tap = text(&self.tree, "r.tap");
         let has_failures = tap.lines().any(|line| line.starts_with("not ok"));
         if which::which("prove").is_ok() {
-            let proved =
-                Ran(Command::new("prove").args(["-e", "cat"]).arg(self.tree.path("r.tap")).output().unwrap());
-            assert_eq!(proved.0.status.success(), !has_failures, "{}\n{tap}", proved.all());
+            let proved = Ran(Command::new("prove")
+                .args(["-e", "cat"])
+                .arg(self.tree.path("r.tap"))
+                .output()
+                .unwrap());
+            assert_eq!(
+                proved.0.status.success(),
+                !has_failures,
+                "{}\n{tap}",
+                proved.all()
+            );
             assert!(!proved.all().contains("Badly formed"), "{}", proved.all());
         } else {
             skipped("prove");
@@ -123,8 +175,11 @@ impl Ended {
 
     fn flakiness(&self) -> Seen {
         let results = json(&self.tree.path("f.json"));
-        let has_failures =
-            results["tests"].as_object().unwrap().values().any(|test| test["is_unexpected"] == true);
+        let has_failures = results["tests"]
+            .as_object()
+            .unwrap()
+            .values()
+            .any(|test| test["is_unexpected"] == true);
         Seen::of(has_failures, results["interrupted"] == true)
     }
 
@@ -138,13 +193,18 @@ impl Ended {
 
     fn annotations(&self) -> Seen {
         let stdout = self.ran.stdout();
-        let annotations: Vec<&str> = stdout.lines().filter(|line| line.starts_with("::")).collect();
+        let annotations: Vec<&str> = stdout
+            .lines()
+            .filter(|line| line.starts_with("::"))
+            .collect();
         assert_eq!(
             annotations.iter().any(|line| line.starts_with("::error")),
             self.exit_code != 0,
             "{stdout}"
         );
-        let has_gaps = annotations.iter().any(|line| Seen::of_words(line) == Seen::Incomplete);
+        let has_gaps = annotations
+            .iter()
+            .any(|line| Seen::of_words(line) == Seen::Incomplete);
         Seen::of(!annotations.is_empty(), has_gaps)
     }
 
@@ -157,12 +217,18 @@ impl Ended {
     /// V8's trees have no scores, and get the answer of JSON.
     fn conformance(&self) -> Seen {
         if !self.has_scores {
-            says(&runner(&self.tree, "runs replay r.ndjson --conformance c.md", 2), "works only in");
+            says(
+                &runner(&self.tree, "runs replay r.ndjson --conformance c.md", 2),
+                "works only in",
+            );
             return self.json();
         }
         let tables = text(&self.tree, "c.md");
         assert!(tables.contains("| passed |"), "{tables}");
-        let total = tables.lines().find(|line| line.starts_with("| all ")).unwrap();
+        let total = tables
+            .lines()
+            .find(|line| line.starts_with("| all "))
+            .unwrap();
         match Seen::of_words(&tables) {
             Seen::Green if !total.contains("100.0 %") => Seen::Red,
             seen => seen,
@@ -171,12 +237,18 @@ impl Ended {
 
     /// Reads the last line in a style of the console. A replay has the reporters of a run.
     fn console(&self, style: &str) -> Seen {
-        let replay =
-            runner(&self.tree, &format!("runs replay r.ndjson --color=always -p {style}"), self.exit_code);
+        let replay = runner(
+            &self.tree,
+            &format!("runs replay r.ndjson --color=always -p {style}"),
+            self.exit_code,
+        );
         let stdout = replay.stdout();
         let last = stdout.lines().last().unwrap();
         let seen = Seen::of_words(last);
-        assert!(seen == Seen::Green || !last.starts_with("\x1b[32m"), "{last}");
+        assert!(
+            seen == Seen::Green || !last.starts_with("\x1b[32m"),
+            "{last}"
+        );
         seen
     }
 
@@ -192,7 +264,8 @@ impl Ended {
         let last = listed(&self.tree).pop().unwrap();
         assert_eq!(last["exit_code"], self.exit_code);
         let has_failed = last["status"] == "failed";
-        let is_complete = last["status"] == "passed" || (has_failed && last["counts"]["not_run"] == 0);
+        let is_complete =
+            last["status"] == "passed" || (has_failed && last["counts"]["not_run"] == 0);
         Seen::of(has_failed, !is_complete)
     }
 
@@ -202,7 +275,10 @@ impl Ended {
         let has_gaps = ran.stdout().contains("the newer run is incomplete");
         assert!(!has_gaps || ran.code() != Some(0), "{}", ran.all());
         // An unexpected pass is listed, but is no new failure.
-        Seen::of(ran.code() != Some(0) || ran.stdout().contains("no longer expected"), has_gaps)
+        Seen::of(
+            ran.code() != Some(0) || ran.stdout().contains("no longer expected"),
+            has_gaps,
+        )
     }
 
     /// Merges with a green run of another test.
@@ -215,14 +291,29 @@ impl Ended {
             other.test("other", "");
             "--no-variants"
         };
-        runner(&other, &format!("--events other.ndjson -t 300 {options}"), 0);
+        runner(
+            &other,
+            &format!("--events other.ndjson -t 300 {options}"),
+            0,
+        );
         fs::copy(other.path("other.ndjson"), self.tree.path("other.ndjson")).unwrap();
 
-        let merged = Ran(command(&self.tree, "runs merge r.ndjson other.ndjson").output().unwrap());
+        let merged = Ran(command(&self.tree, "runs merge r.ndjson other.ndjson")
+            .output()
+            .unwrap());
         says(&merged, "Merged into run");
-        runner(&self.tree, "runs replay --json-test-results m.json", self.exit_code);
+        runner(
+            &self.tree,
+            "runs replay --json-test-results m.json",
+            self.exit_code,
+        );
         let seen = Seen::of_conclusion(&json(&self.tree.path("m.json"))["conclusion"]);
-        assert_eq!(merged.code() != Some(0), seen == Seen::Incomplete, "{}", merged.all());
+        assert_eq!(
+            merged.code() != Some(0),
+            seen == Seen::Incomplete,
+            "{}",
+            merged.all()
+        );
         seen
     }
 
@@ -244,9 +335,10 @@ impl Ended {
             ("runs diff", self.diff("runs diff green.ndjson r.ndjson")),
             ("runs merge", self.merge()),
         ];
-        for style in
-            ["plain", "none", "bar", "mono", "color", "dots", "verbose", "ci", "stream", "tap", "actions"]
-        {
+        for style in [
+            "plain", "none", "bar", "mono", "color", "dots", "verbose", "ci", "stream", "tap",
+            "actions",
+        ] {
             row.push((style, self.console(style)));
         }
         row.retain(|(_, seen)| *seen != wanted);
@@ -297,7 +389,13 @@ fn the_total_timeout() {
 #[test]
 fn the_total_timeout_in_a_tree_of_v8() {
     let tree = v8(&[("a", ""), ("b", "")]);
-    end(tree, |tree| tree.test("b", HANGS), "--total-timeout-sec=5", 0).is_seen_as(Seen::Incomplete);
+    end(
+        tree,
+        |tree| tree.test("b", HANGS),
+        "--total-timeout-sec=5",
+        0,
+    )
+    .is_seen_as(Seen::Incomplete);
 }
 
 #[test]
@@ -332,7 +430,10 @@ fn a_refused_suite() {
 #[test]
 fn a_program_that_is_not_built() {
     let change = |tree: &Fixture| {
-        tree.file("tools/testrunner/base_runner.py", "TEST_MAP = {'default': ['mjsunit', 'cctest']}\n");
+        tree.file(
+            "tools/testrunner/base_runner.py",
+            "TEST_MAP = {'default': ['mjsunit', 'cctest']}\n",
+        );
         tree.file("test/cctest/cctest.status", "[]");
     };
     end(v8(&[("a", "")]), change, "", 1).is_seen_as(Seen::Incomplete);
@@ -351,9 +452,19 @@ fn an_engine_that_is_missing() {
 
 #[test]
 fn an_error_before_the_tree_is_known_replaces_the_reports_too() {
-    for (options, exit_code) in [("--root nowhere", 2), ("--test-list gone.txt", 2), ("--profile none", 2)] {
+    for (options, exit_code) in [
+        ("--root nowhere", 2),
+        ("--test-list gone.txt", 2),
+        ("--profile none", 2),
+    ] {
         let ended = end_with("", options, exit_code);
-        let seen = [ended.junit(), ended.tap(), ended.json(), ended.events(), ended.conformance()];
+        let seen = [
+            ended.junit(),
+            ended.tap(),
+            ended.json(),
+            ended.events(),
+            ended.conformance(),
+        ];
         assert_eq!(seen, [Seen::Incomplete; 5], "{options}");
     }
 }
@@ -362,7 +473,12 @@ fn an_error_before_the_tree_is_known_replaces_the_reports_too() {
 fn a_report_that_cannot_be_written_does_not_keep_the_others_old() {
     let ended = end_with("", "--json-test-results nowhere/r.json", 2);
     assert_eq!([ended.junit(), ended.tap()], [Seen::Incomplete; 2]);
-    assert_eq!(ended.ran.stderr().matches("cannot write").count(), 1, "{}", ended.ran.all());
+    assert_eq!(
+        ended.ran.stderr().matches("cannot write").count(),
+        1,
+        "{}",
+        ended.ran.all()
+    );
 }
 
 #[test]
@@ -383,20 +499,39 @@ fn a_run_that_is_killed_leaves_no_report_of_an_earlier_one() {
 fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
     let tree = node();
     tree.file("test/parallel/test-d.js", "");
-    for (file, options) in
-        [("all", ""), ("1", "-r 0,2"), ("2", "-r 1,2"), ("less", "-r 1,2 --exclude parallel/test-d")]
-    {
-        runner(&tree, &format!("--events {file}.ndjson --json-test-results {file}.json {options}"), 0);
+    for (file, options) in [
+        ("all", ""),
+        ("1", "-r 0,2"),
+        ("2", "-r 1,2"),
+        ("less", "-r 1,2 --exclude parallel/test-d"),
+    ] {
+        runner(
+            &tree,
+            &format!("--events {file}.ndjson --json-test-results {file}.json {options}"),
+            0,
+        );
     }
-    says(&runner(&tree, "runs merge 1.ndjson less.ndjson", 2), "the selections of tests differ");
+    says(
+        &runner(&tree, "runs merge 1.ndjson less.ndjson", 2),
+        "the selections of tests differ",
+    );
     runner(&tree, "runs merge 1.ndjson 2.ndjson", 0);
-    says(&runner(&tree, "runs diff all.ndjson last", 0), "No differences.");
+    says(
+        &runner(&tree, "runs diff all.ndjson last", 0),
+        "No differences.",
+    );
     for words in ["diff all.json 1.json", "runs diff all.ndjson 1.ndjson"] {
-        says(&runner(&tree, words, 3), "2 ran only in the older one, and 0 only in the newer one");
+        says(
+            &runner(&tree, words, 3),
+            "2 ran only in the older one, and 0 only in the newer one",
+        );
     }
 
     // A test that is deleted is a difference like any other.
     fs::remove_file(tree.path("test/parallel/test-d.js")).unwrap();
     runner(&tree, "--json-test-results later.json", 0);
-    says(&runner(&tree, "diff all.json later.json", 0), "1 no longer run");
+    says(
+        &runner(&tree, "diff all.json later.json", 0),
+        "1 no longer run",
+    );
 }

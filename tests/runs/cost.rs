@@ -27,10 +27,19 @@ fn bombs() -> [(&'static str, String); 6] {
     let result = |place, value| line("test_finished", &[("/key", json!("1")), (place, value)]);
     let words = |count| json!(vec![""; count]);
     let started = line("test_started", &[("/key", json!("1"))]);
-    let paths = [("/case/argv", words(1000)), ("/case/paths", json!(Vec::from_iter(0..1000)))];
+    let paths = [
+        ("/case/argv", words(1000)),
+        ("/case/paths", json!(Vec::from_iter(0..1000))),
+    ];
     [
-        ("name", start.clone() + &result("/test/name", long(20 << 20))),
-        ("values", start.clone() + &result("/case/argv", words(300_000))),
+        (
+            "name",
+            start.clone() + &result("/test/name", long(20 << 20)),
+        ),
+        (
+            "values",
+            start.clone() + &result("/case/argv", words(300_000)),
+        ),
         (
             "root-in-each-path",
             line("run_started", &[("/run/root", long(200_000))]) + &line("test_finished", &paths),
@@ -40,23 +49,40 @@ fn bombs() -> [(&'static str, String); 6] {
             line("run_started", &[("/run/again_argv/0", long(200_000))])
                 + &line("test_finished", &[]).repeat(50),
         ),
-        ("name-by-key", start.clone() + &result("/test/name", long(100_000)) + &started.repeat(1000)),
-        ("command-by-key", start + &started.repeat(1000) + &result("/case/argv/1", long(100_000))),
+        (
+            "name-by-key",
+            start.clone() + &result("/test/name", long(100_000)) + &started.repeat(1000),
+        ),
+        (
+            "command-by-key",
+            start + &started.repeat(1000) + &result("/case/argv/1", long(100_000)),
+        ),
     ]
 }
 
 #[test]
 fn every_command_refuses_a_record_that_is_too_costly_for_its_size() {
     let tree = Fixture::new();
-    tree.file("empty", line("run_started", &[]) + &line("run_finished", &[]));
+    tree.file(
+        "empty",
+        line("run_started", &[]) + &line("run_finished", &[]),
+    );
     for (name, log) in bombs() {
         let record = zstd::encode_all((log + &line("run_finished", &[])).as_bytes(), 3).unwrap();
         assert!(record.len() < 20_000, "{name}: {}", record.len());
         tree.file(name, record);
-        for words in
-            ["replay F", "import F", "merge empty F", "report F --html=html", "trace F trace", "diff empty F"]
-        {
-            says(&runner(&tree, &format!("runs {}", words.replace('F', name)), 2), REFUSAL);
+        for words in [
+            "replay F",
+            "import F",
+            "merge empty F",
+            "report F --html=html",
+            "trace F trace",
+            "diff empty F",
+        ] {
+            says(
+                &runner(&tree, &format!("runs {}", words.replace('F', name)), 2),
+                REFUSAL,
+            );
         }
     }
     assert_eq!(listed(&tree).len(), 0);
@@ -65,7 +91,8 @@ fn every_command_refuses_a_record_that_is_too_costly_for_its_size() {
 #[test]
 fn a_long_name_does_not_widen_the_table_of_scores() {
     let tree = Fixture::new();
-    let start = line("run_started", &[]).replacen(r#""root":"#, r#""proposed_features":[],"root":"#, 1);
+    let start =
+        line("run_started", &[]).replacen(r#""root":"#, r#""proposed_features":[],"root":"#, 1);
     let labels = format!(r#""labels":{{"area":{}}},"id":"#, long(70_000));
     let result = line("test_finished", &[]).replacen(r#""id":"#, &labels, 1);
     tree.file("log", start + &result + &line("run_finished", &[]));
@@ -75,7 +102,11 @@ fn a_long_name_does_not_widen_the_table_of_scores() {
 #[test]
 fn the_plain_log_of_a_test_with_many_reruns_is_read() {
     let tree = Fixture::with(&[("a", "yes | head -c 20000; exit 1")]);
-    runner(&tree, "--no-variants --rerun-failures-count=20 --events=log", 1);
+    runner(
+        &tree,
+        "--no-variants --rerun-failures-count=20 --events=log",
+        1,
+    );
     runner(&tree, "runs import log", 0);
 }
 
@@ -87,7 +118,10 @@ fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
     runner(&tree, &format!("{flags} mjsunit/a mjsunit/b"), 1);
     runner(&tree, &format!("{flags} mjsunit/c mjsunit/d"), 1);
     let record = "out/.flotilla/history.runs/1.ndjson.zst";
-    says(&runner(&tree, &format!("runs replay {record}"), 1), "2 failed");
+    says(
+        &runner(&tree, &format!("runs replay {record}"), 1),
+        "2 failed",
+    );
     runner(&tree, "runs export 1 1.zip", 0);
     runner(&tree, "runs export 2 2.zip", 0);
 
@@ -101,7 +135,10 @@ fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
 
     // A plain copy has no padding. The advice of the refusal works.
     says(&runner(&other, "runs import copy", 2), REFUSAL);
-    other.file("log", zstd::decode_all(&std::fs::read(other.path("copy")).unwrap()[..]).unwrap());
+    other.file(
+        "log",
+        zstd::decode_all(&std::fs::read(other.path("copy")).unwrap()[..]).unwrap(),
+    );
     runner(&other, "runs import log", 0);
     says(&runner(&other, "runs replay 3", 1), "2 failed");
 }

@@ -31,14 +31,28 @@ fn what_is_no_log_is_refused_with_the_place() {
             "line 2: invalid type: integer `7`, expected a string at column",
         ),
         (
-            LOG.replacen("\"argv\":[", &format!("\"argv\":[{}", r#""\"","#.repeat(500_000)), 1).as_bytes(),
+            LOG.replacen(
+                "\"argv\":[",
+                &format!("\"argv\":[{}", r#""\"","#.repeat(500_000)),
+                1,
+            )
+            .as_bytes(),
             "line 1: it has more than 500000 values",
         ),
-        (&zip[..zip.len() / 2], "the zip file is truncated or damaged"),
-        (&slipping, "this zip file was not written by 'runner runs export'"),
+        (
+            &zip[..zip.len() / 2],
+            "the zip file is truncated or damaged",
+        ),
+        (
+            &slipping,
+            "this zip file was not written by 'runner runs export'",
+        ),
     ] {
         tree.file("bad", bytes);
-        says(&runner(&tree, "runs import bad", 2), &format!("cannot read bad: {fault}"));
+        says(
+            &runner(&tree, "runs import bad", 2),
+            &format!("cannot read bad: {fault}"),
+        );
     }
     tree.file(&format!("{STORE}/2.ndjson.zst"), "damaged");
     says(&runner(&tree, "runs list", 0), "warning: cannot read ");
@@ -51,7 +65,10 @@ fn a_cut_or_altered_record_never_passes_for_the_run() {
     let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
     encoder.include_checksum(true).unwrap();
     for line in LOG.split_inclusive('\n') {
-        encoder.write_all(line.as_bytes()).and_then(|()| encoder.flush()).unwrap();
+        encoder
+            .write_all(line.as_bytes())
+            .and_then(|()| encoder.flush())
+            .unwrap();
     }
     let mut record = encoder.finish().unwrap();
     for bytes in [&record[..], LOG.as_bytes()] {
@@ -79,16 +96,22 @@ fn a_hostile_record_writes_nothing_and_cannot_control_the_terminal() {
     assert!(log.contains("evil"));
     tree.file("log", log);
     runner(&tree, "runs import log", 0);
-    for (words, code) in
-        [("list", 0), ("replay -v --explain --time -p verbose --junitout=xml", 3), ("merge 1 log", 2)]
-    {
+    for (words, code) in [
+        ("list", 0),
+        ("replay -v --explain --time -p verbose --junitout=xml", 3),
+        ("merge 1 log", 2),
+    ] {
         let shown = runner(&tree, &format!("runs {words}"), code).all();
         assert!(
             shown.contains("<script>") && !shown.contains(['\x1b', '\x07', '\u{9b}', '\u{202e}']),
             "{shown}"
         );
     }
-    assert!(!fs::read_to_string(tree.path("xml")).unwrap().contains("<script>"));
+    assert!(
+        !fs::read_to_string(tree.path("xml"))
+            .unwrap()
+            .contains("<script>")
+    );
     assert!(!tree.path("evil").exists());
 }
 
@@ -99,8 +122,14 @@ fn records_follow_no_planted_link() {
         fs::create_dir(tree.path(dir)).unwrap();
     }
     symlink(tree.path("private"), tree.path(STORE)).unwrap();
-    says(&runner(&tree, "mjsunit/passes", 0), "history.runs is a symbolic link");
-    says(&runner(&tree, "runs list", 2), "history.runs is a symbolic link");
+    says(
+        &runner(&tree, "mjsunit/passes", 0),
+        "history.runs is a symbolic link",
+    );
+    says(
+        &runner(&tree, "runs list", 2),
+        "history.runs is a symbolic link",
+    );
     assert_eq!(fs::read_dir(tree.path("private")).unwrap().count(), 0);
 }
 
@@ -123,14 +152,20 @@ fn a_record_that_cannot_be_written_does_not_fail_the_run() {
 
     fs::remove_dir_all(tree.path(STORE)).unwrap();
     tree.file(STORE, "");
-    says(&runner(&tree, "--no-variants", 0), "this run is not recorded: ");
+    says(
+        &runner(&tree, "--no-variants", 0),
+        "this run is not recorded: ",
+    );
 }
 
 #[test]
 fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
     let tree = Fixture::new();
     fs::create_dir_all(tree.path(STORE)).unwrap();
-    let mount = format!("mount -t tmpfs -o size=16k none {}", tree.path(STORE).display());
+    let mount = format!(
+        "mount -t tmpfs -o size=16k none {}",
+        tree.path(STORE).display()
+    );
     if !Command::new("unshare")
         .args(["--mount", "sh", "-c", &mount])
         .output()
@@ -138,7 +173,10 @@ fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
     {
         return skipped("root and unshare, to mount a file system");
     }
-    let ran = noisy_run(&tree, &format!("unshare --mount sh -c '{mount} && exec \"$@\"' sh"));
+    let ran = noisy_run(
+        &tree,
+        &format!("unshare --mount sh -c '{mount} && exec \"$@\"' sh"),
+    );
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     says(&ran, "1.ndjson.zst: No space left on device");
 }

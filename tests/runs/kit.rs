@@ -10,7 +10,10 @@ use crate::support::{Fixture, RUNNER, Ran, until};
 pub fn mixed() -> Fixture {
     let tree = Fixture::with(&[
         ("passes", "echo fine"),
-        ("fails", r"printf 'one <&> \033[2J \377\n'; echo two >&2; exit 1"),
+        (
+            "fails",
+            r"printf 'one <&> \033[2J \377\n'; echo two >&2; exit 1",
+        ),
         ("crashes", "kill -SEGV $$"),
         ("known", "exit 1"),
         ("skipped", ""),
@@ -22,10 +25,21 @@ pub fn mixed() -> Fixture {
 /// Returns the command `runner WORDS`, in the root of the tree and with its environment.
 pub fn command(tree: &Fixture, words: &str) -> Command {
     let mut command = Command::new(RUNNER);
-    command.envs(tree.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.env_remove("GITHUB_ACTIONS").env("XDG_CONFIG_HOME", tree.path("no-config"));
-    command.args(words.split_whitespace()).current_dir(tree.root());
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.envs(
+        tree.command(&[])
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    command
+        .env_remove("GITHUB_ACTIONS")
+        .env("XDG_CONFIG_HOME", tree.path("no-config"));
+    command
+        .args(words.split_whitespace())
+        .current_dir(tree.root());
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     command
 }
 
@@ -46,7 +60,11 @@ pub fn ended(child: Child, code: i32) -> Ran {
 /// Fails unless a command has printed this text, on either stream.
 #[track_caller]
 pub fn says(ran: &Ran, text: &str) {
-    assert!(ran.all().contains(text), "{text:?} is not in: {}", ran.all());
+    assert!(
+        ran.all().contains(text),
+        "{text:?} is not in: {}",
+        ran.all()
+    );
 }
 
 /// Returns the text of a file in the tree; nothing if there is none.
@@ -56,7 +74,9 @@ pub fn text(tree: &Fixture, file: &str) -> String {
 
 /// Parses a log.
 pub fn lines(log: &str) -> Vec<Value> {
-    log.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    log.lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 /// Returns the recorded runs.
@@ -66,10 +86,17 @@ pub fn listed(tree: &Fixture) -> Vec<Value> {
 
 /// Starts a run in which `a` has failed, and `b` waits for the file `go`.
 pub fn held(words: &str) -> (Fixture, Child) {
-    let tree = Fixture::with(&[("a", "exit 1"), ("b", "until [ -e go ]; do sleep 0.05; done")]);
-    let run = command(&tree, &format!("--no-variants -j2 -t 300 {words}")).spawn().unwrap();
+    let tree = Fixture::with(&[
+        ("a", "exit 1"),
+        ("b", "until [ -e go ]; do sleep 0.05; done"),
+    ]);
+    let run = command(&tree, &format!("--no-variants -j2 -t 300 {words}"))
+        .spawn()
+        .unwrap();
     until("the failure is recorded", || {
-        listed(&tree).first().is_some_and(|run| run["counts"]["failed"] == 1)
+        listed(&tree)
+            .first()
+            .is_some_and(|run| run["counts"]["failed"] == 1)
     });
     (tree, run)
 }

@@ -64,7 +64,9 @@ pub struct Fixture {
 impl Fixture {
     /// Creates a tree with a build and an empty mjsunit.
     pub fn new() -> Self {
-        let fixture = Self { dir: tempfile::tempdir().unwrap() };
+        let fixture = Self {
+            dir: tempfile::tempdir().unwrap(),
+        };
         fixture.file("out/v8_build_config.json", BUILD_CONFIG);
         fixture.file("out/d8", ENGINE);
         fs::set_permissions(fixture.path("out/d8"), fs::Permissions::from_mode(0o755)).unwrap();
@@ -85,10 +87,17 @@ impl Fixture {
     /// Creates a tree of V8 11.5 or later with these mjsunit tests.
     pub fn of_version((major, minor): (u32, u32), tests: &[(&str, &str)]) -> Self {
         let fixture = Self::with(tests);
-        let header = format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
+        let header =
+            format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
         fixture.file("include/v8-version.h", header);
-        let off: String = OFF.iter().map(|key| format!("\"{key}\": false, ")).collect();
-        fixture.file("out/v8_build_config.json", format!("{{{off}\"arch\": \"x64\", \"i18n\": true}}"));
+        let off: String = OFF
+            .iter()
+            .map(|key| format!("\"{key}\": false, "))
+            .collect();
+        fixture.file(
+            "out/v8_build_config.json",
+            format!("{{{off}\"arch\": \"x64\", \"i18n\": true}}"),
+        );
         fixture
     }
 
@@ -111,7 +120,10 @@ impl Fixture {
 
     /// Copies a directory of this repository, with everything below it, to a path below the root.
     pub fn copy(&self, from: &str, to: &str) {
-        copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(from), &self.path(to));
+        copy(
+            &Path::new(env!("CARGO_MANIFEST_DIR")).join(from),
+            &self.path(to),
+        );
     }
 
     /// Adds a mjsunit test.
@@ -127,9 +139,20 @@ impl Fixture {
     /// Runs a subcommand in the root of this tree.
     pub fn subcommand(&self, args: &[&str]) -> Ran {
         let mut command = Command::new(RUNNER);
-        command.envs(self.command(&[]).get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.env_remove("GITHUB_ACTIONS").env("XDG_CONFIG_HOME", self.path("no-config"));
-        Ran(command.args(args).current_dir(self.root()).stdin(Stdio::null()).output().unwrap())
+        command.envs(
+            self.command(&[])
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
+        command
+            .env_remove("GITHUB_ACTIONS")
+            .env("XDG_CONFIG_HOME", self.path("no-config"));
+        Ran(command
+            .args(args)
+            .current_dir(self.root())
+            .stdin(Stdio::null())
+            .output()
+            .unwrap())
     }
 
     /// Returns the command of the runner on this tree. Its environment names the tree, so that all processes it leaves
@@ -159,13 +182,25 @@ impl Fixture {
     pub fn shell(&self, command: &str) -> Output {
         let mut shell = Command::new("/bin/sh");
         let variables = self.command(&[]);
-        shell.envs(variables.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        shell.args(["-c", command]).stdin(Stdio::null()).output().unwrap()
+        shell.envs(
+            variables
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
+        shell
+            .args(["-c", command])
+            .stdin(Stdio::null())
+            .output()
+            .unwrap()
     }
 
     /// Starts the runner.
     pub fn start(&self, args: &[&str]) -> Child {
-        self.command(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        self.command(args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
     }
 
     /// Returns the processes that have this tree in their environment.
@@ -173,9 +208,18 @@ impl Fixture {
         let wanted = format!("FIXTURE={}", self.dir.path().display());
         let mut found = Vec::new();
         for entry in fs::read_dir("/proc").unwrap().flatten() {
-            let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
+            let Some(pid) = entry
+                .file_name()
+                .to_str()
+                .and_then(|name| name.parse().ok())
+            else {
+                continue;
+            };
             let environ = fs::read(entry.path().join("environ")).unwrap_or_default();
-            if environ.split(|byte| *byte == 0).any(|variable| variable == wanted.as_bytes()) {
+            if environ
+                .split(|byte| *byte == 0)
+                .any(|variable| variable == wanted.as_bytes())
+            {
                 found.push(pid);
             }
         }
@@ -223,7 +267,10 @@ impl Ran {
 pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < Duration::from_secs(30), "waited too long until {what}");
+        assert!(
+            start.elapsed() < Duration::from_secs(30),
+            "waited too long until {what}"
+        );
         // A condition may start a process, so a long wait asks less often.
         std::thread::park_timeout(
             (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200)),

@@ -25,28 +25,36 @@ pub fn testcfg(class: &str, suite: &str) -> String {
 impl Fixture {
     /// Creates a checkout of Node 18.20.4 with these files below `test/`. The names of their suites decide on the kinds.
     pub fn node(files: &[(&str, &str)]) -> Self {
-        let fixture = Self { dir: tempfile::tempdir().unwrap() };
-        let header =
-            "#define NODE_MAJOR_VERSION 18\n#define NODE_MINOR_VERSION 20\n#define NODE_PATCH_VERSION 4\n";
+        let fixture = Self {
+            dir: tempfile::tempdir().unwrap(),
+        };
+        let header = "#define NODE_MAJOR_VERSION 18\n#define NODE_MINOR_VERSION 20\n#define NODE_PATCH_VERSION 4\n";
         fixture.file("src/node_version.h", header);
         fixture.file("test/testpy/__init__.py", "ENV_PATTERN RLIMIT_AS_PATTERN");
         fixture.file("deps/uv/README", "");
         fixture.file("out/Release/node", NODE);
-        fs::set_permissions(fixture.path("out/Release/node"), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(
+            fixture.path("out/Release/node"),
+            fs::Permissions::from_mode(0o755),
+        )
+        .unwrap();
         for (file, text) in files {
             fixture.file(&format!("test/{file}"), format!("{text}\n"));
-            let Some((suite, _)) = file.split_once('/').filter(|_| !file.ends_with("testcfg.py")) else {
+            let Some((suite, _)) = file
+                .split_once('/')
+                .filter(|_| !file.ends_with("testcfg.py"))
+            else {
                 continue;
             };
             let config = match suite {
                 "message" => "return MessageTestConfiguration(context, root, 'message')".into(),
                 "pseudo-tty" => "return TTYTestConfiguration(context, root, 'pseudo-tty')".into(),
-                "known_issues" => {
-                    testcfg("Simple", suite).replace("(context, root, '", "(myContext, root, '").replace(
+                "known_issues" => testcfg("Simple", suite)
+                    .replace("(context, root, '", "(myContext, root, '")
+                    .replace(
                         "  return",
                         "  myContext = copy.copy(context)\n  myContext.expect_fail = 1\n  return",
-                    )
-                }
+                    ),
                 "sequential" | "pummel" | "internet" => testcfg("Simple", suite),
                 "abort" => testcfg("Abort", suite),
                 "addons" => testcfg("Addon", suite),

@@ -20,12 +20,21 @@ pub struct Terminal {
 impl Terminal {
     /// Opens a terminal with this number of columns.
     pub fn new(columns: u16) -> Self {
-        let emulator = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
+        let emulator =
+            openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
         grantpt(&emulator).unwrap();
         unlockpt(&emulator).unwrap();
-        let size = Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
+        let size = Winsize {
+            ws_row: 24,
+            ws_col: columns,
+            ws_xpixel: 0,
+            ws_ypixel: 0,
+        };
         tcsetwinsize(&emulator, size).unwrap();
-        Self { emulator: emulator.into(), text: Vec::new() }
+        Self {
+            emulator: emulator.into(),
+            text: Vec::new(),
+        }
     }
 
     /// Returns the program's side of the terminal.
@@ -37,13 +46,25 @@ impl Terminal {
     /// Starts a shell script in a session of its own, whose controlling terminal this is. `"$@"` is the command.
     pub fn start(&self, shell: &[&str], script: &str, command: &Command) -> Child {
         let mut session = Command::new("setsid");
-        session.args(["--ctty", "/bin/sh"]).args(shell).args(["-c", script, "sh"]);
+        session
+            .args(["--ctty", "/bin/sh"])
+            .args(shell)
+            .args(["-c", script, "sh"]);
         session.arg(command.get_program()).args(command.get_args());
         session
-            .envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))))
+            .envs(
+                command
+                    .get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            )
             .env("TERM", "xterm");
         let side = || Stdio::from(self.descriptor());
-        session.stdin(side()).stdout(side()).stderr(side()).spawn().unwrap()
+        session
+            .stdin(side())
+            .stdout(side())
+            .stderr(side())
+            .spawn()
+            .unwrap()
     }
 
     /// Types these keys.
@@ -67,7 +88,11 @@ impl Terminal {
         let start = Instant::now();
         while !condition(self) {
             let waited = start.elapsed();
-            assert!(waited < Duration::from_secs(30), "waited too long until {what}: {}", self.text());
+            assert!(
+                waited < Duration::from_secs(30),
+                "waited too long until {what}: {}",
+                self.text()
+            );
             self.show(Duration::from_millis(5));
         }
     }

@@ -14,7 +14,12 @@ const DONE: &str = "function $DONE(error) {\n\
 
 /// The tests: name, frontmatter, code, and whether they pass.
 const TESTS: &[(&str, &str, &str, bool)] = &[
-    ("built-ins/Array/pass", "description: both halves", "assert.sameValue(1, 1);", true),
+    (
+        "built-ins/Array/pass",
+        "description: both halves",
+        "assert.sameValue(1, 1);",
+        true,
+    ),
     ("built-ins/Array/fail", "", "assert.sameValue(1, 2);", false),
     (
         "built-ins/Array/only-strict",
@@ -34,17 +39,37 @@ const TESTS: &[(&str, &str, &str, bool)] = &[
         "if (typeof assert !== 'undefined') throw new Error('a harness');",
         true,
     ),
-    ("built-ins/Array/async", "flags: [async]", "Promise.resolve().then(() => $DONE(), $DONE);", true),
-    ("built-ins/Array/async-fails", "flags: [async]", "$DONE(new Error('on purpose'));", false),
+    (
+        "built-ins/Array/async",
+        "flags: [async]",
+        "Promise.resolve().then(() => $DONE(), $DONE);",
+        true,
+    ),
+    (
+        "built-ins/Array/async-fails",
+        "flags: [async]",
+        "$DONE(new Error('on purpose'));",
+        false,
+    ),
     ("built-ins/Array/async-silent", "flags: [async]", "", false),
-    ("built-ins/Array/unhandled", "", "Promise.reject(new Error('nobody cares'));", true),
+    (
+        "built-ins/Array/unhandled",
+        "",
+        "Promise.reject(new Error('nobody cares'));",
+        true,
+    ),
     (
         "built-ins/Array/includes",
         "includes: [more.js]\nfeatures:\n  - class",
         "assert.sameValue(more(), 3);",
         true,
     ),
-    ("built-ins/Array/include-missing", "includes: [none.js]", "", false),
+    (
+        "built-ins/Array/include-missing",
+        "includes: [none.js]",
+        "",
+        false,
+    ),
     ("built-ins/Array/not-yaml", "flags: [raw", "", false),
     (
         "built-ins/Array/realm",
@@ -56,10 +81,30 @@ const TESTS: &[(&str, &str, &str, bool)] = &[
          assert.sameValue(b.byteLength, 0);\n$262.gc();",
         true,
     ),
-    ("language/parse", "negative:\n  phase: parse\n  type: SyntaxError", "$DONOTEVALUATE();\nvar = 1;", true),
-    ("language/parse-not", "negative:\n  phase: parse\n  type: SyntaxError", "$DONOTEVALUATE();", false),
-    ("language/runtime", "negative:\n  phase: runtime\n  type: TypeError", "null.x;", true),
-    ("language/runtime-other", "negative:\n  phase: runtime\n  type: RangeError", "null.x;", false),
+    (
+        "language/parse",
+        "negative:\n  phase: parse\n  type: SyntaxError",
+        "$DONOTEVALUATE();\nvar = 1;",
+        true,
+    ),
+    (
+        "language/parse-not",
+        "negative:\n  phase: parse\n  type: SyntaxError",
+        "$DONOTEVALUATE();",
+        false,
+    ),
+    (
+        "language/runtime",
+        "negative:\n  phase: runtime\n  type: TypeError",
+        "null.x;",
+        true,
+    ),
+    (
+        "language/runtime-other",
+        "negative:\n  phase: runtime\n  type: RangeError",
+        "null.x;",
+        false,
+    ),
     (
         "language/module/imports",
         "flags: [module]",
@@ -93,7 +138,12 @@ const TESTS: &[(&str, &str, &str, bool)] = &[
         "assert.sameValue(ownThis(), globalThis);",
         true,
     ),
-    ("language/agent", "includes: [atomicsHelper.js]", "$262.agent.start('');", true),
+    (
+        "language/agent",
+        "includes: [atomicsHelper.js]",
+        "$262.agent.start('');",
+        true,
+    ),
     ("language/blocks", "flags: [CanBlockIsTrue]", "", true),
 ];
 
@@ -111,16 +161,25 @@ pub fn checkout() -> Fixture {
     tree.file("harness/doneprintHandle.js", DONE);
     tree.file("harness/more.js", "function more() { return 3; }");
     tree.file("harness/this.js", "function ownThis() { return this; }");
-    tree.file("features.txt", "# Proposals\nclass\ncross-realm\ndynamic-import # why\n");
+    tree.file(
+        "features.txt",
+        "# Proposals\nclass\ncross-realm\ndynamic-import # why\n",
+    );
     tree.file("test/language/module/x_FIXTURE.js", "export const x = 1;");
     tree.file("test/language/import/y_FIXTURE.js", "export default 'y';");
     for (name, matter, code, _) in TESTS {
-        tree.file(&format!("test/{name}.js"), format!("/*---\n{matter}\n---*/\n{code}\n"));
+        tree.file(
+            &format!("test/{name}.js"),
+            format!("/*---\n{matter}\n---*/\n{code}\n"),
+        );
     }
     tree
 }
 
 /// Returns the names of the tests that run on the built-in shell, and whether they pass.
 pub fn verdicts() -> impl Iterator<Item = (&'static str, bool)> {
-    TESTS.iter().filter(|(name, ..)| !LEFT_OUT.contains(name)).map(|(name, .., passes)| (*name, *passes))
+    TESTS
+        .iter()
+        .filter(|(name, ..)| !LEFT_OUT.contains(name))
+        .map(|(name, .., passes)| (*name, *passes))
 }

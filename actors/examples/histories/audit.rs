@@ -62,9 +62,17 @@ impl Audit {
 
     pub fn input(&mut self, room: &mut Room, input: &Input) {
         match input {
-            Input::Joined { executor, credit, .. } => {
+            Input::Joined {
+                executor, credit, ..
+            } => {
                 self.anchor_joined |= self.machines[executor.0 as usize] == ANCHOR;
-                self.accounts.insert(*executor, Account { credit: *credit, ..Account::default() });
+                self.accounts.insert(
+                    *executor,
+                    Account {
+                        credit: *credit,
+                        ..Account::default()
+                    },
+                );
             }
             Input::Executor(event) => self.event(room, event),
             Input::Stop { .. } => self.interrupted = true,
@@ -73,16 +81,31 @@ impl Audit {
     }
 
     fn event(&mut self, room: &mut Room, ExecutorEvent { executor, kind }: &ExecutorEvent) {
-        let Some(account) = self.accounts.get_mut(executor) else { return };
+        let Some(account) = self.accounts.get_mut(executor) else {
+            return;
+        };
         match kind {
             ExecutorEventKind::Ready { credit } => account.credit = *credit,
             ExecutorEventKind::Finished { lease, ending } => {
-                let test = account.leases.remove(lease).expect("protocol: an answer without a lease");
-                let how = self.answer(room, self.machines[executor.0 as usize], *lease, test, ending);
+                let test = account
+                    .leases
+                    .remove(lease)
+                    .expect("protocol: an answer without a lease");
+                let how = self.answer(
+                    room,
+                    self.machines[executor.0 as usize],
+                    *lease,
+                    test,
+                    ending,
+                );
                 room.count(LEASES, how);
             }
             ExecutorEventKind::Died { .. } => {
-                for test in account.leases.values().filter(|_| account.leases.len() == 1) {
+                for test in account
+                    .leases
+                    .values()
+                    .filter(|_| account.leases.len() == 1)
+                {
                     *self.deaths.entry(*test).or_default() += 1;
                 }
                 self.close(room, *executor, "the executor died");
@@ -110,16 +133,30 @@ impl Audit {
         ending: &LeaseResult,
     ) -> &'static str {
         match ending {
-            LeaseResult::Judged(_) if self.withdrawn.contains(&lease) => "a result after the withdrawal",
+            LeaseResult::Judged(_) if self.withdrawn.contains(&lease) => {
+                "a result after the withdrawal"
+            }
             LeaseResult::Judged(judged) => {
-                let may = self.untrusted.get(&machine).is_none_or(|since| room.time < since + GRACE);
-                assert!(may, "untrusted: the scheduler gets a result from m{machine}");
-                self.results.insert(stamp(test, lease, machine), (test, judged.run.judgement.outcome));
+                let may = self
+                    .untrusted
+                    .get(&machine)
+                    .is_none_or(|since| room.time < since + GRACE);
+                assert!(
+                    may,
+                    "untrusted: the scheduler gets a result from m{machine}"
+                );
+                self.results.insert(
+                    stamp(test, lease, machine),
+                    (test, judged.run.judgement.outcome),
+                );
                 "a result"
             }
             LeaseResult::Unable { reason } => {
                 let is_true = reason == NO_SPACE || room.machines[machine].lie.is_some();
-                assert!(is_true, "protocol: the honest m{machine} is blamed: {reason}");
+                assert!(
+                    is_true,
+                    "protocol: the honest m{machine} is blamed: {reason}"
+                );
                 "unable"
             }
             _ => "withdrawn, or returned",
@@ -129,20 +166,37 @@ impl Audit {
     pub fn effect(&mut self, room: &mut Room, effect: &Effect) {
         match effect {
             Effect::Assign { executor, leases } => {
-                let account = self.accounts.get_mut(executor).expect("capacity: leases for a lost executor");
-                account.leases.extend(leases.iter().map(|lease| (lease.id, lease.test)));
+                let account = self
+                    .accounts
+                    .get_mut(executor)
+                    .expect("capacity: leases for a lost executor");
+                account
+                    .leases
+                    .extend(leases.iter().map(|lease| (lease.id, lease.test)));
                 assert!(
                     account.leases.len() <= account.credit,
                     "capacity: {executor:?} has more leases than credit"
                 );
-                if leases.iter().any(|lease| room.plan.test(lease.test).grouped) {
-                    let all = self.accounts.values().flat_map(|account| account.leases.values());
+                if leases
+                    .iter()
+                    .any(|lease| room.plan.test(lease.test).grouped)
+                {
+                    let all = self
+                        .accounts
+                        .values()
+                        .flat_map(|account| account.leases.values());
                     let grouped = all.filter(|test| room.plan.test(**test).grouped).count();
-                    assert!(grouped == 1, "capacity: {grouped} tests of a group are leased");
+                    assert!(
+                        grouped == 1,
+                        "capacity: {grouped} tests of a group are leased"
+                    );
                 }
             }
             Effect::Withdraw { leases, .. } => self.withdrawn.extend(leases),
-            Effect::StopExecutor { executor, kill: true } => {
+            Effect::StopExecutor {
+                executor,
+                kill: true,
+            } => {
                 self.close(room, *executor, "the executor was dismissed");
             }
             _ => {}
@@ -151,11 +205,19 @@ impl Audit {
 
     pub fn verdict(&mut self, room: &mut Room, verdict: &TestReport) {
         let test = room.plan.test(verdict.test);
-        assert!(self.verdicts.insert(test.id), "one verdict: test {} gets a second", test.id.0);
+        assert!(
+            self.verdicts.insert(test.id),
+            "one verdict: test {} gets a second",
+            test.id.0
+        );
         for attempt in verdict.earlier.iter().chain([verdict]) {
             let stamp = attempt.why.as_deref().unwrap_or_default();
             let is_real = self.results.get(stamp) == Some(&(test.id, attempt.outcome));
-            assert!(is_real, "live lease: the verdict on test {} rests on: {stamp}", test.id.0);
+            assert!(
+                is_real,
+                "live lease: the verdict on test {} rests on: {stamp}",
+                test.id.0
+            );
         }
         let as_expected = verdict.outcome == test.expected();
         self.unexpected += u64::from(!as_expected);
@@ -177,25 +239,44 @@ impl Audit {
     pub fn end(&self, room: &mut Room, run: usize, end: &RunEnd) {
         let plan = &room.plan.runs[run];
         let summary = end.summary;
-        let missing: Vec<CaseId> =
-            plan.tests.clone().map(CaseId).filter(|test| !self.verdicts.contains(test)).collect();
-        let is_told =
-            if summary.listing_complete { missing == end.not_run } else { missing.starts_with(&end.not_run) };
-        assert!(is_told, "one verdict: {missing:?} have none, but the run names {:?}", end.not_run);
-        let given_up =
-            missing.iter().filter(|test| end.infra_errors.iter().any(|error| error.test == **test)).count();
+        let missing: Vec<CaseId> = plan
+            .tests
+            .clone()
+            .map(CaseId)
+            .filter(|test| !self.verdicts.contains(test))
+            .collect();
+        let is_told = if summary.listing_complete {
+            missing == end.not_run
+        } else {
+            missing.starts_with(&end.not_run)
+        };
+        assert!(
+            is_told,
+            "one verdict: {missing:?} have none, but the run names {:?}",
+            end.not_run
+        );
+        let given_up = missing
+            .iter()
+            .filter(|test| end.infra_errors.iter().any(|error| error.test == **test))
+            .count();
         assert!(
             given_up == end.infra_errors.len(),
             "one verdict: a test is given up twice, or has a verdict too"
         );
-        let counts = (summary.counts.finished(), summary.counts.unexpected, summary.counts.flaky);
+        let counts = (
+            summary.counts.finished(),
+            summary.counts.unexpected,
+            summary.counts.flaky,
+        );
         assert!(
             counts == (self.verdicts.len() as u64, self.unexpected, self.flaky),
             "exit code: wrong counts: {summary:?}"
         );
 
         let failures = self.unexpected + if plan.flaky_fails { self.flaky } else { 0 };
-        let at_limit = plan.failure_limit.is_some_and(|limit| failures >= limit.get());
+        let at_limit = plan
+            .failure_limit
+            .is_some_and(|limit| failures >= limit.get());
         let is_whole = missing.is_empty() && summary.listing_complete;
         let (code, ending) = match summary.stopped {
             Some(StopReason::Interrupted) if self.interrupted => (3, "exit 3: interrupted"),
@@ -208,19 +289,33 @@ impl Audit {
             None if is_whole && plan.tests.is_empty() => (2, "exit 2: no tests"),
             None if is_whole && plan.local_jobs > 0 => (0, "exit 0, with local jobs"),
             None if is_whole => (0, "exit 0, without local jobs"),
-            stopped => panic!("one verdict: the run is stopped by {stopped:?}, and {missing:?} have none"),
+            stopped => {
+                panic!("one verdict: the run is stopped by {stopped:?}, and {missing:?} have none")
+            }
         };
         let exit_code = end.conclusion().exit_code;
-        assert!(exit_code == code, "exit code: {exit_code} instead of {ending}");
+        assert!(
+            exit_code == code,
+            "exit code: {exit_code} instead of {ending}"
+        );
 
-        if plan.local_jobs > 0 && plan.confirm == ConfirmFailures::All && summary.stopped.is_none() {
-            assert!(self.slandered.is_none(), "confirmation: a liar has made {:?} fail", self.slandered);
+        if plan.local_jobs > 0 && plan.confirm == ConfirmFailures::All && summary.stopped.is_none()
+        {
+            assert!(
+                self.slandered.is_none(),
+                "confirmation: a liar has made {:?} fail",
+                self.slandered
+            );
         }
         let has_anchor = self.anchor_joined && room.plan.has_anchor(room.here);
         if (plan.local_jobs > 0 || has_anchor) && !self.interrupted && !at_limit {
             for test in missing {
                 let kills = plan.local_jobs == 0 && self.deaths.get(&test) >= Some(&INFRA_RETRIES);
-                assert!(kills, "progress: an executor lives, but test {} has no verdict ({ending})", test.0);
+                assert!(
+                    kills,
+                    "progress: an executor lives, but test {} has no verdict ({ending})",
+                    test.0
+                );
             }
             room.count("totals", "runs that had to finish, since an executor lived");
         }

@@ -39,16 +39,30 @@ pub struct Daemon {
 /// Returns this machine's trust as it is on disk.
 pub fn stored_trust(room: &mut Room) -> trust::TrustCore {
     let own = KEYS[room.here].0.verifying_key();
-    let mut trust = trust::TrustCore::new(own, trust::Policy::default(), room.machine().ledger.state.clone());
+    let mut trust = trust::TrustCore::new(
+        own,
+        trust::Policy::default(),
+        room.machine().ledger.state.clone(),
+    );
     trust.compute_trusted(room.date());
     trust
 }
 
 /// Passes on this machine's statement, if it has one.
 fn publish(room: &mut Room) {
-    let Some(statement) = room.machines[room.here].ledger.statement(key(room.here)).cloned() else { return };
-    room.post(Step::Status(status::Input::Order(TrustOrder::Own(statement.bytes().to_vec().into()))));
-    room.post(Step::Registry(registry::Input::Decision(Decision::Issued(statement.content().serial))));
+    let Some(statement) = room.machines[room.here]
+        .ledger
+        .statement(key(room.here))
+        .cloned()
+    else {
+        return;
+    };
+    room.post(Step::Status(status::Input::Order(TrustOrder::Own(
+        statement.bytes().to_vec().into(),
+    ))));
+    room.post(Step::Registry(registry::Input::Decision(Decision::Issued(
+        statement.content().serial,
+    ))));
 }
 
 impl Daemon {
@@ -57,22 +71,39 @@ impl Daemon {
         let pid = room.pid;
         let own = key(machine);
         let jobs = room.plan.machines[machine].slots;
-        let hello = Hello { boot: Some(pid as u64), ..Hello::of_this_build(jobs.into()) };
+        let hello = Hello {
+            boot: Some(pid as u64),
+            ..Hello::of_this_build(jobs.into())
+        };
         let trust = stored_trust(room);
         let trusted: TrustedKeys = trust.trusted().copied().collect();
         room.machine().ledger.check(machine, &trusted);
-        room.machine().listener = Some(Listener { pid, trusted: trusted.clone(), hello: hello.clone() });
+        room.machine().listener = Some(Listener {
+            pid,
+            trusted: trusted.clone(),
+            hello: hello.clone(),
+        });
         publish(room);
         room.post(Step::Tick);
         room.post(Step::Membership(membership::Input::Tick));
-        let settings = membership::Settings { own, static_peers: Vec::new(), capacity: KEYS.len() };
+        let settings = membership::Settings {
+            own,
+            static_peers: Vec::new(),
+            capacity: KEYS.len(),
+        };
         Self {
             pid,
             work: WorkPort::new(room, trusted.clone()),
             membership: membership::MembershipCore::new(settings, room.now, room.dice.fork()),
             timer: Timer::default(),
             sequence: 0,
-            registry: registry::RegistryCore::new(hello.versions, OwnState { jobs, ..OwnState::default() }),
+            registry: registry::RegistryCore::new(
+                hello.versions,
+                OwnState {
+                    jobs,
+                    ..OwnState::default()
+                },
+            ),
             status: status::StatusCore::new(own, hello.boot),
             links: BTreeMap::new(),
             hello,
@@ -83,25 +114,40 @@ impl Daemon {
 
     /// Returns what `peerd peers` lists, to a process on its machine.
     pub fn peers(&self, room: &Room) -> Vec<PeerView> {
-        let from =
-            Viewpoint { now: room.now, versions: self.hello.versions, own: key(room.here), others: None };
+        let from = Viewpoint {
+            now: room.now,
+            versions: self.hello.versions,
+            own: key(room.here),
+            others: None,
+        };
         let of = |standing: &Standing| {
-            view(standing.key, self.registry.table().get(&standing.key), Some(standing), from)
+            view(
+                standing.key,
+                self.registry.table().get(&standing.key),
+                Some(standing),
+                from,
+            )
         };
         self.trust.standings(room.date()).iter().map(of).collect()
     }
 
     /// Sends all peers each statement that was ever signed, and one that was not.
     pub fn spread_false_statements(&self, room: &mut Room) {
-        let mut all: Vec<Vec<u8>> =
-            room.statements.iter().map(|statement| statement.bytes().to_vec()).collect();
+        let mut all: Vec<Vec<u8>> = room
+            .statements
+            .iter()
+            .map(|statement| statement.bytes().to_vec())
+            .collect();
         if let Some(forged) = all.last_mut() {
             let at = room.dice.u32(..forged.len() as u32);
             forged[at as usize] ^= 1;
         }
         for &socket in self.links.values() {
             for bytes in &all {
-                room.send(socket, News::Status(StatusMessage::Statement(bytes.clone().into())));
+                room.send(
+                    socket,
+                    News::Status(StatusMessage::Statement(bytes.clone().into())),
+                );
             }
         }
     }
@@ -128,7 +174,9 @@ impl Daemon {
                 room.machine().listener = None;
                 room.post(Step::Queue(queue::Input::Stop(SHUTTING_DOWN.into())));
                 self.membership(room, membership::Input::Stop);
-                self.links.values().for_each(|&socket| room.close(socket, SHUTTING_DOWN.into()));
+                self.links
+                    .values()
+                    .for_each(|&socket| room.close(socket, SHUTTING_DOWN.into()));
                 room.after(100 * MILLI, Step::Exit);
             }
             other => self.work.step(room, other),
@@ -139,21 +187,31 @@ impl Daemon {
         use membership::Effect::*;
         for effect in effects(|out| self.membership.handle(room.now, input, out)) {
             let input = match effect {
-                Send { to, kind, interval, .. } => {
+                Send {
+                    to, kind, interval, ..
+                } => {
                     self.announce(room, to, kind, interval);
                     continue;
                 }
-                Dial(peer) => {
-                    registry::Input::Dial { trusted: self.trusted.contains(peer.fingerprint), peer }
-                }
-                Updated(peer) => {
-                    registry::Input::Updated { trusted: self.trusted.contains(peer.fingerprint), peer }
-                }
-                Gone { fingerprint, why } => registry::Input::Gone { key: fingerprint, why },
+                Dial(peer) => registry::Input::Dial {
+                    trusted: self.trusted.contains(peer.fingerprint),
+                    peer,
+                },
+                Updated(peer) => registry::Input::Updated {
+                    trusted: self.trusted.contains(peer.fingerprint),
+                    peer,
+                },
+                Gone { fingerprint, why } => registry::Input::Gone {
+                    key: fingerprint,
+                    why,
+                },
             };
             room.post(Step::Registry(input));
         }
-        room.wake(self.timer.set(self.membership.deadline()), Step::MembershipTime);
+        room.wake(
+            self.timer.set(self.membership.deadline()),
+            Step::MembershipTime,
+        );
     }
 
     fn announce(&mut self, room: &mut Room, to: Destination, kind: DatagramKind, interval: u16) {
@@ -172,11 +230,17 @@ impl Daemon {
             label: None,
         };
         let issuer = KEYS[room.here].0.verifying_key().to_bytes();
-        let datagram = Datagram { issuer, fingerprint: key(room.here), kind, presence };
+        let datagram = Datagram {
+            issuer,
+            fingerprint: key(room.here),
+            kind,
+            presence,
+        };
         match to {
             Destination::One(to) => room.send_datagram(machine_at(to), Way::Direct, datagram),
             Destination::Everyone { .. } => {
-                (0..room.machines.len()).for_each(|to| room.send_datagram(to, Way::Group, datagram));
+                (0..room.machines.len())
+                    .for_each(|to| room.send_datagram(to, Way::Group, datagram));
             }
         }
     }
@@ -185,24 +249,33 @@ impl Daemon {
         use registry::Effect::*;
         for effect in effects(|out| self.registry.handle(room.now, input, out)) {
             match effect {
-                Dial { key, addresses } => room.post(Step::Status(status::Input::Dial { key, addresses })),
+                Dial { key, addresses } => {
+                    room.post(Step::Status(status::Input::Dial { key, addresses }))
+                }
                 Announced { issuer, serial } => {
                     room.post(Step::Trust(trust::Input::Announced { issuer, serial }));
                 }
                 Feedback(feedback) => room.post(Step::Membership(feedback.into())),
-                Warn(warning) => panic!("protocol: no key has a twin, but m{} warns: {warning}", room.here),
+                Warn(warning) => panic!(
+                    "protocol: no key has a twin, but m{} warns: {warning}",
+                    room.here
+                ),
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
                 Bound(_) | Confirm(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let to = machine_at(address);
                     let limit = room.time + 5 * SECOND;
                     let time = room.arrival(room.here, to).min(limit);
-                    let failure =
-                        (time == limit || room.machines[to].listener.is_none()).then(|| "no answer".into());
+                    let failure = (time == limit || room.machines[to].listener.is_none())
+                        .then(|| "no answer".into());
                     room.at(
                         time,
                         self.pid,
-                        Step::Registry(registry::Input::Checked { key, address, failure }),
+                        Step::Registry(registry::Input::Checked {
+                            key,
+                            address,
+                            failure,
+                        }),
                     );
                 }
             }
@@ -236,10 +309,13 @@ impl Daemon {
         if room.machine().listener.is_none() {
             return;
         }
-        let report = |room: &mut Room, report| room.post(Step::Registry(registry::Input::Link(report)));
+        let report =
+            |room: &mut Room, report| room.post(Step::Registry(registry::Input::Link(report)));
         for effect in effects(|out| self.status.handle(input, out)) {
             match effect {
-                Connect { number, address, .. } => {
+                Connect {
+                    number, address, ..
+                } => {
                     let socket = room.dial(
                         number,
                         address,
@@ -251,9 +327,17 @@ impl Daemon {
                 Send { link, message } => room.send(self.links[&link], News::Status(message)),
                 Close { link, reason } => room.close(self.links[&link], reason),
                 Statement { from, bytes } => {
-                    match room.statements.iter().find(|signed| signed.bytes() == &bytes[..]).cloned() {
+                    match room
+                        .statements
+                        .iter()
+                        .find(|signed| signed.bytes() == &bytes[..])
+                        .cloned()
+                    {
                         Some(statement) => {
-                            room.post(Step::Trust(trust::Input::Statement { from: Some(from), statement }));
+                            room.post(Step::Trust(trust::Input::Statement {
+                                from: Some(from),
+                                statement,
+                            }));
                         }
                         None => assert!(
                             SignedStatement::open(&bytes).is_err(),
@@ -264,19 +348,35 @@ impl Daemon {
                 Handovers { .. } => unreachable!("no key is rotated"),
                 Watch(..) => unreachable!("nobody watches"),
                 Listed { from, serials } => {
-                    let serials = serials.into_iter().map(|listed| (listed.issuer, listed.serial)).collect();
+                    let serials = serials
+                        .into_iter()
+                        .map(|listed| (listed.issuer, listed.serial))
+                        .collect();
                     room.post(Step::Trust(trust::Input::Listed { from, serials }));
                 }
                 Wanted { link, issuers } => {
                     for issuer in issuers {
-                        let Some(held) = room.machine().ledger.statement(issuer) else { continue };
+                        let Some(held) = room.machine().ledger.statement(issuer) else {
+                            continue;
+                        };
                         let message = StatusMessage::Statement(held.bytes().to_vec().into());
                         room.send(self.links[&link], News::Status(message));
                     }
                 }
                 LinkUp(key) => room.post(Step::Trust(trust::Input::LinkUp(key))),
                 LinkDown(key) => room.post(Step::Trust(trust::Input::LinkDown(key))),
-                Linked { key, address, hello } => report(room, LinkReport::Linked { key, address, hello }),
+                Linked {
+                    key,
+                    address,
+                    hello,
+                } => report(
+                    room,
+                    LinkReport::Linked {
+                        key,
+                        address,
+                        hello,
+                    },
+                ),
                 Failed { key, hopeless } => report(room, LinkReport::Failed { key, hopeless }),
                 Lost(key) => report(room, LinkReport::Lost(key)),
                 Shown { key, view } => report(room, LinkReport::Shown { key, view }),
@@ -293,7 +393,9 @@ impl Daemon {
             changed |= matches!(effect, Store(_) | Trust { .. });
             match effect {
                 Publish(statement) => {
-                    let signed = statement.sign(&KEYS[room.here].0).expect("a statement of this key");
+                    let signed = statement
+                        .sign(&KEYS[room.here].0)
+                        .expect("a statement of this key");
                     room.statements.push(signed.clone());
                     room.machine().ledger.store(TrustRecord::Statement(signed));
                     publish(room);
@@ -301,12 +403,16 @@ impl Daemon {
                 Store(record) => room.machine().ledger.store(record),
                 Trust { key, .. } => {
                     self.trusted.insert(key);
-                    room.post(Step::Registry(registry::Input::Decision(Decision::Trusted(key))));
+                    room.post(Step::Registry(registry::Input::Decision(
+                        Decision::Trusted(key),
+                    )));
                 }
                 Distrust { key, .. } => {
                     self.trusted.remove(key);
                     self.work.last_distrust = room.time;
-                    room.post(Step::Registry(registry::Input::Decision(Decision::Distrusted(key))));
+                    room.post(Step::Registry(registry::Input::Decision(
+                        Decision::Distrusted(key),
+                    )));
                     room.post(Step::Queue(queue::Input::Distrusted(key)));
                 }
                 other => {
@@ -317,7 +423,9 @@ impl Daemon {
             }
         }
         if changed {
-            room.machines[room.here].ledger.check(room.here, &self.trusted);
+            room.machines[room.here]
+                .ledger
+                .check(room.here, &self.trusted);
         }
     }
 }

@@ -18,9 +18,21 @@ pub struct Ledger {
 
 impl Ledger {
     pub fn approving(machines: &[usize]) -> Self {
-        let approvals = machines.iter().map(|&machine| KEYS[machine].0.verifying_key()).collect();
-        let commands = machines.iter().map(|&machine| (key(machine), true)).collect();
-        Self { state: State { approvals, ..State::default() }, commands }
+        let approvals = machines
+            .iter()
+            .map(|&machine| KEYS[machine].0.verifying_key())
+            .collect();
+        let commands = machines
+            .iter()
+            .map(|&machine| (key(machine), true))
+            .collect();
+        Self {
+            state: State {
+                approvals,
+                ..State::default()
+            },
+            commands,
+        }
     }
 
     pub fn approves(&self, key: Fingerprint) -> bool {
@@ -28,7 +40,10 @@ impl Ledger {
     }
 
     pub fn statement(&self, issuer: Fingerprint) -> Option<&SignedStatement> {
-        self.state.statements.iter().find(|statement| statement.issuer() == issuer)
+        self.state
+            .statements
+            .iter()
+            .find(|statement| statement.issuer() == issuer)
     }
 
     /// Records an input if it is a command. Returns whether it is.
@@ -45,13 +60,22 @@ impl Ledger {
         let state = &mut self.state;
         match record {
             TrustRecord::Approval(key) => state.approvals.push(key),
-            TrustRecord::NoApproval(key) => state.approvals.retain(|other| Fingerprint::of(other) != key),
+            TrustRecord::NoApproval(key) => state
+                .approvals
+                .retain(|other| Fingerprint::of(other) != key),
             TrustRecord::Bar(key) => state.barred.push(key),
             TrustRecord::NoBar(key) => state.barred.retain(|other| *other != key),
-            TrustRecord::NoStatement(issuer) => state.statements.retain(|other| other.issuer() != issuer),
+            TrustRecord::NoStatement(issuer) => {
+                state.statements.retain(|other| other.issuer() != issuer)
+            }
             TrustRecord::Statement(new) => {
-                let held = self.statement(new.issuer()).map(|held| held.content().serial);
-                assert!(held < Some(new.content().serial), "trust: an older statement replaces a newer one");
+                let held = self
+                    .statement(new.issuer())
+                    .map(|held| held.content().serial);
+                assert!(
+                    held < Some(new.content().serial),
+                    "trust: an older statement replaces a newer one"
+                );
                 self.store(TrustRecord::NoStatement(new.issuer()));
                 self.state.statements.push(new);
             }
@@ -65,7 +89,11 @@ impl Ledger {
         let mut next: Vec<Fingerprint> = self.commands.keys().copied().collect();
         while let Some(key) = next.pop() {
             if self.commands.get(&key) != Some(&false) && reached.insert(key) {
-                next.extend(self.statement(key).into_iter().flat_map(|held| &held.content().approvals));
+                next.extend(
+                    self.statement(key)
+                        .into_iter()
+                        .flat_map(|held| &held.content().approvals),
+                );
             }
         }
         for (other, (_, key)) in KEYS.iter().enumerate() {

@@ -16,7 +16,11 @@
 //! | `runner` | the cores of a run |
 //! | `world` | one history, from the first boot to the last check |
 
-#![expect(clippy::expect_used, clippy::panic, reason = "a violation is a panic, like a defect in a core")]
+#![expect(
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a violation is a panic, like a defect in a core"
+)]
 
 mod audit;
 mod daemon;
@@ -57,7 +61,12 @@ struct Options {
 
 impl Options {
     fn parse(mut words: impl Iterator<Item = String>) -> Option<Self> {
-        let mut options = Self { first: 0, count: DEFAULT_COUNT, mode: None, replay: None };
+        let mut options = Self {
+            first: 0,
+            count: DEFAULT_COUNT,
+            mode: None,
+            replay: None,
+        };
         while let Some(name) = words.next() {
             match (name.as_str(), words.next()?.as_str()) {
                 ("--first", seed) => options.first = seed.parse().ok()?,
@@ -85,19 +94,32 @@ impl Findings {
     fn of_seed(seed: u64, mode: Option<Mode>, trace: bool) -> Self {
         let mode = mode.unwrap_or(Mode::ALL[(seed % 2) as usize]);
         match catch_unwind(|| World::new(Plan::new(seed, mode), trace).run()) {
-            Ok(tally) => Self { tally, ..Self::default() },
+            Ok(tally) => Self {
+                tally,
+                ..Self::default()
+            },
             Err(panic) => {
                 let text = panic.downcast_ref::<String>().map(String::as_str);
-                let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-                let violation =
-                    format!("seed {seed}: {text}\n  {COMMAND} --mode {} --replay {seed}", mode.name());
-                Self { violations: vec![violation], ..Self::default() }
+                let text = text
+                    .or(panic.downcast_ref::<&str>().copied())
+                    .unwrap_or("a panic");
+                let violation = format!(
+                    "seed {seed}: {text}\n  {COMMAND} --mode {} --replay {seed}",
+                    mode.name()
+                );
+                Self {
+                    violations: vec![violation],
+                    ..Self::default()
+                }
             }
         }
     }
 
     fn of_seeds(seeds: Range<u64>, mode: Option<Mode>) -> Self {
-        seeds.into_par_iter().map(|seed| Self::of_seed(seed, mode, false)).reduce(Self::default, Self::merge)
+        seeds
+            .into_par_iter()
+            .map(|seed| Self::of_seed(seed, mode, false))
+            .reduce(Self::default, Self::merge)
     }
 
     fn merge(mut self, other: Self) -> Self {
@@ -110,7 +132,10 @@ impl Findings {
 
     fn print(&self) {
         // A fault that never struck is worth a line too.
-        let mut tally: Tally = FaultKind::ALL.iter().map(|(_, name)| ((world::FAULTS, *name), 0)).collect();
+        let mut tally: Tally = FaultKind::ALL
+            .iter()
+            .map(|(_, name)| ((world::FAULTS, *name), 0))
+            .collect();
         tally.extend(&self.tally);
         let mut last = "";
         for ((heading, what), count) in tally {
@@ -119,12 +144,21 @@ impl Findings {
             }
             println!("{count:>12}  {what}");
         }
-        self.violations.iter().take(MAX_SHOWN).for_each(|violation| println!("{violation}"));
+        self.violations
+            .iter()
+            .take(MAX_SHOWN)
+            .for_each(|violation| println!("{violation}"));
     }
 }
 
 fn main() -> ExitCode {
-    let Some(Options { first, count, mode, replay }) = Options::parse(std::env::args().skip(1)) else {
+    let Some(Options {
+        first,
+        count,
+        mode,
+        replay,
+    }) = Options::parse(std::env::args().skip(1))
+    else {
         eprintln!("usage: {COMMAND} {USAGE}");
         return ExitCode::from(2);
     };
@@ -138,7 +172,9 @@ fn main() -> ExitCode {
         findings.print();
         let violations = findings.violations.len();
         let seconds = begun.elapsed().as_secs_f64();
-        println!("{count} histories from seed {first}: {violations} with a violation, in {seconds:.1} s");
+        println!(
+            "{count} histories from seed {first}: {violations} with a violation, in {seconds:.1} s"
+        );
         findings
     };
     ExitCode::from(u8::from(!findings.violations.is_empty()))
@@ -149,11 +185,23 @@ fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
     let findings = Findings::of_seeds(0..DEFAULT_COUNT, None);
     findings.print();
     assert_eq!(findings.violations.len(), 0);
-    let kinds = |heading| findings.tally.keys().filter(|(of, _)| *of == heading).count();
-    assert_eq!((kinds(world::FAULTS), kinds(audit::ENDINGS)), (FaultKind::ALL.len(), 9));
+    let kinds = |heading| {
+        findings
+            .tally
+            .keys()
+            .filter(|(of, _)| *of == heading)
+            .count()
+    };
+    assert_eq!(
+        (kinds(world::FAULTS), kinds(audit::ENDINGS)),
+        (FaultKind::ALL.len(), 9)
+    );
 }
 
 #[test]
 fn a_seed_gives_the_same_history_each_time() {
-    assert_eq!(Findings::of_seeds(0..20, None), Findings::of_seeds(0..20, None));
+    assert_eq!(
+        Findings::of_seeds(0..20, None),
+        Findings::of_seeds(0..20, None)
+    );
 }

@@ -58,7 +58,9 @@ pub fn reset() -> Frame {
 
 impl Room {
     pub fn endpoint(&mut self, socket: Socket) -> &mut Endpoint {
-        self.endpoints[socket].as_mut().expect("a socket that was opened")
+        self.endpoints[socket]
+            .as_mut()
+            .expect("a socket that was opened")
     }
 
     /// Returns the sockets of a process whose links have not ended.
@@ -73,7 +75,11 @@ impl Room {
     pub fn arrival(&mut self, from: usize, to: usize) -> Micros {
         let sender = &self.machines[from];
         let receiver = &self.machines[to];
-        let longest = if self.time < sender.slow.max(receiver.slow) { 2 * SECOND } else { self.plan.latency };
+        let longest = if self.time < sender.slow.max(receiver.slow) {
+            2 * SECOND
+        } else {
+            self.plan.latency
+        };
         let mut time = self.time.max(sender.blocked[to]) + self.dice.u64(1..=longest);
         let mut retry = 200 * MILLI;
         while time < sender.lossy.max(receiver.lossy) && self.dice.bool() {
@@ -86,61 +92,133 @@ impl Room {
     pub fn send_datagram(&mut self, to: usize, way: Way, datagram: Datagram) {
         let sender = &self.machines[self.here];
         let receiver = &self.machines[to];
-        let Some(Listener { pid, .. }) = receiver.listener else { return };
-        let odds = if self.time < sender.lossy.max(receiver.lossy) { 2 } else { 50 };
+        let Some(Listener { pid, .. }) = receiver.listener else {
+            return;
+        };
+        let odds = if self.time < sender.lossy.max(receiver.lossy) {
+            2
+        } else {
+            50
+        };
         if to != self.here && self.time >= sender.blocked[to] && !one_in(&mut self.dice, odds) {
             let time = self.arrival(self.here, to);
             let from = address(self.here, 0);
-            self.at(time, pid, Step::Membership(membership::Input::Heard { datagram, from, way }));
+            self.at(
+                time,
+                pid,
+                Step::Membership(membership::Input::Heard {
+                    datagram,
+                    from,
+                    way,
+                }),
+            );
         }
     }
 
-    pub fn dial(&mut self, number: u64, to: SocketAddr, admission: Admission, hello: Hello) -> Socket {
+    pub fn dial(
+        &mut self,
+        number: u64,
+        to: SocketAddr,
+        admission: Admission,
+        hello: Hello,
+    ) -> Socket {
         let socket = self.endpoints.len();
         let remote = machine_at(to);
         self.endpoints.extend([None, None]);
         self.open(socket, LinkId::Dialled(number), to, admission, hello);
-        let time = self.arrival(self.here, remote).max(self.machines[remote].frozen);
+        let time = self
+            .arrival(self.here, remote)
+            .max(self.machines[remote].frozen);
         self.at(time, WORLD, Step::Connect(socket));
         socket
     }
 
-    fn open(&mut self, socket: Socket, id: LinkId, to: SocketAddr, admission: Admission, hello: Hello) {
+    fn open(
+        &mut self,
+        socket: Socket,
+        id: LinkId,
+        to: SocketAddr,
+        admission: Admission,
+        hello: Hello,
+    ) {
         let pid = self.pid;
         let remote = machine_at(to);
         let port = to.port();
-        let timing = if port == WORK_PORT { Timing::default() } else { *STATUS_TIMING };
+        let timing = if port == WORK_PORT {
+            Timing::default()
+        } else {
+            *STATUS_TIMING
+        };
         let core = Core::new(self.now, hello.versions, timing);
         let (allowance, timer, arrival) = Default::default();
-        self.endpoints[socket] =
-            Some(Endpoint { pid, id, remote, port, core, admission, hello, allowance, timer, arrival });
+        self.endpoints[socket] = Some(Endpoint {
+            pid,
+            id,
+            remote,
+            port,
+            core,
+            admission,
+            hello,
+            allowance,
+            timer,
+            arrival,
+        });
         self.link(socket, Input::Time);
     }
 
     /// A dial has reached its machine.
     pub fn connect(&mut self, socket: Socket) {
-        let Endpoint { pid: dialler, remote, port, .. } = *self.endpoint(socket);
+        let Endpoint {
+            pid: dialler,
+            remote,
+            port,
+            ..
+        } = *self.endpoint(socket);
         if self.endpoint(socket).core.is_over() || self.processes[dialler].dead {
             return;
         }
-        let Some(Listener { pid, trusted, hello }) = self.machines[remote].listener.clone() else {
+        let Some(Listener {
+            pid,
+            trusted,
+            hello,
+        }) = self.machines[remote].listener.clone()
+        else {
             let refused = End::Unreachable("connection refused".into());
             return self.transmit(socket, Frame::Control(Input::Unsecured(refused)));
         };
         self.enter(pid);
-        let admission =
-            if port == WORK_PORT { Admission::TrustedKeys(trusted) } else { Admission::AnyKey(trusted) };
+        let admission = if port == WORK_PORT {
+            Admission::TrustedKeys(trusted)
+        } else {
+            Admission::AnyKey(trusted)
+        };
         let accepted = socket + 1;
         let from = address(self.processes[dialler].machine, port);
-        self.open(accepted, LinkId::Accepted(accepted as u64), from, admission, hello);
+        self.open(
+            accepted,
+            LinkId::Accepted(accepted as u64),
+            from,
+            admission,
+            hello,
+        );
         self.transmit(socket, Frame::Handshake);
         self.transmit(accepted, Frame::Handshake);
     }
 
     /// Puts a frame on its way to this socket.
     pub fn transmit(&mut self, to: Socket, frame: Frame) {
-        let Some(Endpoint { pid, remote, arrival, .. }) = self.endpoints[to] else { return };
-        let time = self.arrival(remote, self.processes[pid].machine).max(arrival);
+        let Some(Endpoint {
+            pid,
+            remote,
+            arrival,
+            ..
+        }) = self.endpoints[to]
+        else {
+            return;
+        };
+        let time = self
+            .arrival(remote, self.processes[pid].machine)
+            .max(arrival);
         self.endpoint(to).arrival = time;
         self.at(time, pid, Step::Frame(to, frame));
     }
@@ -157,14 +235,23 @@ impl Room {
     }
 
     pub fn receive(&mut self, socket: Socket, frame: Frame) {
-        let Endpoint { admission, allowance, remote, .. } = self.endpoint(socket);
+        let Endpoint {
+            admission,
+            allowance,
+            remote,
+            ..
+        } = self.endpoint(socket);
         match frame {
             Frame::Handshake => {
                 let secured = admission.allowance(key(*remote)).map(Input::Secured);
-                self.link(socket, secured.unwrap_or(Input::Unsecured(End::Insecure("unknown key".into()))));
+                self.link(
+                    socket,
+                    secured.unwrap_or(Input::Unsecured(End::Insecure("unknown key".into()))),
+                );
             }
             Frame::Message(_) | Frame::Control(Input::Heartbeat)
-                if allowance.is_some_and(|granted| !admission.still_allows(key(*remote), granted)) =>
+                if allowance
+                    .is_some_and(|granted| !admission.still_allows(key(*remote), granted)) =>
             {
                 self.close(socket, KEY_NOT_TRUSTED.into());
             }
@@ -195,10 +282,14 @@ impl Room {
                     let hello = self.endpoint(socket).hello.clone();
                     self.transmit(other, Frame::Control(Input::Hello(hello)));
                 }
-                Effect::SendRefused(refused) => self.transmit(other, Frame::Control(Input::Refused(refused))),
+                Effect::SendRefused(refused) => {
+                    self.transmit(other, Frame::Control(Input::Refused(refused)))
+                }
                 Effect::SendHeartbeat => self.transmit(other, Frame::Control(Input::Heartbeat)),
                 Effect::SendBye(reason) => self.transmit(other, Frame::Control(Input::Bye(reason))),
-                Effect::Up { hello, allowance, .. } => {
+                Effect::Up {
+                    hello, allowance, ..
+                } => {
                     self.endpoint(socket).allowance = Some(allowance);
                     self.post(Step::Link(socket, News::Up(hello, allowance)));
                 }

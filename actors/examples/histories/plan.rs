@@ -37,7 +37,9 @@ pub fn address(machine: usize, port: u16) -> SocketAddr {
 }
 
 pub fn machine_at(to: SocketAddr) -> usize {
-    (0..MAX_MACHINES).find(|&machine| address(machine, to.port()) == to).expect("an address in the room")
+    (0..MAX_MACHINES)
+        .find(|&machine| address(machine, to.port()) == to)
+        .expect("an address in the room")
 }
 
 pub fn pick<T: Copy>(dice: &mut Rng, all: &[T]) -> T {
@@ -121,8 +123,14 @@ impl FaultKind {
         (Self::DamagedBlob, "machine: damaged blob"),
         (Self::ClockJump, "machine: the date jumps"),
         (Self::Freeze, "machine: frozen, then its clocks jump"),
-        (Self::Liar(Lie::Reports(Outcome::Pass)), "liar: everything passes"),
-        (Self::Liar(Lie::Reports(Outcome::Fail)), "liar: everything fails"),
+        (
+            Self::Liar(Lie::Reports(Outcome::Pass)),
+            "liar: everything passes",
+        ),
+        (
+            Self::Liar(Lie::Reports(Outcome::Fail)),
+            "liar: everything fails",
+        ),
         (Self::Liar(Lie::Babbles), "liar: results without a lease"),
         (Self::Liar(Lie::Hoards), "liar: no results"),
         (Self::FalseStatements, "liar: old and forged statements"),
@@ -187,18 +195,35 @@ pub struct Test {
 impl Test {
     pub fn entry(&self) -> Entry {
         let group = self.grouped.then(|| TestGroup::named("group"));
-        Entry { id: self.id, slow: false, heavy: self.heavy, serial: false, group, history_key: self.id.0 }
+        Entry {
+            id: self.id,
+            slow: false,
+            heavy: self.heavy,
+            serial: false,
+            group,
+            history_key: self.id.0,
+        }
     }
 
     pub fn expected(&self) -> Outcome {
-        if self.nature == Nature::FailsAsExpected { Outcome::Fail } else { Outcome::Pass }
+        if self.nature == Nature::FailsAsExpected {
+            Outcome::Fail
+        } else {
+            Outcome::Pass
+        }
     }
 
     pub fn case(&self) -> TestCase {
         let mut case = TestCase::for_tests(&self.id.0.to_string());
         case.expectation.outcomes = vec![self.expected()];
         let group = self.grouped.then(|| "group".into());
-        TestCase { heavy: self.heavy, group, timeout: Duration::from_secs(20), args: Vec::new(), ..case }
+        TestCase {
+            heavy: self.heavy,
+            group,
+            timeout: Duration::from_secs(20),
+            args: Vec::new(),
+            ..case
+        }
     }
 }
 
@@ -223,8 +248,16 @@ impl Plan {
         let latency = pick(dice, &[1, 5, 80]) * MILLI;
         let jitter = pick(dice, &[0, 200, 10 * MILLI]);
         let (runs, tests, faults) = Default::default();
-        let mut plan =
-            Self { mode, seed: dice.u64(..), latency, jitter, machines: machines(dice), runs, tests, faults };
+        let mut plan = Self {
+            mode,
+            seed: dice.u64(..),
+            latency,
+            jitter,
+            machines: machines(dice),
+            runs,
+            tests,
+            faults,
+        };
         (0..pick(dice, &[1, 1, 2, 3])).for_each(|_| plan.add_run(dice));
         // A few kinds in each history meet more often than all of them would.
         let kinds = [(); 3].map(|()| pick(dice, &FaultKind::ALL).0);
@@ -238,7 +271,12 @@ impl Plan {
 
     /// Whether a run on this machine can count on the anchor: nothing happens for which a peer is given up for good.
     pub fn has_anchor(&self, client: usize) -> bool {
-        let spoils = |Fault { kind, machine, other, .. }| match kind {
+        let spoils = |Fault {
+                          kind,
+                          machine,
+                          other,
+                          ..
+                      }| match kind {
             FaultKind::FullDisk | FaultKind::Liar(_) => machine == ANCHOR,
             FaultKind::Revoke => [(client, ANCHOR), (ANCHOR, client)].contains(&(machine, other)),
             _ => false,
@@ -248,17 +286,39 @@ impl Plan {
 
     fn add_run(&mut self, dice: &mut Rng) {
         use Nature::*;
-        let (most, longest) =
-            pick(dice, &[(50, 20 * MILLI), (36, SECOND), (20, 3 * SECOND), (8, 9 * SECOND)]);
+        let (most, longest) = pick(
+            dice,
+            &[
+                (50, 20 * MILLI),
+                (36, SECOND),
+                (20, 3 * SECOND),
+                (8, 9 * SECOND),
+            ],
+        );
         let odd = [(); 2].map(|()| {
-            pick(dice, &[Passes, Passes, Fails, FailsAsExpected, Flaky, KillsJobHost, NeedsAnchor])
+            pick(
+                dice,
+                &[
+                    Passes,
+                    Passes,
+                    Fails,
+                    FailsAsExpected,
+                    Flaky,
+                    KillsJobHost,
+                    NeedsAnchor,
+                ],
+            )
         });
         let first = self.tests.len() as u64;
         let constrained = one_in(dice, 3);
         let tests = first..first + dice.u64(..=most);
         self.tests.extend(tests.clone().map(|id| Test {
             id: CaseId(id),
-            nature: if one_in(dice, 8) { pick(dice, &odd) } else { Passes },
+            nature: if one_in(dice, 8) {
+                pick(dice, &odd)
+            } else {
+                Passes
+            },
             length: dice.u64(1..longest),
             heavy: constrained && one_in(dice, 6),
             grouped: constrained && one_in(dice, 6),
@@ -269,7 +329,14 @@ impl Plan {
             tests,
             local_jobs: pick(dice, &[0, 0, 0, 1, 2]),
             names_peers: one_in(dice, 4),
-            confirm: pick(dice, &[ConfirmFailures::Auto, ConfirmFailures::All, ConfirmFailures::Off]),
+            confirm: pick(
+                dice,
+                &[
+                    ConfirmFailures::Auto,
+                    ConfirmFailures::All,
+                    ConfirmFailures::Off,
+                ],
+            ),
             reruns: pick(dice, &[0, 0, 1, 2]),
             flaky_fails: dice.bool(),
             failure_limit: NonZeroU64::new(pick(dice, &[0, 0, 0, 0, 1, 3])),
@@ -287,17 +354,32 @@ impl Plan {
                 self.runs[0].start + dice.u64(..within)
             }
         };
-        let longest =
-            if self.mode == Mode::Safety && one_in(dice, 5) { 1000 } else { pick(dice, &[1, 5, 18]) };
+        let longest = if self.mode == Mode::Safety && one_in(dice, 5) {
+            1000
+        } else {
+            pick(dice, &[1, 5, 18])
+        };
         let lasts = dice.u64(1..longest * SECOND);
-        self.faults.push((at, Fault { kind, machine: machine as usize, other: other as usize, lasts }));
+        self.faults.push((
+            at,
+            Fault {
+                kind,
+                machine: machine as usize,
+                other: other as usize,
+                lasts,
+            },
+        ));
     }
 }
 
 /// Machines that do not approve each other trust each other through the anchor. Nobody approves a stranger.
 fn machines(dice: &mut Rng) -> Vec<MachinePlan> {
     // Only a large room leaves peers in reserve, but it costs ten small ones.
-    let count = if one_in(dice, 40) { MAX_MACHINES } else { pick(dice, &[2, 3, 3, 3, 4]) };
+    let count = if one_in(dice, 40) {
+        MAX_MACHINES
+    } else {
+        pick(dice, &[2, 3, 3, 3, 4])
+    };
     let known = count - usize::from(count > 3 && one_in(dice, 3));
     let machine = |own| MachinePlan {
         slots: dice.u16(1..=4),

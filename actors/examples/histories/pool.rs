@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_actors::execution::executor::{Death, ExecutorEventKind, Judged, LeaseId, LeaseResult};
+use flotilla_actors::execution::executor::{
+    Death, ExecutorEventKind, Judged, LeaseId, LeaseResult,
+};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
 
 use crate::plan::{ANCHOR, MILLI, Nature, Test};
@@ -34,22 +36,48 @@ pub struct Pool {
 
 impl Pool {
     pub fn new(job: Option<Socket>, slots: u16) -> Self {
-        Self { job, slots: slots.into(), ..Self::default() }
+        Self {
+            job,
+            slots: slots.into(),
+            ..Self::default()
+        }
     }
 
     pub fn run(&mut self, room: &mut Room, lease: LeaseId, case: TestCase) {
-        let test = room.plan.test(CaseId(case.name.name.parse().expect("a test's number")));
-        let place = if case.is_awaited() { 0 } else { self.waiting.len() };
-        self.waiting.insert(place, Execution { lease, case, test, withdrawn: false });
+        let test = room
+            .plan
+            .test(CaseId(case.name.name.parse().expect("a test's number")));
+        let place = if case.is_awaited() {
+            0
+        } else {
+            self.waiting.len()
+        };
+        self.waiting.insert(
+            place,
+            Execution {
+                lease,
+                case,
+                test,
+                withdrawn: false,
+            },
+        );
         self.fill(room);
     }
 
     pub fn withdraw(&mut self, room: &mut Room, is_meant: impl Fn(LeaseId) -> bool) {
-        for execution in self.waiting.iter().filter(|execution| is_meant(execution.lease)) {
+        for execution in self
+            .waiting
+            .iter()
+            .filter(|execution| is_meant(execution.lease))
+        {
             self.answer(room, execution.lease, LeaseResult::Withdrawn);
         }
         self.waiting.retain(|execution| !is_meant(execution.lease));
-        for execution in self.running.iter_mut().filter(|execution| is_meant(execution.lease)) {
+        for execution in self
+            .running
+            .iter_mut()
+            .filter(|execution| is_meant(execution.lease))
+        {
             execution.withdrawn = true;
             room.within(50 * MILLI, Step::TestEnds(self.job, execution.lease));
         }
@@ -59,14 +87,26 @@ impl Pool {
     pub fn die(&mut self, room: &mut Room) {
         if self.slots > 0 {
             *self = Self::new(self.job, 0);
-            let death = ExecutorEventKind::end(Some(Death::JobHost), "its job host was killed".into());
+            let death =
+                ExecutorEventKind::end(Some(Death::JobHost), "its job host was killed".into());
             room.post(Step::Pool(self.job, death));
         }
     }
 
     pub fn test_ends(&mut self, room: &mut Room, lease: LeaseId) {
-        let Some(at) = self.running.iter().position(|execution| execution.lease == lease) else { return };
-        let Execution { case, test, withdrawn, .. } = self.running.remove(at);
+        let Some(at) = self
+            .running
+            .iter()
+            .position(|execution| execution.lease == lease)
+        else {
+            return;
+        };
+        let Execution {
+            case,
+            test,
+            withdrawn,
+            ..
+        } = self.running.remove(at);
         let outcome = match test.nature {
             Nature::KillsJobHost if self.job.is_some() && !withdrawn => return self.die(room),
             Nature::Fails | Nature::FailsAsExpected => Outcome::Fail,
@@ -88,9 +128,20 @@ impl Pool {
             cached: false,
             warmth: None,
         };
-        let judgement = Judgement { outcome, why: Some(stamp(test.id, lease, room.here)) };
+        let judgement = Judgement {
+            outcome,
+            why: Some(stamp(test.id, lease, room.here)),
+        };
         let judged = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
-        self.answer(room, lease, if withdrawn { LeaseResult::Withdrawn } else { judged });
+        self.answer(
+            room,
+            lease,
+            if withdrawn {
+                LeaseResult::Withdrawn
+            } else {
+                judged
+            },
+        );
         self.fill(room);
     }
 
@@ -98,22 +149,43 @@ impl Pool {
         while self.running.len() < self.slots
             && let Some(execution) = self.waiting.pop_front()
         {
-            let Execution { lease, test, ref case, .. } = execution;
+            let Execution {
+                lease,
+                test,
+                ref case,
+                ..
+            } = execution;
             let lacks_room =
                 room.is_disk_full() || (test.nature == Nature::NeedsAnchor && room.here != ANCHOR);
             if self.job.is_some() && lacks_room {
-                self.answer(room, lease, LeaseResult::Unable { reason: NO_SPACE.into() });
+                self.answer(
+                    room,
+                    lease,
+                    LeaseResult::Unable {
+                        reason: NO_SPACE.into(),
+                    },
+                );
                 continue;
             }
             let name = case.name.clone();
             let timeout = case.timeout;
-            room.post(Step::Pool(self.job, ExecutorEventKind::Started { lease, name, timeout }));
+            room.post(Step::Pool(
+                self.job,
+                ExecutorEventKind::Started {
+                    lease,
+                    name,
+                    timeout,
+                },
+            ));
             room.after(test.length, Step::TestEnds(self.job, lease));
             self.running.push(execution);
         }
     }
 
     fn answer(&self, room: &mut Room, lease: LeaseId, ending: LeaseResult) {
-        room.post(Step::Pool(self.job, ExecutorEventKind::Finished { lease, ending }));
+        room.post(Step::Pool(
+            self.job,
+            ExecutorEventKind::Finished { lease, ending },
+        ));
     }
 }

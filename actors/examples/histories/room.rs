@@ -130,7 +130,11 @@ impl Room {
 
     /// Creates a process, and acts as it.
     pub fn spawn(&mut self, machine: usize, run: Option<usize>) {
-        self.processes.push(Process { machine, run, ..Process::default() });
+        self.processes.push(Process {
+            machine,
+            run,
+            ..Process::default()
+        });
         self.enter(self.processes.len() - 1);
     }
 
@@ -138,7 +142,8 @@ impl Room {
     pub fn enter(&mut self, pid: Pid) {
         self.pid = pid;
         self.here = self.processes[pid].machine;
-        self.now = self.epoch + Duration::from_nanos(self.time * self.plan.machines[self.here].rate);
+        self.now =
+            self.epoch + Duration::from_nanos(self.time * self.plan.machines[self.here].rate);
     }
 
     pub fn machine(&mut self) -> &mut Machine {
@@ -160,7 +165,15 @@ impl Room {
 
     pub fn at(&mut self, time: Micros, pid: Pid, step: Step) {
         self.steps += 1;
-        self.insert(time, self.steps, Box::new(Planned { pid, step, is_mail: false }));
+        self.insert(
+            time,
+            self.steps,
+            Box::new(Planned {
+                pid,
+                step,
+                is_mail: false,
+            }),
+        );
     }
 
     pub fn after(&mut self, delay: Micros, step: Step) {
@@ -183,15 +196,26 @@ impl Room {
 
     /// Sends a message to another actor of this process. Messages keep their order.
     pub fn post(&mut self, step: Step) {
-        let time = self.processes[self.pid].mailbox.max(self.time + self.dice.u64(..=self.plan.jitter));
+        let time = self.processes[self.pid]
+            .mailbox
+            .max(self.time + self.dice.u64(..=self.plan.jitter));
         self.processes[self.pid].mailbox = time;
         self.steps += 1;
-        self.insert(time, self.steps, Box::new(Planned { pid: self.pid, step, is_mail: true }));
+        self.insert(
+            time,
+            self.steps,
+            Box::new(Planned {
+                pid: self.pid,
+                step,
+                is_mail: true,
+            }),
+        );
     }
 
     fn insert(&mut self, time: Micros, number: u64, planned: Box<Planned>) {
-        let place =
-            self.agenda.partition_point(|other| other.0 > time || (other.0 == time && other.1 > number));
+        let place = self
+            .agenda
+            .partition_point(|other| other.0 > time || (other.0 == time && other.1 > number));
         self.agenda.insert(place, (time, number, planned));
     }
 

@@ -5,7 +5,9 @@ use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
 
 use flotilla_actors::daemon::status;
-use flotilla_actors::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
+use flotilla_actors::execution::executor::{
+    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease,
+};
 use flotilla_actors::execution::pool::LocalPool;
 use flotilla_actors::net::link::{Admission, LinkId};
 use flotilla_actors::run::aggregator::{self, AggregatorMsg, Moment, VerdictPolicy};
@@ -32,7 +34,10 @@ const LOCAL: ExecutorId = ExecutorId(0);
 /// `--infra-wait`: longer than all faults of the liveness mode together.
 const INFRA_WAIT: Duration = Duration::from_secs(60);
 /// `--peer-timeout` is shorter than by default, which keeps histories short.
-const LIMITS: PeerLimits = PeerLimits { output_cap: 1 << 20, timeout: Duration::from_secs(30) };
+const LIMITS: PeerLimits = PeerLimits {
+    output_cap: 1 << 20,
+    timeout: Duration::from_secs(30),
+};
 /// More blobs than a history can damage.
 const BLOBS: usize = 10;
 
@@ -63,15 +68,23 @@ pub struct Runner {
 }
 
 fn report(room: &mut Room, executor: ExecutorId, kind: ExecutorEventKind) {
-    room.post(Step::Scheduler(scheduler::Input::Executor(ExecutorEvent { executor, kind })));
+    room.post(Step::Scheduler(scheduler::Input::Executor(ExecutorEvent {
+        executor,
+        kind,
+    })));
 }
 
 /// Lists the tests of a run, in batches.
 fn list(room: &mut Room, run: usize) {
-    let entries: Vec<_> =
-        room.plan.runs[run].tests.clone().map(|id| room.plan.test(CaseId(id)).entry()).collect();
+    let entries: Vec<_> = room.plan.runs[run]
+        .tests
+        .clone()
+        .map(|id| room.plan.test(CaseId(id)).entry())
+        .collect();
     let pause = pick(&mut room.dice, &[MILLI, MILLI, 400 * MILLI]);
-    let found = entries.chunks(12).map(|batch| scheduler::Input::Found(batch.to_vec()));
+    let found = entries
+        .chunks(12)
+        .map(|batch| scheduler::Input::Found(batch.to_vec()));
     for (number, input) in (0..).zip(found.chain([scheduler::Input::AllFound])) {
         room.after(number * pause, Step::Scheduler(input));
     }
@@ -89,19 +102,33 @@ impl Runner {
                 reach: Reach::Port(address(machine, WORK_PORT)),
                 key: None,
             };
-            (0..room.machines.len()).rev().filter(|machine| *machine != room.here).map(named).collect()
+            (0..room.machines.len())
+                .rev()
+                .filter(|machine| *machine != room.here)
+                .map(named)
+                .collect()
         } else {
             let names = PeerNames::of(&views);
-            views.iter().filter_map(|view| Target::reported(view, &names)).collect()
+            views
+                .iter()
+                .filter_map(|view| Target::reported(view, &names))
+                .collect()
         };
         let slots = plan.local_jobs;
         let local_jobs = NonZeroUsize::new(plan.local_jobs.into());
-        let policy = VerdictPolicy { flaky_fails: plan.flaky_fails, ..VerdictPolicy::default() };
+        let policy = VerdictPolicy {
+            flaky_fails: plan.flaky_fails,
+            ..VerdictPolicy::default()
+        };
         let mut runner = Self {
             pid: room.pid,
             run,
             scheduler: scheduler::SchedulerCore::new(plan.confirm, Box::new(NoHistory))
-                .with_reruns(Reruns { count: Some(plan.reruns), most_tests: 5, ..Reruns::default() })
+                .with_reruns(Reruns {
+                    count: Some(plan.reruns),
+                    most_tests: 5,
+                    ..Reruns::default()
+                })
                 .with_limit(FailureLimit {
                     failures: plan.failure_limit,
                     flaky_counts: plan.flaky_fails,
@@ -156,16 +183,24 @@ impl Runner {
             }
             Step::AssignHere(leases) => {
                 for lease in leases {
-                    self.pool.run(room, lease.id, room.plan.test(lease.test).case());
+                    self.pool
+                        .run(room, lease.id, room.plan.test(lease.test).case());
                 }
             }
             Step::WithdrawHere(leases) => {
-                self.pool
-                    .withdraw(room, |lease| leases.as_ref().is_none_or(|leases| leases.contains(&lease)));
+                self.pool.withdraw(room, |lease| {
+                    leases.as_ref().is_none_or(|leases| leases.contains(&lease))
+                });
             }
             Step::TestEnds(_, lease) => self.pool.test_ends(room, lease),
             Step::Pool(_, kind) => {
-                self.scheduler(room, scheduler::Input::Executor(ExecutorEvent { executor: LOCAL, kind }));
+                self.scheduler(
+                    room,
+                    scheduler::Input::Executor(ExecutorEvent {
+                        executor: LOCAL,
+                        kind,
+                    }),
+                );
             }
             Step::Tick => self.tick(room),
             Step::AskDaemon => {
@@ -195,7 +230,11 @@ impl Runner {
     }
 
     fn all_proxies(&mut self, room: &mut Room, input: impl Fn() -> proxy::Input) {
-        for (executor, proxy) in self.proxies.iter_mut().filter(|(_, proxy)| !proxy.core.is_over()) {
+        for (executor, proxy) in self
+            .proxies
+            .iter_mut()
+            .filter(|(_, proxy)| !proxy.core.is_over())
+        {
             proxy.handle(room, *executor, input());
         }
     }
@@ -231,21 +270,37 @@ impl Runner {
         for effect in effects(|out| self.scheduler.handle(room.now, input, out)) {
             self.audit.effect(room, &effect);
             room.post(match effect {
-                Assign { executor: LOCAL, leases } => Step::AssignHere(leases),
-                Withdraw { executor: LOCAL, leases } => Step::WithdrawHere(Some(leases)),
-                StopExecutor { executor: LOCAL, .. } => Step::WithdrawHere(None),
+                Assign {
+                    executor: LOCAL,
+                    leases,
+                } => Step::AssignHere(leases),
+                Withdraw {
+                    executor: LOCAL,
+                    leases,
+                } => Step::WithdrawHere(Some(leases)),
+                StopExecutor {
+                    executor: LOCAL, ..
+                } => Step::WithdrawHere(None),
                 Assign { executor, leases } => Step::Proxy(executor, proxy::Input::Assign(leases)),
-                Withdraw { executor, leases } => Step::Proxy(executor, proxy::Input::Withdraw(leases)),
+                Withdraw { executor, leases } => {
+                    Step::Proxy(executor, proxy::Input::Withdraw(leases))
+                }
                 StopExecutor { executor, .. } => Step::Proxy(executor, proxy::Input::Stop),
                 Tell(message) => Step::Aggregator(message),
                 Stuck { .. } => continue,
-                ReadCase(test) => panic!("live lease: test {} gets a verdict without having run", test.0),
+                ReadCase(test) => panic!(
+                    "live lease: test {} gets a verdict without having run",
+                    test.0
+                ),
             });
         }
     }
 
     fn aggregator(&mut self, room: &mut Room, message: AggregatorMsg) {
-        let now = Moment { instant: room.now, at: SystemTime::UNIX_EPOCH + Duration::from_secs(room.date()) };
+        let now = Moment {
+            instant: room.now,
+            at: SystemTime::UNIX_EPOCH + Duration::from_secs(room.date()),
+        };
         for event in effects(|out| self.aggregator.handle(now, message, out)) {
             match event.kind {
                 EventKind::Finished(verdict) => self.audit.verdict(room, &verdict),
@@ -253,7 +308,10 @@ impl Runner {
                     self.audit.end(room, self.run, &end);
                     self.peers(room, peers::Input::End);
                     self.all_proxies(room, || proxy::Input::Stop);
-                    self.tell_daemon(room, Step::Claim(-(room.plan.runs[self.run].local_jobs as i16)));
+                    self.tell_daemon(
+                        room,
+                        Step::Claim(-(room.plan.runs[self.run].local_jobs as i16)),
+                    );
                     room.post(Step::Exit);
                 }
                 _ => {}
@@ -267,17 +325,25 @@ impl Runner {
             match effect {
                 Dial { peer, target } => self.dial(room, peer, target),
                 Pause { peer, pause } => {
-                    room.wake(Some(room.now + pause), Step::Peers(peers::Input::PauseOver(peer)));
+                    room.wake(
+                        Some(room.now + pause),
+                        Step::Peers(peers::Input::PauseOver(peer)),
+                    );
                 }
                 Rescan(peer) => room.post(Step::Peers(peers::Input::PauseOver(peer))),
                 Distrust { peer, key, reason } => {
-                    if let Some((executor, _)) = self.proxies.iter().rfind(|(_, proxy)| proxy.peer == peer) {
+                    if let Some((executor, _)) =
+                        self.proxies.iter().rfind(|(_, proxy)| proxy.peer == peer)
+                    {
                         room.post(Step::Distrust(*executor, key, reason));
                     }
                 }
-                Unresponsive { key, .. } => self.tell_daemon(room, Step::Status(status::Input::Doubt(key))),
-                Part { peer, part } => room
-                    .post(Step::Aggregator(AggregatorMsg::Event(EventKind::Peer(PeerNews { peer, part })))),
+                Unresponsive { key, .. } => {
+                    self.tell_daemon(room, Step::Status(status::Input::Doubt(key)))
+                }
+                Part { peer, part } => room.post(Step::Aggregator(AggregatorMsg::Event(
+                    EventKind::Peer(PeerNews { peer, part }),
+                ))),
                 Notice(text) => room.post(Step::Aggregator(AggregatorMsg::notice(text))),
                 Candidates(candidates) => {
                     room.post(Step::Scheduler(scheduler::Input::Candidates(candidates)));
@@ -289,17 +355,36 @@ impl Runner {
 
     fn dial(&mut self, room: &mut Room, peer: usize, target: Target) {
         let executor = ExecutorId(self.audit.machines.len() as u32);
-        let Reach::Port(address) = target.reach else { return };
+        let Reach::Port(address) = target.reach else {
+            return;
+        };
         self.audit.machines.push(machine_at(address));
-        let keys = target.key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
-        let socket =
-            room.dial(executor.0.into(), address, Admission::TrustedKeys(keys), Hello::of_this_build(0));
+        let keys = target
+            .key
+            .map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
+        let socket = room.dial(
+            executor.0.into(),
+            address,
+            Admission::TrustedKeys(keys),
+            Hello::of_this_build(0),
+        );
         let core = proxy::ProxyCore::new(BLOBS, false, WORK_PORT, LIMITS);
-        self.proxies.insert(executor, Proxy { core, peer, target, socket, key: None });
+        self.proxies.insert(
+            executor,
+            Proxy {
+                core,
+                peer,
+                target,
+                socket,
+                key: None,
+            },
+        );
     }
 
     fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
-        let LinkId::Dialled(number) = room.endpoint(socket).id else { unreachable!("a runner has no port") };
+        let LinkId::Dialled(number) = room.endpoint(socket).id else {
+            unreachable!("a runner has no port")
+        };
         let input = match news {
             News::Up(..) => proxy::Input::Up,
             News::Work(message) => proxy::Input::Said(message),
@@ -311,7 +396,10 @@ impl Runner {
     }
 
     fn proxy(&mut self, room: &mut Room, executor: ExecutorId, input: proxy::Input) {
-        self.proxies.get_mut(&executor).expect("a proxy that was dialled").handle(room, executor, input);
+        self.proxies
+            .get_mut(&executor)
+            .expect("a proxy that was dialled")
+            .handle(room, executor, input);
     }
 }
 
@@ -329,10 +417,17 @@ impl Proxy {
             match effect {
                 Effect::SendPacket => room.send(socket, News::Work(packet(room, socket, machine))),
                 Effect::SendBlobs(_) | Effect::SendAll => {
-                    room.send(socket, News::Work(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })));
+                    room.send(
+                        socket,
+                        News::Work(WorkMessage::Pack(Pack {
+                            unpacked: 0,
+                            data: Vec::new(),
+                        })),
+                    );
                 }
                 Effect::Make(leases) => {
-                    let make = |lease: &Lease| (lease.id, Ok(Box::new(room.plan.test(lease.test).case())));
+                    let make =
+                        |lease: &Lease| (lease.id, Ok(Box::new(room.plan.test(lease.test).case())));
                     let made = leases.iter().map(make).collect();
                     room.post(Step::Proxy(executor, proxy::Input::Made(made)));
                 }
@@ -350,24 +445,50 @@ impl Proxy {
                         executor,
                         ExecutorEventKind::Slots(room.plan.machines[machine].slots.into()),
                     );
-                    tell(room, peers::Input::Joined { peer, sent: 0, after: Duration::ZERO });
+                    tell(
+                        room,
+                        peers::Input::Joined {
+                            peer,
+                            sent: 0,
+                            after: Duration::ZERO,
+                        },
+                    );
                 }
                 Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
                 Effect::Notice(_) => tell(room, peers::Input::Answers(peer)),
                 Effect::Unneeded => tell(room, peers::Input::Unneeded(peer)),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
                 Effect::News(kind) => {
-                    if matches!(kind, ExecutorEventKind::Died { death: Death::JobHost, .. }) {
+                    if matches!(
+                        kind,
+                        ExecutorEventKind::Died {
+                            death: Death::JobHost,
+                            ..
+                        }
+                    ) {
                         tell(room, peers::Input::JobDied(peer));
                     }
                     report(room, executor, kind);
                 }
-                Effect::Over { reason, joined, again } => {
+                Effect::Over {
+                    reason,
+                    joined,
+                    again,
+                } => {
                     let bye = reason.clone().unwrap_or_else(|| "the run is over".into());
                     let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();
                     assert!(is_fair, "protocol: the honest m{machine} is blamed: {bye}");
                     room.close(socket, bye);
-                    tell(room, peers::Input::Over { peer, key: self.key, reason, joined, again });
+                    tell(
+                        room,
+                        peers::Input::Over {
+                            peer,
+                            key: self.key,
+                            reason,
+                            joined,
+                            again,
+                        },
+                    );
                 }
             }
         }
@@ -390,5 +511,10 @@ fn packet(room: &Room, socket: Socket, machine: usize) -> WorkMessage {
         max_heavy: 1,
         tests: room.plan.tests.len() as u64,
     };
-    WorkMessage::Packet(packet.sign(&KEYS[room.here].0).expect("a small packet").into())
+    WorkMessage::Packet(
+        packet
+            .sign(&KEYS[room.here].0)
+            .expect("a small packet")
+            .into(),
+    )
 }

@@ -2,7 +2,9 @@
 
 use flotilla_actors::daemon::work::{queue, session, sharing};
 use flotilla_actors::daemon::{registry, status};
-use flotilla_actors::execution::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
+use flotilla_actors::execution::executor::{
+    ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult,
+};
 use flotilla_actors::net::link::{self, Allowance, End};
 use flotilla_actors::net::membership;
 use flotilla_actors::run::aggregator::AggregatorMsg;
@@ -101,11 +103,21 @@ impl Step {
             ))
             | Self::Link(_, News::Status(_))
             | Self::Proxy(_, proxy::Input::Made(_))
-            | Self::Aggregator(AggregatorMsg::Event(EventKind::Started { .. } | EventKind::Placed(_))) => {
+            | Self::Aggregator(AggregatorMsg::Event(
+                EventKind::Started { .. } | EventKind::Placed(_),
+            )) => {
                 return None;
             }
-            Self::Fault(Fault { kind, machine, other, lasts }) => {
-                format!("FAULT {kind:?} on m{machine} (other: m{other}) for {} ms", lasts / MILLI)
+            Self::Fault(Fault {
+                kind,
+                machine,
+                other,
+                lasts,
+            }) => {
+                format!(
+                    "FAULT {kind:?} on m{machine} (other: m{other}) for {} ms",
+                    lasts / MILLI
+                )
             }
             Self::Link(_, News::Up(..)) => "up".into(),
             Self::Link(_, News::Ended(end)) => format!("ended: {end}"),
@@ -122,21 +134,33 @@ impl Step {
             Self::Registry(registry::Input::Link(status::LinkReport::Linked { key, .. })) => {
                 format!("linked to {key}")
             }
-            Self::Trust(trust::Input::Approve(key)) => format!("Trust(Approve({}))", Fingerprint::of(key)),
+            Self::Trust(trust::Input::Approve(key)) => {
+                format!("Trust(Approve({}))", Fingerprint::of(key))
+            }
             Self::Session(job, session::Input::Recalled { lease, .. }) => {
                 format!("job {job}: lease {lease} is recalled")
             }
-            Self::Scheduler(scheduler::Input::Found(entries)) => format!("found {} tests", entries.len()),
+            Self::Scheduler(scheduler::Input::Found(entries)) => {
+                format!("found {} tests", entries.len())
+            }
             Self::Scheduler(scheduler::Input::Executor(event)) => {
-                format!("from executor {}: {}", event.executor.0, executor_event(&event.kind)?)
+                format!(
+                    "from executor {}: {}",
+                    event.executor.0,
+                    executor_event(&event.kind)?
+                )
             }
             Self::Proxy(executor, proxy::Input::Assign(leases)) => assignment(executor.0, leases),
             Self::AssignHere(leases) => assignment(0, leases),
-            Self::Aggregator(AggregatorMsg::Event(EventKind::Notice(text))) => format!("notice: {text}"),
+            Self::Aggregator(AggregatorMsg::Event(EventKind::Notice(text))) => {
+                format!("notice: {text}")
+            }
             Self::Aggregator(AggregatorMsg::Verdict { test, attempt, .. }) => {
                 format!("verdict on test {}: {}", test.0, result(&attempt.ending))
             }
-            Self::Aggregator(AggregatorMsg::Rerun { test, .. }) => format!("test {} will run again", test.0),
+            Self::Aggregator(AggregatorMsg::Rerun { test, .. }) => {
+                format!("test {} will run again", test.0)
+            }
             other => format!("{other:?}"),
         })
     }
@@ -149,13 +173,22 @@ fn list<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
 fn assignment(executor: u32, leases: &[Lease]) -> String {
     format!(
         "to executor {executor}: {}",
-        list(leases, |lease| format!("lease {} (test {})", lease.id.0, lease.test.0))
+        list(leases, |lease| format!(
+            "lease {} (test {})",
+            lease.id.0, lease.test.0
+        ))
     )
 }
 
 fn result(ending: &LeaseResult) -> String {
-    let LeaseResult::Judged(judged) = ending else { return format!("{ending:?}") };
-    format!("{} ({})", judged.run.judgement.outcome, judged.run.judgement.why.as_deref().unwrap_or_default())
+    let LeaseResult::Judged(judged) = ending else {
+        return format!("{ending:?}");
+    };
+    format!(
+        "{} ({})",
+        judged.run.judgement.outcome,
+        judged.run.judgement.why.as_deref().unwrap_or_default()
+    )
 }
 
 fn executor_event(event: &ExecutorEventKind) -> Option<String> {
@@ -172,7 +205,11 @@ fn executor_event(event: &ExecutorEventKind) -> Option<String> {
 fn work_message(message: &WorkMessage) -> String {
     let entry = |news: &RemoteNews| match news {
         RemoteNews::Started { lease, .. } => format!("{lease} starts"),
-        RemoteNews::Finished { lease, ending: RemoteEnding::Judged(run), .. } => {
+        RemoteNews::Finished {
+            lease,
+            ending: RemoteEnding::Judged(run),
+            ..
+        } => {
             format!("{lease} {}", run.judgement.outcome)
         }
         RemoteNews::Finished { lease, ending, .. } => format!("{lease} {ending:?}"),
@@ -180,7 +217,9 @@ fn work_message(message: &WorkMessage) -> String {
     match message {
         WorkMessage::Packet(_) => "Packet".into(),
         WorkMessage::Want(_) => "Want".into(),
-        WorkMessage::Assign(leases) => format!("Assign({})", list(leases, |lease| lease.lease.to_string())),
+        WorkMessage::Assign(leases) => {
+            format!("Assign({})", list(leases, |lease| lease.lease.to_string()))
+        }
         WorkMessage::News(news) => format!("News({})", list(news, entry)),
         other => format!("{other:?}"),
     }

@@ -47,7 +47,10 @@ fn socket(link: LinkId) -> Socket {
 }
 
 fn lie(room: &Room) -> Option<Lie> {
-    room.machines[room.here].lie.filter(|(_, until)| room.time < *until).map(|(lie, _)| lie)
+    room.machines[room.here]
+        .lie
+        .filter(|(_, until)| room.time < *until)
+        .map(|(lie, _)| lie)
 }
 
 /// Sends a message to a client, or what a liar makes of it.
@@ -56,7 +59,11 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
         (Some(Lie::Hoards), WorkMessage::News(_)) => return,
         (Some(Lie::Reports(outcome)), WorkMessage::News(all)) => {
             for news in all {
-                if let RemoteNews::Finished { ending: RemoteEnding::Judged(run), .. } = news {
+                if let RemoteNews::Finished {
+                    ending: RemoteEnding::Judged(run),
+                    ..
+                } = news
+                {
                     run.judgement.outcome = outcome;
                 }
             }
@@ -78,7 +85,14 @@ impl WorkPort {
         let plan = &room.plan.machines[room.here];
         let queue = ClientQueue::new(plan.places);
         let sharing = Sharing::new(plan.slots, false);
-        Self { queue, sharing, jobs: BTreeMap::new(), trusted, last_distrust: 0, claimed: 0 }
+        Self {
+            queue,
+            sharing,
+            jobs: BTreeMap::new(),
+            trusted,
+            last_distrust: 0,
+            claimed: 0,
+        }
     }
 
     pub fn kill_job_hosts(&mut self, room: &mut Room) {
@@ -100,7 +114,11 @@ impl WorkPort {
             }
             Step::Session(socket, input) => self.session(room, socket, input),
             Step::SessionTime(socket) => {
-                if self.jobs.get_mut(&socket).is_some_and(|job| job.timer.rings(room.now)) {
+                if self
+                    .jobs
+                    .get_mut(&socket)
+                    .is_some_and(|job| job.timer.rings(room.now))
+                {
                     self.session(room, socket, Input::Time);
                 }
             }
@@ -127,18 +145,29 @@ impl WorkPort {
         match (news, self.jobs.contains_key(&socket)) {
             (News::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
             (News::Work(message), false) => {
-                self.queue(room, queue::Input::Message { link, message, trusted });
+                self.queue(
+                    room,
+                    queue::Input::Message {
+                        link,
+                        message,
+                        trusted,
+                    },
+                );
             }
             (News::Ended(_), false) => self.queue(room, queue::Input::LinkEnded(link)),
             (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
             (News::Work(message), true) => self.session(room, socket, Input::Said(message)),
-            (News::Ended(end), true) => self.session(room, socket, Input::LinkEnded(end.to_string())),
+            (News::Ended(end), true) => {
+                self.session(room, socket, Input::LinkEnded(end.to_string()))
+            }
             (News::Suspected(_) | News::Status(_), _) => {}
         }
     }
 
     fn tell_sessions(&self, room: &mut Room, input: impl Fn() -> Input) {
-        self.jobs.keys().for_each(|socket| room.post(Step::Session(*socket, input())));
+        self.jobs
+            .keys()
+            .for_each(|socket| room.post(Step::Session(*socket, input())));
     }
 
     fn queue(&mut self, room: &mut Room, input: queue::Input) {
@@ -150,19 +179,31 @@ impl WorkPort {
                 Begin(link) => self.begin(room, socket(link)),
                 Give { .. } => unreachable!("no blob is large"),
                 Refuse { link, reason } => {
-                    say(room, socket(link), WorkMessage::Refused { reason: reason.into() });
+                    say(
+                        room,
+                        socket(link),
+                        WorkMessage::Refused {
+                            reason: reason.into(),
+                        },
+                    );
                     room.close(socket(link), reason.into());
                 }
                 Close { link, reason } => room.close(socket(link), reason),
                 Others(others) => self.tell_sessions(room, || Input::Others(others)),
                 Drain(on) => self.tell_sessions(room, || Input::Drain(on)),
                 RefuseSession(link) => {
-                    room.post(Step::Session(socket(link), Input::Refuse(KEY_NOT_TRUSTED.into())));
+                    room.post(Step::Session(
+                        socket(link),
+                        Input::Refuse(KEY_NOT_TRUSTED.into()),
+                    ));
                 }
                 StopSession(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
                 Drained => room.post(Step::Shutdown),
                 Load(load) => {
-                    let load = self::Load { draining: load.draining, ..Default::default() };
+                    let load = self::Load {
+                        draining: load.draining,
+                        ..Default::default()
+                    };
                     room.post(Step::Status(status::Input::OwnLoad(load)));
                 }
             }
@@ -172,15 +213,34 @@ impl WorkPort {
     fn begin(&mut self, room: &mut Room, socket: Socket) {
         let client = key(room.endpoint(socket).remote);
         let own = key(room.here);
-        let policy = AdmissionPolicy { client, own, exporter: exporter(socket), host: Arc::default() };
-        let session = Session::new(room.now, policy, Patience::default(), self.sharing.share().slots);
-        self.jobs.insert(socket, Job { session, timer: Timer::default(), host: Pool::default() });
+        let policy = AdmissionPolicy {
+            client,
+            own,
+            exporter: exporter(socket),
+            host: Arc::default(),
+        };
+        let session = Session::new(
+            room.now,
+            policy,
+            Patience::default(),
+            self.sharing.share().slots,
+        );
+        self.jobs.insert(
+            socket,
+            Job {
+                session,
+                timer: Timer::default(),
+                host: Pool::default(),
+            },
+        );
         say(room, socket, WorkMessage::Queue { ahead: 0 });
         self.session(room, socket, Input::Time);
     }
 
     fn host_reports(&mut self, room: &mut Room, socket: Socket, event: ExecutorEventKind) {
-        let Some(job) = self.jobs.get_mut(&socket) else { return };
+        let Some(job) = self.jobs.get_mut(&socket) else {
+            return;
+        };
         let input = match event {
             ExecutorEventKind::Ready { .. } => {
                 job.host = Pool::new(Some(socket), room.plan.machines[room.here].slots);
@@ -188,9 +248,15 @@ impl WorkPort {
             }
             ExecutorEventKind::Started { lease, name, .. } => {
                 self.check_start(room, socket);
-                Input::Started { lease: lease.0, name }
+                Input::Started {
+                    lease: lease.0,
+                    name,
+                }
             }
-            ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
+            ExecutorEventKind::Finished { lease, ending } => Input::Finished {
+                lease: lease.0,
+                ending,
+            },
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
             other => unreachable!("{other:?} from a job host"),
         };
@@ -203,10 +269,21 @@ impl WorkPort {
         let client = room.endpoint(socket).remote;
         let may = self.trusted.contains(key(client)) || room.time < self.last_distrust + GRACE;
         assert!(may, "untrusted: m{here} starts a test of m{client}");
-        let cases = || self.jobs.values().flat_map(|job| &job.host.running).map(|running| &running.case);
+        let cases = || {
+            self.jobs
+                .values()
+                .flat_map(|job| &job.host.running)
+                .map(|running| &running.case)
+        };
         let slots = room.plan.machines[here].slots;
-        assert!(cases().count() <= slots.into(), "capacity: m{here} runs more than {slots} tests");
-        assert!(cases().filter(|case| case.heavy).count() <= 1, "capacity: m{here} runs two HEAVY tests");
+        assert!(
+            cases().count() <= slots.into(),
+            "capacity: m{here} runs more than {slots} tests"
+        );
+        assert!(
+            cases().filter(|case| case.heavy).count() <= 1,
+            "capacity: m{here} runs two HEAVY tests"
+        );
         assert!(
             cases().filter(|case| case.group.is_some()).count() <= 1,
             "capacity: m{here} runs two of a group"
@@ -214,15 +291,23 @@ impl WorkPort {
     }
 
     fn session(&mut self, room: &mut Room, socket: Socket, input: Input) {
-        let Some(job) = self.jobs.get_mut(&socket) else { return };
+        let Some(job) = self.jobs.get_mut(&socket) else {
+            return;
+        };
         let is_honest_talk = matches!(input, Input::Said(_)) && room.machine().lie.is_none();
         for effect in effects(|out| job.session.handle(room.now, input, out)) {
             if is_honest_talk && let Effect::Send(WorkMessage::Refused { reason }) = &effect {
-                panic!("protocol: m{} refuses an honest client: {reason}", room.here);
+                panic!(
+                    "protocol: m{} refuses an honest client: {reason}",
+                    room.here
+                );
             }
             job.perform(room, socket, effect);
         }
-        room.wake(job.timer.set(job.session.deadline()), Step::SessionTime(socket));
+        room.wake(
+            job.timer.set(job.session.deadline()),
+            Step::SessionTime(socket),
+        );
     }
 }
 
@@ -240,7 +325,11 @@ impl Job {
             Effect::Survey => answer(room, Input::Surveyed(vec![Digest::of(b"")])),
             Effect::Store(_) | Effect::Prepare if room.is_disk_full() => {
                 // The room may be taken by other jobs; the client may then come back.
-                let input = if room.dice.bool() { Input::Stop } else { Input::Broken };
+                let input = if room.dice.bool() {
+                    Input::Stop
+                } else {
+                    Input::Broken
+                };
                 answer(room, input(NO_SPACE.into()));
             }
             Effect::Store(_) => {
@@ -254,7 +343,10 @@ impl Job {
                 answer(room, Input::Lacking);
             }
             Effect::Prepare => {
-                room.within(DISK, Step::Pool(Some(socket), ExecutorEventKind::Ready { credit: 0 }));
+                room.within(
+                    DISK,
+                    Step::Pool(Some(socket), ExecutorEventKind::Ready { credit: 0 }),
+                );
             }
             Effect::Demand(demand) => {
                 if let Demand::Ready(_) = demand {
@@ -268,7 +360,10 @@ impl Job {
                 for Execution { lease, case, .. } in self.host.waiting.drain(..).rev() {
                     room.post(Step::Session(
                         socket,
-                        Input::Recalled { lease: lease.0, case: Box::new(case) },
+                        Input::Recalled {
+                            lease: lease.0,
+                            case: Box::new(case),
+                        },
                     ));
                 }
             }

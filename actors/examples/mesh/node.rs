@@ -58,18 +58,30 @@ impl Node {
             static_peers: Vec::new(),
             capacity: UdpSettings::default().capacity,
         };
-        let own = OwnState { jobs: 4, serial: published.content().serial, pairing: false };
+        let own = OwnState {
+            jobs: 4,
+            serial: published.content().serial,
+            pairing: false,
+        };
         let mut trust = trust::TrustCore::new(key.verifying_key(), policy, state);
         trust.compute_trusted(published.content().issued);
         let count = Input::Registry(registry::Input::TrustedCount(trust.trusted().count()));
         Self {
             name,
             key,
-            membership: membership::MembershipCore::new(settings, now, fastrand::Rng::with_seed(seed)),
+            membership: membership::MembershipCore::new(
+                settings,
+                now,
+                fastrand::Rng::with_seed(seed),
+            ),
             registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own).seeded(seed),
             trust,
             status: status::StatusCore::new(name, None),
-            inputs: [count, order(TrustOrder::Own(published.bytes().to_vec().into()))].into(),
+            inputs: [
+                count,
+                order(TrustOrder::Own(published.bytes().to_vec().into())),
+            ]
+            .into(),
             published,
             sequence: 0,
             outputs: Vec::new(),
@@ -112,14 +124,21 @@ impl Node {
     fn of_membership(&mut self, effect: membership::Effect) -> Option<Input> {
         use membership::Effect;
         Some(Input::Registry(match effect {
-            Effect::Dial(peer) => {
-                registry::Input::Dial { trusted: self.trust.trusts(&peer.fingerprint), peer }
-            }
-            Effect::Updated(peer) => {
-                registry::Input::Updated { trusted: self.trust.trusts(&peer.fingerprint), peer }
-            }
-            Effect::Gone { fingerprint, why } => registry::Input::Gone { key: fingerprint, why },
-            Effect::Send { to, kind, interval, .. } => {
+            Effect::Dial(peer) => registry::Input::Dial {
+                trusted: self.trust.trusts(&peer.fingerprint),
+                peer,
+            },
+            Effect::Updated(peer) => registry::Input::Updated {
+                trusted: self.trust.trusts(&peer.fingerprint),
+                peer,
+            },
+            Effect::Gone { fingerprint, why } => registry::Input::Gone {
+                key: fingerprint,
+                why,
+            },
+            Effect::Send {
+                to, kind, interval, ..
+            } => {
                 self.sequence += 1;
                 let OwnState { jobs, serial, .. } = self.registry.state();
                 let presence = Presence {
@@ -134,7 +153,8 @@ impl Node {
                     serial,
                     label: Some(Label::default()),
                 };
-                self.outputs.push(Output::Datagram(to, presence.sign(kind, &self.key)));
+                self.outputs
+                    .push(Output::Datagram(to, presence.sign(kind, &self.key)));
                 return None;
             }
         }))
@@ -143,12 +163,16 @@ impl Node {
     fn of_registry(&self, unix: u64, effect: registry::Effect) -> Option<Input> {
         use registry::Effect;
         Some(match effect {
-            Effect::Dial { key, addresses } => Input::Status(status::Input::Dial { key, addresses }),
-            Effect::Bound(bounded) => Input::Status(status::Input::Bound(bounded)),
-            Effect::Announced { issuer, serial } => Input::Trust(trust::Input::Announced { issuer, serial }),
-            Effect::Confirm(peers) => {
-                Input::Registry(registry::Input::Unconfirmed(self.trust.unconfirmed(unix, &peers)))
+            Effect::Dial { key, addresses } => {
+                Input::Status(status::Input::Dial { key, addresses })
             }
+            Effect::Bound(bounded) => Input::Status(status::Input::Bound(bounded)),
+            Effect::Announced { issuer, serial } => {
+                Input::Trust(trust::Input::Announced { issuer, serial })
+            }
+            Effect::Confirm(peers) => Input::Registry(registry::Input::Unconfirmed(
+                self.trust.unconfirmed(unix, &peers),
+            )),
             Effect::Announce(_) => Input::Membership(membership::Input::OwnChanged),
             Effect::Feedback(feedback) => Input::Membership(feedback.into()),
             Effect::Warn(_) | Effect::Check { .. } => return None,
@@ -162,24 +186,42 @@ impl Node {
             Effect::Statement { bytes, .. } if self.trust.holds(&bytes) => return None,
             Effect::Statement { from, bytes } => {
                 let statement = SignedStatement::open(&bytes).ok()?;
-                Input::Trust(trust::Input::Statement { from: Some(from), statement })
+                Input::Trust(trust::Input::Statement {
+                    from: Some(from),
+                    statement,
+                })
             }
             Effect::Listed { from, serials } => {
-                let serials = serials.iter().map(|listed| (listed.issuer, listed.serial)).collect();
+                let serials = serials
+                    .iter()
+                    .map(|listed| (listed.issuer, listed.serial))
+                    .collect();
                 Input::Trust(trust::Input::Listed { from, serials })
             }
             Effect::Wanted { link, issuers } => {
-                let held =
-                    |issuer| self.trust.held(issuer).or((*issuer == self.name).then_some(&self.published));
+                let held = |issuer| {
+                    self.trust
+                        .held(issuer)
+                        .or((*issuer == self.name).then_some(&self.published))
+                };
                 for statement in issuers.iter().filter_map(held) {
                     let message = StatusMessage::Statement(statement.bytes().to_vec().into());
-                    self.outputs.push(Output::Link(Effect::Send { link, message }));
+                    self.outputs
+                        .push(Output::Link(Effect::Send { link, message }));
                 }
                 return None;
             }
             Effect::LinkUp(key) => Input::Trust(trust::Input::LinkUp(key)),
             Effect::LinkDown(key) => Input::Trust(trust::Input::LinkDown(key)),
-            Effect::Linked { key, address, hello } => report(LinkReport::Linked { key, address, hello }),
+            Effect::Linked {
+                key,
+                address,
+                hello,
+            } => report(LinkReport::Linked {
+                key,
+                address,
+                hello,
+            }),
             Effect::Failed { key, hopeless } => report(LinkReport::Failed { key, hopeless }),
             Effect::Lost(key) => report(LinkReport::Lost(key)),
             Effect::Shown { key, view } => report(LinkReport::Shown { key, view }),
@@ -187,7 +229,10 @@ impl Node {
                 self.outputs.push(Output::Link(effect));
                 return None;
             }
-            Effect::Handovers { .. } | Effect::Twin(_) | Effect::Watch(..) | Effect::Load { .. } => {
+            Effect::Handovers { .. }
+            | Effect::Twin(_)
+            | Effect::Watch(..)
+            | Effect::Load { .. } => {
                 return None;
             }
         })
@@ -198,7 +243,9 @@ impl Node {
         Some(match effect {
             Effect::Publish(statement) => {
                 self.published = statement.sign(&self.key).ok()?;
-                self.inputs.push_back(order(TrustOrder::Own(self.published.bytes().to_vec().into())));
+                self.inputs.push_back(order(TrustOrder::Own(
+                    self.published.bytes().to_vec().into(),
+                )));
                 self.decide(Decision::Issued(self.published.content().serial))
             }
             Effect::Trust { key, .. } => self.decide(Decision::Trusted(key)),
@@ -208,7 +255,10 @@ impl Node {
     }
 
     fn decide(&mut self, decision: Decision) -> Input {
-        self.inputs.push_back(Input::Registry(registry::Input::TrustedCount(self.trust.trusted().count())));
+        self.inputs
+            .push_back(Input::Registry(registry::Input::TrustedCount(
+                self.trust.trusted().count(),
+            )));
         Input::Registry(registry::Input::Decision(decision))
     }
 }

@@ -62,35 +62,77 @@ pub fn address(host: usize) -> SocketAddr {
 }
 
 fn host_at(address: SocketAddr) -> usize {
-    let IpAddr::V4(ip) = address.ip() else { return 0 };
+    let IpAddr::V4(ip) = address.ip() else {
+        return 0;
+    };
     ip.to_bits() as usize & 0xff_ffff
 }
 
 impl World {
-    pub fn new(size: usize, seed: u64, setup: impl Fn(usize) -> Setup) -> Result<Self, StatementError> {
+    pub fn new(
+        size: usize,
+        seed: u64,
+        setup: impl Fn(usize) -> Setup,
+    ) -> Result<Self, StatementError> {
         let now = Instant::now();
         let mut random = fastrand::Rng::with_seed(seed);
-        let keys: Vec<_> =
-            (0..size).map(|_| SigningKey::from_bytes(&std::array::from_fn(|_| random.u8(..)))).collect();
-        let approvals = |host| setup(host).approves.into_iter().map(|other| keys[other].verifying_key());
+        let keys: Vec<_> = (0..size)
+            .map(|_| SigningKey::from_bytes(&std::array::from_fn(|_| random.u8(..))))
+            .collect();
+        let approvals = |host| {
+            setup(host)
+                .approves
+                .into_iter()
+                .map(|other| keys[other].verifying_key())
+        };
         let statement = |host: usize| {
             let names = approvals(host).map(|key| Fingerprint::of(&key));
             Statement::new(keys[host].verifying_key(), 1, EPOCH, names).sign(&keys[host])
         };
         let all = (0..size).map(statement).collect::<Result<Vec<_>, _>>()?;
-        let old: Vec<_> =
-            (0..size).filter(|host| !setup(*host).is_new).map(|host| all[host].clone()).collect();
+        let old: Vec<_> = (0..size)
+            .filter(|host| !setup(*host).is_new)
+            .map(|host| all[host].clone())
+            .collect();
         let host = |host: usize| {
-            let Setup { policy, is_new, site, .. } = setup(host);
+            let Setup {
+                policy,
+                is_new,
+                site,
+                ..
+            } = setup(host);
             let own = all[host].clone();
-            let statements = if is_new { vec![own.clone()] } else { old.clone() };
-            let state = State { approvals: approvals(host).collect(), statements, ..State::default() };
+            let statements = if is_new {
+                vec![own.clone()]
+            } else {
+                old.clone()
+            };
+            let state = State {
+                approvals: approvals(host).collect(),
+                statements,
+                ..State::default()
+            };
             let node = Node::new(keys[host].clone(), policy, state, own, now, random.u64(..));
-            Host { node, links: BTreeMap::new(), most_links: 0, busy: Duration::ZERO, site }
+            Host {
+                node,
+                links: BTreeMap::new(),
+                most_links: 0,
+                busy: Duration::ZERO,
+                site,
+            }
         };
         let hosts = (0..size).map(host).collect();
         let (wire, outputs) = Default::default();
-        Ok(Self { hosts, reaches: |_, _| true, relays: true, dials: 0, begun: now, now, wire, outputs })
+        Ok(Self {
+            hosts,
+            reaches: |_, _| true,
+            relays: true,
+            dials: 0,
+            begun: now,
+            now,
+            wire,
+            outputs,
+        })
     }
 
     /// Lets this many ticks pass.
@@ -98,9 +140,12 @@ impl World {
         for _ in 0..ticks {
             self.now += TICK;
             for host in 0..self.hosts.len() {
-                let cut =
-                    self.hosts[host].links.iter().filter(|(_, (other, _))| !(self.reaches)(host, *other));
-                self.wire.extend(cut.map(|(link, _)| (host, *link, Err(End::Silent(TICK)))));
+                let cut = self.hosts[host]
+                    .links
+                    .iter()
+                    .filter(|(_, (other, _))| !(self.reaches)(host, *other));
+                self.wire
+                    .extend(cut.map(|(link, _)| (host, *link, Err(End::Silent(TICK)))));
                 self.give(host, Input::Membership(membership::Input::Tick));
                 self.give(host, Input::Registry(registry::Input::Tick));
             }
@@ -109,28 +154,47 @@ impl World {
     }
 
     pub fn revoke(&mut self, who: usize, whom: usize) {
-        self.give(who, Input::Trust(trust::Input::Revoke(self.hosts[whom].node.name)));
+        self.give(
+            who,
+            Input::Trust(trust::Input::Revoke(self.hosts[whom].node.name)),
+        );
         self.deliver();
     }
 
     /// Returns the number of daemons that trust this one.
     pub fn trusting(&self, whom: usize) -> usize {
-        (0..self.hosts.len()).filter(|who| self.trusts(*who, whom)).count()
+        (0..self.hosts.len())
+            .filter(|who| self.trusts(*who, whom))
+            .count()
     }
 
     /// Returns the number of peers that a daemon offers to runs.
     pub fn usable(&self, who: usize) -> usize {
         let node = &self.hosts[who].node;
-        let here = Viewpoint { now: self.now, versions: SUPPORTED_VERSIONS, own: node.name, others: None };
+        let here = Viewpoint {
+            now: self.now,
+            versions: SUPPORTED_VERSIONS,
+            own: node.name,
+            others: None,
+        };
         let standings = node.trust.standings(self.unix());
-        let views = standings
-            .iter()
-            .map(|peer| view(peer.key, node.registry.table().get(&peer.key), Some(peer), here));
+        let views = standings.iter().map(|peer| {
+            view(
+                peer.key,
+                node.registry.table().get(&peer.key),
+                Some(peer),
+                here,
+            )
+        });
         views.filter(|view| view.obstacle.is_none()).count()
     }
 
     pub fn most_links(&self) -> usize {
-        self.hosts.iter().map(|host| host.most_links).max().unwrap_or(0)
+        self.hosts
+            .iter()
+            .map(|host| host.most_links)
+            .max()
+            .unwrap_or(0)
     }
 
     pub fn give(&mut self, host: usize, input: Input) {
@@ -140,7 +204,10 @@ impl World {
         self.hosts[host].busy += begun.elapsed();
         for output in outputs {
             match output {
-                Output::Link(Effect::Send { message: StatusMessage::Statement(_), .. }) if !self.relays => {}
+                Output::Link(Effect::Send {
+                    message: StatusMessage::Statement(_),
+                    ..
+                }) if !self.relays => {}
                 Output::Link(Effect::Send { link, message }) => self.send(host, link, Ok(message)),
                 Output::Link(Effect::Close { link, reason })
                     if self.hosts[host].links.contains_key(&link) =>
@@ -154,7 +221,10 @@ impl World {
     }
 
     fn trusts(&self, who: usize, whom: usize) -> bool {
-        self.hosts[who].node.trust.trusts(&self.hosts[whom].node.name)
+        self.hosts[who]
+            .node
+            .trust
+            .trusts(&self.hosts[whom].node.name)
     }
 
     fn unix(&self) -> u64 {
@@ -162,8 +232,12 @@ impl World {
     }
 
     fn send(&mut self, host: usize, link: LinkId, what: Result<StatusMessage, End>) {
-        let far = self.hosts[host].links.get(&link).filter(|(other, _)| (self.reaches)(host, *other));
-        self.wire.extend(far.map(|(other, link)| (*other, *link, what)));
+        let far = self.hosts[host]
+            .links
+            .get(&link)
+            .filter(|(other, _)| (self.reaches)(host, *other));
+        self.wire
+            .extend(far.map(|(other, link)| (*other, *link, what)));
     }
 
     fn deliver(&mut self) {
@@ -171,7 +245,9 @@ impl World {
             while let Some((host, link, what)) = self.wire.pop_front() {
                 let links = &mut self.hosts[host].links;
                 let input = match what {
-                    Ok(message) if links.contains_key(&link) => status::Input::Message { link, message },
+                    Ok(message) if links.contains_key(&link) => {
+                        status::Input::Message { link, message }
+                    }
                     Err(end) if links.remove(&link).is_some() => status::Input::Ended { link, end },
                     _ => continue,
                 };
@@ -179,7 +255,12 @@ impl World {
             }
             match self.outputs.pop_front() {
                 Some((host, Output::Datagram(to, bytes))) => self.announce(host, to, &bytes),
-                Some((host, Output::Link(Effect::Connect { number, address, .. }))) => {
+                Some((
+                    host,
+                    Output::Link(Effect::Connect {
+                        number, address, ..
+                    }),
+                )) => {
                     self.connect(host, LinkId::Dialled(number), host_at(address));
                 }
                 // A dial that was closed before it was up.
@@ -196,7 +277,9 @@ impl World {
     fn announce(&mut self, from: usize, to: Destination, bytes: &[u8]) {
         // Verified once, and charged to every receiver.
         let begun = Instant::now();
-        let Ok(datagram) = Datagram::open(bytes) else { return };
+        let Ok(datagram) = Datagram::open(bytes) else {
+            return;
+        };
         let cost = begun.elapsed();
         let (receivers, way) = match to {
             Destination::Everyone { .. } => (0..self.hosts.len(), Way::Group),
@@ -208,7 +291,11 @@ impl World {
                 self.hosts[host].busy += cost;
                 self.give(
                     host,
-                    Input::Membership(membership::Input::Heard { datagram, from: address(from), way }),
+                    Input::Membership(membership::Input::Heard {
+                        datagram,
+                        from: address(from),
+                        way,
+                    }),
                 );
             }
         }
@@ -219,23 +306,41 @@ impl World {
         if !(self.reaches)(from, to) {
             return self.give(
                 from,
-                Input::Status(status::Input::Ended { link, end: End::Unreachable("cut".into()) }),
+                Input::Status(status::Input::Ended {
+                    link,
+                    end: End::Unreachable("cut".into()),
+                }),
             );
         }
         let near = (from, link);
         let far = (to, LinkId::Accepted(self.dials));
         for ((host, link), other) in [(near, far), (far, near)] {
-            let allowance = if self.trusts(host, other.0) { Allowance::Full } else { Allowance::OneMessage };
+            let allowance = if self.trusts(host, other.0) {
+                Allowance::Full
+            } else {
+                Allowance::OneMessage
+            };
             let key = self.hosts[other.0].node.name;
             let hello = Hello::of_this_build(4);
-            let Host { node, links, most_links, .. } = &mut self.hosts[host];
+            let Host {
+                node,
+                links,
+                most_links,
+                ..
+            } = &mut self.hosts[host];
             links.insert(link, other);
             if node.trust.trusted().nth(FULL_MESH).is_some() {
                 *most_links = links.len().max(*most_links);
             }
             self.give(
                 host,
-                Input::Status(status::Input::Up { link, key, address: address(other.0), hello, allowance }),
+                Input::Status(status::Input::Up {
+                    link,
+                    key,
+                    address: address(other.0),
+                    hello,
+                    allowance,
+                }),
             );
         }
     }

@@ -14,8 +14,14 @@ pub fn keep_descriptors() {
     #[cfg(target_os = "linux")]
     {
         // SAFETY: The call takes no pointer. With this flag it closes nothing, so all descriptors stay valid.
-        let result =
-            unsafe { libc::syscall(libc::SYS_close_range, FIRST, u32::MAX, libc::CLOSE_RANGE_CLOEXEC) };
+        let result = unsafe {
+            libc::syscall(
+                libc::SYS_close_range,
+                FIRST,
+                u32::MAX,
+                libc::CLOSE_RANGE_CLOEXEC,
+            )
+        };
         if result == 0 {
             return;
         }
@@ -24,7 +30,9 @@ pub fn keep_descriptors() {
 }
 
 fn keep_one_by_one() {
-    let Ok(entries) = fs::read_dir("/dev/fd") else { return };
+    let Ok(entries) = fs::read_dir("/dev/fd") else {
+        return;
+    };
     for entry in entries.flatten() {
         if let Ok(descriptor) = entry.file_name().to_string_lossy().parse::<RawFd>()
             && descriptor >= FIRST

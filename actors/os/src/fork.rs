@@ -20,7 +20,9 @@ pub enum Forked {
 pub fn fork() -> io::Result<Forked> {
     // The directory has two links of its own, and one for each thread. Unlike a listing, that is read in one step.
     if fs::metadata("/proc/self/task")?.nlink() != 3 {
-        return Err(io::Error::other("a process with several threads cannot fork"));
+        return Err(io::Error::other(
+            "a process with several threads cannot fork",
+        ));
     }
     // SAFETY: This is the only thread, and no other can have begun since the check, because only this one could have
     // started it. So the child is a whole copy of the process.
@@ -38,6 +40,9 @@ mod tests {
     #[test]
     fn a_process_with_threads_does_not_fork() {
         let forked = std::thread::spawn(fork).join().unwrap();
-        assert_eq!(forked.unwrap_err().to_string(), "a process with several threads cannot fork");
+        assert_eq!(
+            forked.unwrap_err().to_string(),
+            "a process with several threads cannot fork"
+        );
     }
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
-    Action, ActionResult, Command, Digest, Directory, DirectoryNode, ExecuteRequest, ExecutionPolicy,
-    Platform, platform,
+    Action, ActionResult, Command, Digest, Directory, DirectoryNode, ExecuteRequest,
+    ExecutionPolicy, Platform, platform,
 };
 use bazel_remote_apis::google::protobuf;
 use flotilla_actors::content::inputs::{Source, Tree};
@@ -96,8 +96,17 @@ impl Actions {
         let (tree, mut inputs) = convert(&tree, &files, &server)?;
         let wrapper = inputs.add(&server, WRAPPER);
         let (shell, repairs, is_cache_closed) = Default::default();
-        let actions =
-            Self { server, settings, events, tree, wrapper, shell, inputs, repairs, is_cache_closed };
+        let actions = Self {
+            server,
+            settings,
+            events,
+            tree,
+            wrapper,
+            shell,
+            inputs,
+            repairs,
+            is_cache_closed,
+        };
         actions.send(&actions.inputs).await?;
         Ok(actions)
     }
@@ -118,23 +127,35 @@ impl Actions {
             let function = self.server.function;
             let settings = Arc::clone(&self.settings);
             let read = move || {
-                let path = std::path::PathBuf::from(settings.builtin.first().cloned().unwrap_or_default());
-                let unreadable =
-                    |error| RemoteError::Refused(format!("cannot read {}: {error}", path.display()));
+                let path =
+                    std::path::PathBuf::from(settings.builtin.first().cloned().unwrap_or_default());
+                let unreadable = |error| {
+                    RemoteError::Refused(format!("cannot read {}: {error}", path.display()))
+                };
                 let bytes = std::fs::read(&path).map_err(unreadable)?;
                 let own = OwnDigest::of(&bytes);
-                let source = Source { path, size: bytes.len() as u64, order: 0, content: None };
-                let digests =
-                    function.of_files(&[(own, source.clone())].into(), settings.digests.as_deref())?;
+                let source = Source {
+                    path,
+                    size: bytes.len() as u64,
+                    order: 0,
+                    content: None,
+                };
+                let digests = function
+                    .of_files(&[(own, source.clone())].into(), settings.digests.as_deref())?;
                 let mut blobs = BlobSet::default();
-                let digest = blobs
-                    .insert(digests.into_values().next().unwrap_or_default(), Content::File(own, source));
+                let digest = blobs.insert(
+                    digests.into_values().next().unwrap_or_default(),
+                    Content::File(own, source),
+                );
                 Ok::<_, RemoteError>((digest, blobs))
             };
             let (digest, blobs) = spawn_blocking(read).await.map_err(internal)??;
             self.send(&blobs).await.map(|()| (digest, blobs))
         };
-        self.shell.get_or_try_init(send).await.map(|(digest, _)| digest.clone())
+        self.shell
+            .get_or_try_init(send)
+            .await
+            .map(|(digest, _)| digest.clone())
     }
 
     /// Has an action executed. With `may_be_cached`, the result may be one from the action cache.
@@ -150,7 +171,10 @@ impl Actions {
             Err(RemoteError::Missing(_)) => {
                 let turn = self.repairs.1.lock().await;
                 if self.repairs.0.get() == repairs {
-                    for blobs in [&self.inputs].into_iter().chain(self.shell.get().map(|(_, blobs)| blobs)) {
+                    for blobs in [&self.inputs]
+                        .into_iter()
+                        .chain(self.shell.get().map(|(_, blobs)| blobs))
+                    {
                         self.send(blobs).await?;
                     }
                     self.repairs.0.set(repairs + 1);
@@ -178,12 +202,17 @@ impl Actions {
         {
             return Ok(end);
         }
-        let action = Action { do_not_cache: cache != CacheUse::On, ..action };
+        let action = Action {
+            do_not_cache: cache != CacheUse::On,
+            ..action
+        };
         let request = ExecuteRequest {
             instance_name: server.instance.clone(),
             skip_cache_lookup: true,
             action_digest: Some(blobs.add(server, action.encode_to_vec())),
-            execution_policy: Some(ExecutionPolicy { priority: self.settings.priority }),
+            execution_policy: Some(ExecutionPolicy {
+                priority: self.settings.priority,
+            }),
             digest_function: server.function.0.into(),
             inline_output_files: OUTPUTS.map(String::from).into(),
             ..ExecuteRequest::default()
@@ -195,7 +224,8 @@ impl Actions {
             RemoteError::Unavailable(why) | RemoteError::Refused(why) => RemoteError::Failed(why),
             error => error,
         })?;
-        self.outputs(response.result.unwrap_or_default(), response.cached_result).await
+        self.outputs(response.result.unwrap_or_default(), response.cached_result)
+            .await
     }
 
     /// Returns the result that the action cache has, if it is whole. The cache only saves time, so no error of it counts.
@@ -203,11 +233,16 @@ impl Actions {
         if self.is_cache_closed.get() {
             return None;
         }
-        match self.server.cached(&self.server.function.of(&action.encode_to_vec())).await {
+        match self
+            .server
+            .cached(&self.server.function.of(&action.encode_to_vec()))
+            .await
+        {
             Ok(result) => self.outputs(result?, true).await.ok(),
             Err(error) => {
                 if !self.is_cache_closed.replace(true) {
-                    let text = format!("runs all tests, because its action cache cannot be read: {error}");
+                    let text =
+                        format!("runs all tests, because its action cache cannot be read: {error}");
                     let _ = self.events.send(GatewayEvent::Notice(text));
                 }
                 None
@@ -220,30 +255,61 @@ impl Actions {
         let mut add = |bytes: Vec<u8>| Some(blobs.add(&self.server, bytes));
         let mut root = Directory::default();
         if !spec.made.is_empty() {
-            let files = spec.made.iter().map(|(name, bytes)| file(name, add(bytes.clone()), false)).collect();
-            let digest = add(Directory { files, ..Directory::default() }.encode_to_vec());
-            root.directories.push(DirectoryNode { name: MADE.into(), digest });
+            let files = spec
+                .made
+                .iter()
+                .map(|(name, bytes)| file(name, add(bytes.clone()), false))
+                .collect();
+            let digest = add(Directory {
+                files,
+                ..Directory::default()
+            }
+            .encode_to_vec());
+            root.directories.push(DirectoryNode {
+                name: MADE.into(),
+                digest,
+            });
         }
-        root.directories.push(DirectoryNode { name: TREE.into(), digest: Some(self.tree.clone()) });
+        root.directories.push(DirectoryNode {
+            name: TREE.into(),
+            digest: Some(self.tree.clone()),
+        });
         if spec.needs_shell {
-            root.files.push(file(SHELL, Some(self.shell().await?), true));
+            root.files
+                .push(file(SHELL, Some(self.shell().await?), true));
         }
-        root.files.push(file("wrapper", Some(self.wrapper.clone()), true));
+        root.files
+            .push(file("wrapper", Some(self.wrapper.clone()), true));
         let property = |(name, value): (&String, &String)| platform::Property {
             name: name.clone(),
             value: value.clone(),
         };
-        let platform = Some(Platform { properties: self.settings.platform.iter().map(property).collect() });
-        #[expect(deprecated, reason = "servers before version 2.2 of the API read only these")]
+        let platform = Some(Platform {
+            properties: self.settings.platform.iter().map(property).collect(),
+        });
+        #[expect(
+            deprecated,
+            reason = "servers before version 2.2 of the API read only these"
+        )]
         let command = Command {
-            arguments: ["./wrapper".into()].into_iter().chain(spec.plan.words()).collect(),
+            arguments: ["./wrapper".into()]
+                .into_iter()
+                .chain(spec.plan.words())
+                .collect(),
             output_paths: OUTPUTS.map(String::from).into(),
             output_files: OUTPUTS.map(String::from).into(),
             platform: platform.clone(),
             ..Command::default()
         };
-        let limits = spec.plan.steps.iter().flat_map(|step| [step.timeout, step.grace.unwrap_or_default()]);
-        let seconds = limits.fold(MARGIN, Duration::saturating_add).min(LONGEST).as_secs() as i64;
+        let limits = spec
+            .plan
+            .steps
+            .iter()
+            .flat_map(|step| [step.timeout, step.grace.unwrap_or_default()]);
+        let seconds = limits
+            .fold(MARGIN, Duration::saturating_add)
+            .min(LONGEST)
+            .as_secs() as i64;
         Ok(Action {
             command_digest: add(command.encode_to_vec()),
             input_root_digest: add(root.encode_to_vec()),
@@ -261,35 +327,69 @@ impl Actions {
         let mut contents = Vec::new();
         let mut wanted = Vec::new();
         for file in files {
-            let digest = file.filter(|file| file.contents.is_empty()).and_then(|file| file.digest.clone());
+            let digest = file
+                .filter(|file| file.contents.is_empty())
+                .and_then(|file| file.digest.clone());
             wanted.extend(digest.map(|digest| (contents.len(), digest)));
             contents.push(file.map(|file| file.contents.clone()).unwrap_or_default());
         }
-        let invalid = || RemoteError::Failed("the outputs of an action are not those of the wrapper".into());
+        let invalid =
+            || RemoteError::Failed("the outputs of an action are not those of the wrapper".into());
         let (places, digests): (Vec<usize>, Vec<Digest>) = wanted.into_iter().unzip();
-        if !digests.iter().all(|digest| (0..=STREAM_LIMIT as i64).contains(&digest.size_bytes)) {
+        if !digests
+            .iter()
+            .all(|digest| (0..=STREAM_LIMIT as i64).contains(&digest.size_bytes))
+        {
             return Err(invalid());
         }
-        for (place, bytes) in places.into_iter().zip(self.server.download(&digests).await?) {
+        for (place, bytes) in places
+            .into_iter()
+            .zip(self.server.download(&digests).await?)
+        {
             contents[place] = bytes;
         }
         let [report, stderr, stdout] = contents.try_into().map_err(|_| invalid())?;
         let report = Report::read(&String::from_utf8_lossy(&report)).ok_or_else(invalid)?;
         let stream = |bytes: Vec<u8>, total: u64| {
-            let tail = if total > STREAM_LIMIT as u64 { STREAM_LIMIT / 2 } else { 0 };
+            let tail = if total > STREAM_LIMIT as u64 {
+                STREAM_LIMIT / 2
+            } else {
+                0
+            };
             (bytes.len() as u64 == total.min(STREAM_LIMIT as u64))
                 .then_some(Captured { bytes, total, tail })
                 .ok_or_else(invalid)
         };
-        let streams = [stream(stdout, report.written[0])?, stream(stderr, report.written[1])?];
-        Ok(ActionEnd { report, streams, cached })
+        let streams = [
+            stream(stdout, report.written[0])?,
+            stream(stderr, report.written[1])?,
+        ];
+        Ok(ActionEnd {
+            report,
+            streams,
+            cached,
+        })
     }
 
     async fn wrapper_failure(&self, result: &ActionResult) -> RemoteError {
-        let digest = result.stderr_digest.clone().filter(|digest| (1..=1 << 20).contains(&digest.size_bytes));
-        let fetched = self.server.download(digest.as_slice()).await.ok().and_then(|mut all| all.pop());
-        let words = untrusted_text(fetched.as_ref().unwrap_or(&result.stderr_raw).trim_ascii(), SHORT);
-        let text = format!("the wrapper ended with exit code {} and no report: {words}", result.exit_code);
+        let digest = result
+            .stderr_digest
+            .clone()
+            .filter(|digest| (1..=1 << 20).contains(&digest.size_bytes));
+        let fetched = self
+            .server
+            .download(digest.as_slice())
+            .await
+            .ok()
+            .and_then(|mut all| all.pop());
+        let words = untrusted_text(
+            fetched.as_ref().unwrap_or(&result.stderr_raw).trim_ascii(),
+            SHORT,
+        );
+        let text = format!(
+            "the wrapper ended with exit code {} and no report: {words}",
+            result.exit_code
+        );
         RemoteError::Failed(text.trim_end_matches(": ").into())
     }
 }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use flotilla_actors::execution::executor::LeaseResult;
 use flotilla_actors::execution::job_host::probe_failure;
-use flotilla_actors::execution::pool::{RunEvidence, expected_output, setup_failure, trial_failure};
+use flotilla_actors::execution::pool::{
+    RunEvidence, expected_output, setup_failure, trial_failure,
+};
 use flotilla_messages::judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -31,20 +33,43 @@ pub struct Attempts {
 
 impl Attempts {
     pub fn new(actions: Actions, planner: Planner) -> Self {
-        Self { actions, trials: planner.packet.trials.iter().map(|_| OnceCell::new()).collect(), planner }
+        Self {
+            actions,
+            trials: planner
+                .packet
+                .trials
+                .iter()
+                .map(|_| OnceCell::new())
+                .collect(),
+            planner,
+        }
     }
 
     /// Checks that the engines start on the server's workers. Otherwise every test would fail there.
     pub async fn probe(&self, watch: &Watch<'_>) -> Result<(), RemoteError> {
         for (argv, is_builtin) in self.planner.probes() {
-            let name = Path::new(&argv[0]).file_name().unwrap_or_default().display().to_string();
-            let spec =
-                self.planner.command(Step { argv, timeout: PROBE_TIME, ..Step::default() }, is_builtin);
+            let name = Path::new(&argv[0])
+                .file_name()
+                .unwrap_or_default()
+                .display()
+                .to_string();
+            let spec = self.planner.command(
+                Step {
+                    argv,
+                    timeout: PROBE_TIME,
+                    ..Step::default()
+                },
+                is_builtin,
+            );
             let failure = match self.output(&spec, false, watch).await {
-                Ok((_, output)) => probe_failure(&name, &output).map(|why| untrusted_text(why, LONG)),
+                Ok((_, output)) => {
+                    probe_failure(&name, &output).map(|why| untrusted_text(why, LONG))
+                }
                 Err(RemoteError::Unstarted(reason)) => Some(reason),
                 Err(RemoteError::Failed(reason)) => {
-                    return Err(RemoteError::Refused(format!("the server cannot run an action: {reason}")));
+                    return Err(RemoteError::Refused(format!(
+                        "the server cannot run an action: {reason}"
+                    )));
                 }
                 Err(error) => return Err(error),
             };
@@ -70,16 +95,29 @@ impl Attempts {
         let expected = expected_output(&case, &self.planner.root);
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
-            Err(reason) => return Ok(RemoteEnding::Failed { outcome: Outcome::Fail, reason }),
+            Err(reason) => {
+                return Ok(RemoteEnding::Failed {
+                    outcome: Outcome::Fail,
+                    reason,
+                });
+            }
         };
         let run = async {
             self.trial(&case, watch).await?;
-            self.judged(&case, &spec, expected.as_ref().ok().and_then(Option::as_deref), watch).await
+            self.judged(
+                &case,
+                &spec,
+                expected.as_ref().ok().and_then(Option::as_deref),
+                watch,
+            )
+            .await
         };
         match run.await {
             Ok(run) => Ok(LeaseResult::of_run(case, run, expected.err()).into_ending(keep_output)),
             Err(
-                RemoteError::Failed(reason) | RemoteError::Missing(reason) | RemoteError::Unstarted(reason),
+                RemoteError::Failed(reason)
+                | RemoteError::Missing(reason)
+                | RemoteError::Unstarted(reason),
             ) => Ok(RemoteEnding::Unable { reason }),
             Err(error) => Err(error),
         }
@@ -92,10 +130,24 @@ impl Attempts {
             return Ok(());
         };
         let run = || async {
-            let spec = self.planner.test(&trial.beside(case)).map_err(RemoteError::Failed)?;
-            let output = self.last_step(case, &spec, false, &Watch { executing: &|| (), ..*watch }).await?;
-            trial_failure(trial, &output)
-                .map_or(Ok(()), |why| Err(RemoteError::Refused(format!("{}: {why}", trial.failure))))
+            let spec = self
+                .planner
+                .test(&trial.beside(case))
+                .map_err(RemoteError::Failed)?;
+            let output = self
+                .last_step(
+                    case,
+                    &spec,
+                    false,
+                    &Watch {
+                        executing: &|| (),
+                        ..*watch
+                    },
+                )
+                .await?;
+            trial_failure(trial, &output).map_or(Ok(()), |why| {
+                Err(RemoteError::Refused(format!("{}: {why}", trial.failure)))
+            })
         };
         passed.get_or_try_init(run).await.copied()
     }
@@ -110,10 +162,14 @@ impl Attempts {
         let mut judging = Judging::new(&case.judge, expected);
         let mut may_be_cached = true;
         let (output, judgement) = loop {
-            let output = self.last_step(case, spec, std::mem::take(&mut may_be_cached), watch).await?;
+            let output = self
+                .last_step(case, spec, std::mem::take(&mut may_be_cached), watch)
+                .await?;
             match judging.judge(&output) {
                 // The cache has whatever the wrapper reported, but only a pass saves a run.
-                judgement if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) => {
+                judgement
+                    if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) =>
+                {
                     judging = Judging::new(&case.judge, expected);
                 }
                 Some(judgement) => break (output, judgement),
@@ -164,15 +220,23 @@ impl Attempts {
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<(usize, Output), RemoteError> {
-        let ActionEnd { report, streams: [stdout, stderr], cached } =
-            self.actions.run(spec, may_be_cached, watch).await?;
+        let ActionEnd {
+            report,
+            streams: [stdout, stderr],
+            cached,
+        } = self.actions.run(spec, may_be_cached, watch).await?;
         let paths = self.planner.paths(&report);
         let exit = match report.ending {
             Ending::Code(code) => Exit::Code(code),
             Ending::Signal(signal) => Exit::Signal(signal),
-            Ending::Unstarted(_) if cached => return Box::pin(self.output(spec, false, watch)).await,
+            Ending::Unstarted(_) if cached => {
+                return Box::pin(self.output(spec, false, watch)).await;
+            }
             Ending::Unstarted(reason) => {
-                return Err(RemoteError::Unstarted(untrusted_text(paths.rewrite_text(reason), LONG)));
+                return Err(RemoteError::Unstarted(untrusted_text(
+                    paths.rewrite_text(reason),
+                    LONG,
+                )));
             }
         };
         let mut output = Output {
@@ -182,7 +246,11 @@ impl Attempts {
             stderr,
             duration: report.duration,
             memory: Memory::default(),
-            left_behind: report.left_behind.into_iter().map(|(pid, name)| LeftBehind { name, pid }).collect(),
+            left_behind: report
+                .left_behind
+                .into_iter()
+                .map(|(pid, name)| LeftBehind { name, pid })
+                .collect(),
             started: None,
             cached,
             warmth: None,

@@ -53,7 +53,8 @@ impl BlobSet {
     pub fn insert(&mut self, digest: Digest, content: Content) -> Digest {
         // Every server has the empty blob.
         if digest.size_bytes > 0 {
-            self.0.insert(digest.hash.clone(), (digest.clone(), Arc::new(content)));
+            self.0
+                .insert(digest.hash.clone(), (digest.clone(), Arc::new(content)));
         }
         digest
     }
@@ -93,7 +94,13 @@ impl<'a> Pieces<'a> {
     fn of(content: &'a Content) -> Result<Self, RemoteError> {
         Ok(match content {
             Content::Bytes(bytes) => Self::Bytes(bytes),
-            Content::File(_, Source { content: Some(bytes), .. }) => Self::Bytes(bytes),
+            Content::File(
+                _,
+                Source {
+                    content: Some(bytes),
+                    ..
+                },
+            ) => Self::Bytes(bytes),
             Content::File(own, source) => {
                 Self::File(Box::new(CheckedFile::open(*own, source).map_err(outdated)?))
             }
@@ -102,7 +109,10 @@ impl<'a> Pieces<'a> {
 
     fn next(&mut self, most: usize) -> Result<Vec<u8>, RemoteError> {
         match self {
-            Self::Bytes(bytes) => Ok(bytes.split_off(..most.min(bytes.len())).unwrap_or_default().to_vec()),
+            Self::Bytes(bytes) => Ok(bytes
+                .split_off(..most.min(bytes.len()))
+                .unwrap_or_default()
+                .to_vec()),
             Self::File(file) => Ok(file.next(most).map_err(outdated)?.unwrap_or_default()),
         }
     }
@@ -110,13 +120,22 @@ impl<'a> Pieces<'a> {
 
 impl Server {
     fn storage(&self) -> ContentAddressableStorageClient<Channel> {
-        ContentAddressableStorageClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER)
+        ContentAddressableStorageClient::new(self.channel.clone())
+            .max_decoding_message_size(MAX_ANSWER)
     }
 
     /// Returns the name of a blob for ByteStream. `between` comes after the instance.
     fn resource(&self, between: &str, digest: &Digest) -> String {
-        let kind = if self.compresses_streams { "compressed-blobs/zstd" } else { "blobs" };
-        let name = format!("{}/{between}{kind}/{}", self.instance, self.function.resource(digest));
+        let kind = if self.compresses_streams {
+            "compressed-blobs/zstd"
+        } else {
+            "blobs"
+        };
+        let name = format!(
+            "{}/{between}{kind}/{}",
+            self.instance,
+            self.function.resource(digest)
+        );
         name.trim_start_matches('/').into()
     }
 
@@ -162,22 +181,38 @@ impl Server {
                 .into_inner()
                 .missing_blob_digests)
         };
-        let answers =
-            stream::iter(all.chunks(MAX_ASKED)).map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
+        let answers = stream::iter(all.chunks(MAX_ASKED))
+            .map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
         let missing: Vec<Digest> = answers.buffer_unordered(AT_ONCE).try_concat().await?;
         let missing: HashSet<&str> = missing.iter().map(|digest| digest.hash.as_str()).collect();
-        let lacking = blobs.0.iter().filter(|(hash, _)| missing.contains(hash.as_str()));
-        Ok(BlobSet(lacking.map(|(hash, blob)| (hash.clone(), blob.clone())).collect()))
+        let lacking = blobs
+            .0
+            .iter()
+            .filter(|(hash, _)| missing.contains(hash.as_str()));
+        Ok(BlobSet(
+            lacking
+                .map(|(hash, blob)| (hash.clone(), blob.clone()))
+                .collect(),
+        ))
     }
 
     pub async fn upload(&self, blobs: &BlobSet, progress: Progress<'_>) -> Result<(), RemoteError> {
         let (batches, large) = self.batches(blobs.0.values(), |(digest, _)| size(digest));
-        let batches = stream::iter(&batches).map(Ok).try_for_each_concurrent(AT_ONCE, |batch| {
-            patiently(time_for(self.batch), move || self.upload_batch(batch, progress))
-        });
-        let large = stream::iter(large).map(Ok).try_for_each_concurrent(AT_ONCE, |(digest, content)| {
-            patiently(time_for(size(digest)), move || self.write(digest, content, progress))
-        });
+        let batches = stream::iter(&batches)
+            .map(Ok)
+            .try_for_each_concurrent(AT_ONCE, |batch| {
+                patiently(time_for(self.batch), move || {
+                    self.upload_batch(batch, progress)
+                })
+            });
+        let large =
+            stream::iter(large)
+                .map(Ok)
+                .try_for_each_concurrent(AT_ONCE, |(digest, content)| {
+                    patiently(time_for(size(digest)), move || {
+                        self.write(digest, content, progress)
+                    })
+                });
         tokio::try_join!(batches, large).map(drop)
     }
 
@@ -189,7 +224,10 @@ impl Server {
         let mut requests = Vec::new();
         for (digest, content) in batch {
             let data = Pieces::of(content)?.next(size(digest))?;
-            let packed = self.compresses_batches.then(|| zstd::bulk::compress(&data, 1).ok()).flatten();
+            let packed = self
+                .compresses_batches
+                .then(|| zstd::bulk::compress(&data, 1).ok())
+                .flatten();
             let (data, compressor) = match packed.filter(|packed| packed.len() < data.len()) {
                 Some(packed) => (packed, compressor::Value::Zstd.into()),
                 None => (data, compressor::Value::Identity.into()),
@@ -200,13 +238,30 @@ impl Server {
                 compressor,
             });
         }
-        let sent = requests.iter().map(|request| request.data.len() as u64).sum();
+        let sent = requests
+            .iter()
+            .map(|request| request.data.len() as u64)
+            .sum();
         let instance_name = self.instance.clone();
         let digest_function = self.function.0.into();
-        let request = self.request(BatchUpdateBlobsRequest { instance_name, requests, digest_function });
-        let answer = self.storage().batch_update_blobs(request).await?.into_inner();
-        answer.responses.into_iter().try_for_each(|response| check(response.status))?;
-        progress(sent, batch.iter().map(|(digest, _)| size(digest) as u64).sum());
+        let request = self.request(BatchUpdateBlobsRequest {
+            instance_name,
+            requests,
+            digest_function,
+        });
+        let answer = self
+            .storage()
+            .batch_update_blobs(request)
+            .await?
+            .into_inner();
+        answer
+            .responses
+            .into_iter()
+            .try_for_each(|response| check(response.status))?;
+        progress(
+            sent,
+            batch.iter().map(|(digest, _)| size(digest) as u64).sum(),
+        );
         Ok(())
     }
 
@@ -233,7 +288,12 @@ impl Server {
                 left -= unpacked;
                 if let Some(encoder) = &mut encoder {
                     encoder.write_all(&data).map_err(failed)?;
-                    if left == 0 { encoder.do_finish() } else { encoder.flush() }.map_err(failed)?;
+                    if left == 0 {
+                        encoder.do_finish()
+                    } else {
+                        encoder.flush()
+                    }
+                    .map_err(failed)?;
                     data = std::mem::take(encoder.get_mut());
                 }
                 let packed = data.len();
@@ -262,8 +322,10 @@ impl Server {
 
     /// Returns the content of blobs, in their order. It is checked against their digests.
     pub async fn download(&self, digests: &[Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
-        let (batches, large) =
-            self.batches(digests.iter().filter(|it| it.size_bytes > 0), |digest| size(digest));
+        let (batches, large) = self
+            .batches(digests.iter().filter(|it| it.size_bytes > 0), |digest| {
+                size(digest)
+            });
         let mut found = Vec::new();
         for batch in batches {
             found.extend(patiently(time_for(self.batch), || self.download_batch(&batch)).await?);
@@ -271,10 +333,16 @@ impl Server {
         for digest in large {
             found.push(patiently(time_for(size(digest)), || self.read(digest)).await?);
         }
-        let found: Vec<_> =
-            found.into_iter().chain([Vec::new()]).map(|bytes| (self.function.of(&bytes), bytes)).collect();
+        let found: Vec<_> = found
+            .into_iter()
+            .chain([Vec::new()])
+            .map(|bytes| (self.function.of(&bytes), bytes))
+            .collect();
         let content = |digest: &Digest| {
-            let bytes = found.iter().find(|(real, _)| real == digest).map(|(_, bytes)| bytes.clone());
+            let bytes = found
+                .iter()
+                .find(|(real, _)| real == digest)
+                .map(|(_, bytes)| bytes.clone());
             bytes.ok_or_else(|| failed("it has sent an output that does not match its digest"))
         };
         digests.iter().map(content).collect()
@@ -285,23 +353,37 @@ impl Server {
             instance_name: self.instance.clone(),
             digests: batch.iter().copied().cloned().collect(),
             acceptable_compressors: Vec::from_iter(
-                self.compresses_streams.then_some(compressor::Value::Zstd.into()),
+                self.compresses_streams
+                    .then_some(compressor::Value::Zstd.into()),
             ),
             digest_function: self.function.0.into(),
         };
-        let answers = self.storage().batch_read_blobs(self.request(request)).await?.into_inner().responses;
-        let contents = answers.into_iter().take(batch.len()).map(|answer| match answer.compressor() {
-            compressor::Value::Zstd => {
-                check(answer.status).and(zstd::bulk::decompress(&answer.data, self.batch).map_err(failed))
-            }
-            _ => check(answer.status).map(|()| answer.data),
-        });
+        let answers = self
+            .storage()
+            .batch_read_blobs(self.request(request))
+            .await?
+            .into_inner()
+            .responses;
+        let contents =
+            answers
+                .into_iter()
+                .take(batch.len())
+                .map(|answer| match answer.compressor() {
+                    compressor::Value::Zstd => check(answer.status)
+                        .and(zstd::bulk::decompress(&answer.data, self.batch).map_err(failed)),
+                    _ => check(answer.status).map(|()| answer.data),
+                });
         contents.collect()
     }
 
     async fn read(&self, digest: &Digest) -> Result<Vec<u8>, RemoteError> {
-        let request = ReadRequest { resource_name: self.resource("", digest), read_offset: 0, read_limit: 0 };
-        let mut client = ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+        let request = ReadRequest {
+            resource_name: self.resource("", digest),
+            read_offset: 0,
+            read_limit: 0,
+        };
+        let mut client =
+            ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
         let mut pieces = client.read(self.request(request)).await?.into_inner();
         let mut bytes = Vec::new();
         while let Some(piece) = pieces.message().await? {

@@ -65,14 +65,22 @@ pub struct Double {
 impl Double {
     /// Starts a server that wants the header `token: secret`, and takes batches of 64 KiB.
     pub fn start(function: digest_function::Value, zstd: bool) -> (Self, SocketAddr) {
-        let double = Self { function: HashFunction(function), zstd, state: Arc::default() };
-        let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into()).unwrap().with_nodelay(Some(true));
+        let double = Self {
+            function: HashFunction(function),
+            zstd,
+            state: Arc::default(),
+        };
+        let incoming = TcpIncoming::bind(([127, 0, 0, 1], 0).into())
+            .unwrap()
+            .with_nodelay(Some(true));
         let address = incoming.local_addr().unwrap();
         let server = tonic::transport::Server::builder()
             .add_service(capabilities_server::CapabilitiesServer::new(double.clone()))
-            .add_service(content_addressable_storage_server::ContentAddressableStorageServer::new(
-                double.clone(),
-            ))
+            .add_service(
+                content_addressable_storage_server::ContentAddressableStorageServer::new(
+                    double.clone(),
+                ),
+            )
             .add_service(byte_stream_server::ByteStreamServer::new(double.clone()))
             .add_service(execution_server::ExecutionServer::new(double.clone()))
             .add_service(action_cache_server::ActionCacheServer::new(double.clone()));
@@ -92,9 +100,15 @@ impl Double {
 
     fn get(&self, digest: Option<&Digest>) -> Result<Vec<u8>, Status> {
         let found = |digest: &Digest| {
-            self.state().blobs.get(&digest.hash).cloned().or((digest.size_bytes == 0).then(Vec::new))
+            self.state()
+                .blobs
+                .get(&digest.hash)
+                .cloned()
+                .or((digest.size_bytes == 0).then(Vec::new))
         };
-        digest.and_then(found).ok_or_else(|| Status::failed_precondition("a blob is missing"))
+        digest
+            .and_then(found)
+            .ok_or_else(|| Status::failed_precondition("a blob is missing"))
     }
 
     fn decoded<T: Message + Default>(&self, digest: Option<&Digest>) -> Result<T, Status> {
@@ -103,14 +117,37 @@ impl Double {
 
     /// Returns the hash in the name of a blob for ByteStream, which must be the one that the API prescribes.
     fn hash_in<'a>(&self, name: &'a str) -> &'a str {
-        let kind = if self.zstd { "/compressed-blobs/zstd/" } else { "/blobs/" };
-        let function = if self.function.0 == digest_function::Value::Blake3 { "blake3/" } else { "" };
-        name.split_once(kind).unwrap().1.strip_prefix(function).unwrap().split('/').next().unwrap()
+        let kind = if self.zstd {
+            "/compressed-blobs/zstd/"
+        } else {
+            "/blobs/"
+        };
+        let function = if self.function.0 == digest_function::Value::Blake3 {
+            "blake3/"
+        } else {
+            ""
+        };
+        name.split_once(kind)
+            .unwrap()
+            .1
+            .strip_prefix(function)
+            .unwrap()
+            .split('/')
+            .next()
+            .unwrap()
     }
 
     fn lay_out(&self, digest: Option<&Digest>, dir: &Path) -> Result<(), Status> {
-        let Directory { files, directories, symlinks, .. } = self.decoded(digest)?;
-        assert!(files.is_sorted_by_key(|file| &file.name) && directories.is_sorted_by_key(|it| &it.name));
+        let Directory {
+            files,
+            directories,
+            symlinks,
+            ..
+        } = self.decoded(digest)?;
+        assert!(
+            files.is_sorted_by_key(|file| &file.name)
+                && directories.is_sorted_by_key(|it| &it.name)
+        );
         fs::create_dir_all(dir).unwrap();
         for file in files {
             // By another process: a child that another test starts meanwhile would keep the file busy.
@@ -125,40 +162,66 @@ impl Double {
                     .success()
             );
         }
-        symlinks.iter().for_each(|link| symlink(&link.target, dir.join(&link.name)).unwrap());
-        directories.iter().try_for_each(|inner| self.lay_out(inner.digest.as_ref(), &dir.join(&inner.name)))
+        symlinks
+            .iter()
+            .for_each(|link| symlink(&link.target, dir.join(&link.name)).unwrap());
+        directories
+            .iter()
+            .try_for_each(|inner| self.lay_out(inner.digest.as_ref(), &dir.join(&inner.name)))
     }
 
     fn run(&self, request: ExecuteRequest) -> Result<ActionResult, Status> {
         let action: Action = self.decoded(request.action_digest.as_ref())?;
-        let (command, dir): (Command, _) =
-            (self.decoded(action.command_digest.as_ref())?, tempfile::tempdir().unwrap());
+        let (command, dir): (Command, _) = (
+            self.decoded(action.command_digest.as_ref())?,
+            tempfile::tempdir().unwrap(),
+        );
         self.lay_out(action.input_root_digest.as_ref(), dir.path())?;
         let mut process = Process::new(&command.arguments[0]);
-        let output = process.args(&command.arguments[1..]).env_clear().current_dir(&dir).output().unwrap();
+        let output = process
+            .args(&command.arguments[1..])
+            .env_clear()
+            .current_dir(&dir)
+            .output()
+            .unwrap();
         let file = |path: String| {
             let digest = Some(self.put(fs::read(dir.path().join(&path)).ok()?));
-            Some(OutputFile { path, digest, ..OutputFile::default() })
+            Some(OutputFile {
+                path,
+                digest,
+                ..OutputFile::default()
+            })
         };
         let output_files = command.output_paths.into_iter().filter_map(file).collect();
         let exit_code = output.status.code().unwrap_or(1);
-        let result =
-            ActionResult { output_files, exit_code, stderr_raw: output.stderr, ..ActionResult::default() };
+        let result = ActionResult {
+            output_files,
+            exit_code,
+            stderr_raw: output.stderr,
+            ..ActionResult::default()
+        };
         if !action.do_not_cache {
-            self.state().cache.insert(request.action_digest.clone().unwrap().hash, result.clone());
+            self.state()
+                .cache
+                .insert(request.action_digest.clone().unwrap().hash, result.clone());
         }
         self.state().executed.push((request, action));
         Ok(result)
     }
 }
 
-fn answers<T: Send + 'static>(all: impl IntoIterator<Item = Result<T, Status>>) -> Answer<Answers<T>> {
+fn answers<T: Send + 'static>(
+    all: impl IntoIterator<Item = Result<T, Status>>,
+) -> Answer<Answers<T>> {
     Ok(Response::new(stream::iter(Vec::from_iter(all)).boxed()))
 }
 
 #[async_trait]
 impl capabilities_server::Capabilities for Double {
-    async fn get_capabilities(&self, request: Request<GetCapabilitiesRequest>) -> Answer<ServerCapabilities> {
+    async fn get_capabilities(
+        &self,
+        request: Request<GetCapabilitiesRequest>,
+    ) -> Answer<ServerCapabilities> {
         request
             .metadata()
             .get("token")
@@ -173,8 +236,11 @@ impl capabilities_server::Capabilities for Double {
             supported_batch_update_compressors: zstd,
             ..CacheCapabilities::default()
         };
-        let execution =
-            ExecutionCapabilities { digest_function: function, exec_enabled: true, ..Default::default() };
+        let execution = ExecutionCapabilities {
+            digest_function: function,
+            exec_enabled: true,
+            ..Default::default()
+        };
         let cache_capabilities = Some(cache);
         let execution_capabilities = Some(execution);
         Ok(Response::new(ServerCapabilities {
@@ -197,18 +263,36 @@ impl execution_server::Execution for Double {
         if let Some(Fault::Evicted) = fault {
             self.state().blobs.clear();
         }
-        let result = tokio::task::spawn_blocking(move || this.run(request.into_inner())).await.unwrap()?;
+        let result = tokio::task::spawn_blocking(move || this.run(request.into_inner()))
+            .await
+            .unwrap()?;
         let status = match fault {
-            Some(Fault::Status(code)) => {
-                Some(rpc::Status { code: code.into(), message: "no disk".into(), details: Vec::new() })
-            }
+            Some(Fault::Status(code)) => Some(rpc::Status {
+                code: code.into(),
+                message: "no disk".into(),
+                details: Vec::new(),
+            }),
             _ => None,
         };
-        let value =
-            ExecuteResponse { result: Some(result), status, ..ExecuteResponse::default() }.encode_to_vec();
-        let begun = Operation { name: name.clone(), ..Operation::default() };
-        let result = Some(operation::Result::Response(Any { type_url: String::new(), value }));
-        let done = Operation { done: true, result, ..begun.clone() };
+        let value = ExecuteResponse {
+            result: Some(result),
+            status,
+            ..ExecuteResponse::default()
+        }
+        .encode_to_vec();
+        let begun = Operation {
+            name: name.clone(),
+            ..Operation::default()
+        };
+        let result = Some(operation::Result::Response(Any {
+            type_url: String::new(),
+            value,
+        }));
+        let done = Operation {
+            done: true,
+            result,
+            ..begun.clone()
+        };
         match fault {
             Some(Fault::Broken) => drop(self.state().operations.insert(name, done)),
             Some(Fault::Forgotten) => {}
@@ -222,10 +306,16 @@ impl execution_server::Execution for Double {
         answers([Ok(begun), Err(Status::unavailable("restarting"))])
     }
 
-    async fn wait_execution(&self, request: Request<WaitExecutionRequest>) -> Answer<Answers<Operation>> {
+    async fn wait_execution(
+        &self,
+        request: Request<WaitExecutionRequest>,
+    ) -> Answer<Answers<Operation>> {
         if self.state().short_streams > 0 {
             self.state().short_streams -= 1;
-            return answers([Ok(Operation { name: request.into_inner().name, ..Operation::default() })]);
+            return answers([Ok(Operation {
+                name: request.into_inner().name,
+                ..Operation::default()
+            })]);
         }
         answers([self
             .state()
@@ -237,15 +327,25 @@ impl execution_server::Execution for Double {
 
 #[async_trait]
 impl action_cache_server::ActionCache for Double {
-    async fn get_action_result(&self, request: Request<GetActionResultRequest>) -> Answer<ActionResult> {
+    async fn get_action_result(
+        &self,
+        request: Request<GetActionResultRequest>,
+    ) -> Answer<ActionResult> {
         if self.state().denies_cache {
             return Err(Status::permission_denied(""));
         }
-        let found = self.state().cache.get(&request.into_inner().action_digest.unwrap().hash).cloned();
+        let found = self
+            .state()
+            .cache
+            .get(&request.into_inner().action_digest.unwrap().hash)
+            .cloned();
         found.map(Response::new).ok_or(Status::not_found(""))
     }
 
-    async fn update_action_result(&self, _: Request<UpdateActionResultRequest>) -> Answer<ActionResult> {
+    async fn update_action_result(
+        &self,
+        _: Request<UpdateActionResultRequest>,
+    ) -> Answer<ActionResult> {
         unreachable!()
     }
 }
@@ -256,8 +356,16 @@ impl byte_stream_server::ByteStream for Double {
 
     async fn read(&self, request: Request<ReadRequest>) -> Answer<Answers<ReadResponse>> {
         let bytes = self.state().blobs[self.hash_in(&request.get_ref().resource_name)].clone();
-        let bytes = if self.zstd { zstd::encode_all(&*bytes, 1).unwrap() } else { bytes };
-        answers(bytes.chunks(1 << 20).map(|piece| Ok(ReadResponse { data: piece.into() })))
+        let bytes = if self.zstd {
+            zstd::encode_all(&*bytes, 1).unwrap()
+        } else {
+            bytes
+        };
+        answers(
+            bytes
+                .chunks(1 << 20)
+                .map(|piece| Ok(ReadResponse { data: piece.into() })),
+        )
     }
 
     async fn write(&self, request: Request<Streaming<WriteRequest>>) -> Answer<WriteResponse> {
@@ -273,8 +381,15 @@ impl byte_stream_server::ByteStream for Double {
         };
         let committed_size = bytes.len() as i64;
         self.state().compressed[1] += usize::from(self.zstd);
-        let digest = self.put(if self.zstd { zstd::decode_all(&*bytes).unwrap() } else { bytes });
-        assert!(name.starts_with("main/uploads/") && self.hash_in(&name) == digest.hash, "{name}");
+        let digest = self.put(if self.zstd {
+            zstd::decode_all(&*bytes).unwrap()
+        } else {
+            bytes
+        });
+        assert!(
+            name.starts_with("main/uploads/") && self.hash_in(&name) == digest.hash,
+            "{name}"
+        );
         Ok(Response::new(WriteResponse { committed_size }))
     }
 
@@ -297,7 +412,9 @@ impl content_addressable_storage_server::ContentAddressableStorage for Double {
     ) -> Answer<FindMissingBlobsResponse> {
         let mut missing_blob_digests = request.into_inner().blob_digests;
         missing_blob_digests.retain(|digest| self.get(Some(digest)).is_err());
-        Ok(Response::new(FindMissingBlobsResponse { missing_blob_digests }))
+        Ok(Response::new(FindMissingBlobsResponse {
+            missing_blob_digests,
+        }))
     }
 
     async fn batch_update_blobs(
@@ -308,7 +425,11 @@ impl content_addressable_storage_server::ContentAddressableStorage for Double {
         for blob in request.into_inner().requests {
             let is_compressed = blob.compressor() == compressor::Value::Zstd;
             self.state().compressed[0] += usize::from(is_compressed);
-            let bytes = if is_compressed { zstd::decode_all(&*blob.data).unwrap() } else { blob.data };
+            let bytes = if is_compressed {
+                zstd::decode_all(&*blob.data).unwrap()
+            } else {
+                blob.data
+            };
             assert_eq!(Some(self.put(bytes)), blob.digest);
         }
         Ok(Response::new(BatchUpdateBlobsResponse::default()))
@@ -318,14 +439,30 @@ impl content_addressable_storage_server::ContentAddressableStorage for Double {
         &self,
         request: Request<BatchReadBlobsRequest>,
     ) -> Answer<BatchReadBlobsResponse> {
-        let BatchReadBlobsRequest { digests, acceptable_compressors, .. } = request.into_inner();
+        let BatchReadBlobsRequest {
+            digests,
+            acceptable_compressors,
+            ..
+        } = request.into_inner();
         let compressor = acceptable_compressors.first().copied().unwrap_or_default();
         let response = |digest: Digest| {
             let data = self.get(Some(&digest))?;
-            let data = if compressor == 0 { data } else { zstd::encode_all(&*data, 1).unwrap() };
-            Ok(batch_read_blobs_response::Response { digest: Some(digest), data, compressor, status: None })
+            let data = if compressor == 0 {
+                data
+            } else {
+                zstd::encode_all(&*data, 1).unwrap()
+            };
+            Ok(batch_read_blobs_response::Response {
+                digest: Some(digest),
+                data,
+                compressor,
+                status: None,
+            })
         };
-        let responses = digests.into_iter().map(response).collect::<Result<_, Status>>()?;
+        let responses = digests
+            .into_iter()
+            .map(response)
+            .collect::<Result<_, Status>>()?;
         Ok(Response::new(BatchReadBlobsResponse { responses }))
     }
 

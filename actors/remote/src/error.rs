@@ -44,7 +44,11 @@ impl From<Status> for RemoteError {
         if let Some(first) = status.source() {
             return Self::Unavailable(format!("connection lost: {}", root_cause(first)));
         }
-        let text = format!("{:?}: {}", status.code(), untrusted_text(status.message(), LONG));
+        let text = format!(
+            "{:?}: {}",
+            status.code(),
+            untrusted_text(status.message(), LONG)
+        );
         let text = text.trim_end_matches(": ");
         match status.code() {
             Code::Unavailable | Code::ResourceExhausted | Code::Aborted | Code::Cancelled => {
@@ -61,7 +65,9 @@ impl From<Status> for RemoteError {
 
 /// Returns the text of the innermost cause: the outer ones only say "transport error".
 pub fn root_cause(error: &(dyn Error + 'static)) -> String {
-    let last = std::iter::successors(Some(error), |&error| error.source()).last().unwrap_or(error);
+    let last = std::iter::successors(Some(error), |&error| error.source())
+        .last()
+        .unwrap_or(error);
     untrusted_text(last.to_string(), LONG)
 }
 
@@ -101,7 +107,12 @@ pub async fn patiently<T, F: Future<Output = Result<T, RemoteError>>>(
         match timeout(limit, request()).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) => backoff.after(error).await?,
-            Err(_) => return Err(RemoteError::Unavailable(format!("no answer in {} s", limit.as_secs()))),
+            Err(_) => {
+                return Err(RemoteError::Unavailable(format!(
+                    "no answer in {} s",
+                    limit.as_secs()
+                )));
+            }
         }
     }
 }

@@ -46,8 +46,8 @@ impl Gateway for RemoteGateway {
         let events = job.events.clone();
         let life = move || {
             let events = job.events.clone();
-            let runtime =
-                runtime().map_err(|error| RemoteError::Refused(format!("cannot start a runtime: {error}")));
+            let runtime = runtime()
+                .map_err(|error| RemoteError::Refused(format!("cannot start a runtime: {error}")));
             let result = runtime.and_then(|runtime| {
                 let result = runtime.block_on(serve(Arc::clone(&self.0), job));
                 // It may still be hashing.
@@ -58,7 +58,10 @@ impl Gateway for RemoteGateway {
                 let _ = events.send(last_event(&error));
             }
         };
-        if let Err(error) = std::thread::Builder::new().name("remote".into()).spawn(life) {
+        if let Err(error) = std::thread::Builder::new()
+            .name("remote".into())
+            .spawn(life)
+        {
             let _ = events.send(GatewayEvent::Failed {
                 reason: format!("cannot start a thread: {error}"),
                 again: false,
@@ -67,15 +70,30 @@ impl Gateway for RemoteGateway {
     }
 
     fn check(&self) -> Result<String, String> {
-        let server = runtime().map_err(|error| error.to_string())?.block_on(Server::connect(&self.0));
-        let Server { function, compresses_streams, .. } = server.map_err(|error| error.to_string())?;
+        let server = runtime()
+            .map_err(|error| error.to_string())?
+            .block_on(Server::connect(&self.0));
+        let Server {
+            function,
+            compresses_streams,
+            ..
+        } = server.map_err(|error| error.to_string())?;
         let compression = if compresses_streams { ", zstd" } else { "" };
-        Ok(format!("{} actions at a time; {}{compression}", self.0.jobs, function.0.as_str_name()))
+        Ok(format!(
+            "{} actions at a time; {}{compression}",
+            self.0.jobs,
+            function.0.as_str_name()
+        ))
     }
 }
 
 async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), RemoteError> {
-    let GatewayJob { tree, packet, mut orders, events } = job;
+    let GatewayJob {
+        tree,
+        packet,
+        mut orders,
+        events,
+    } = job;
     if let Engine::Native(native) = &packet.engine
         && native.arch != std::env::consts::ARCH
     {
@@ -88,7 +106,9 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     let root = tree.on_disk.clone();
     let prepare = async {
         let server = Server::connect(&settings).await?;
-        let _ = events.send(GatewayEvent::Up { slots: settings.jobs.get().into() });
+        let _ = events.send(GatewayEvent::Up {
+            slots: settings.jobs.get().into(),
+        });
         let _ = events.send(GatewayEvent::Said(WorkMessage::Queue { ahead: 0 }));
         Actions::prepare(server, Arc::clone(&settings), tree, events.clone()).await
     };
@@ -99,13 +119,13 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     let attempts = Attempts::new(actions, Planner::new(packet, root, &settings.builtin));
     let is_taken = Cell::new(false);
     let taken = || is_taken.set(true);
-    let probed =
-        cancellable(&attempts, until_done(&mut orders), &taken, async |watch| attempts.probe(watch).await);
+    let probed = cancellable(&attempts, until_done(&mut orders), &taken, async |watch| {
+        attempts.probe(watch).await
+    });
     let explain = async {
         tokio::time::sleep(SILENT).await;
         if !is_taken.get() {
-            let text =
-                "has not started the first action: its workers may be busy, or none matches remote.platform";
+            let text = "has not started the first action: its workers may be busy, or none matches remote.platform";
             let _ = events.send(GatewayEvent::Notice(text.into()));
         }
         std::future::pending().await
@@ -113,13 +133,19 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     if tokio::select! { probed = probed => probed, never = explain => never }?.is_none() {
         return Ok(());
     }
-    let _ = events.send(GatewayEvent::Said(WorkMessage::Ready { credit: settings.jobs.get().into() }));
+    let _ = events.send(GatewayEvent::Said(WorkMessage::Ready {
+        credit: settings.jobs.get().into(),
+    }));
     serve_leases(&attempts, &mut orders, &events).await;
     Ok(())
 }
 
 async fn until_done(orders: &mut UnboundedReceiver<WorkMessage>) {
-    while orders.recv().await.is_some_and(|order| order != WorkMessage::Done) {}
+    while orders
+        .recv()
+        .await
+        .is_some_and(|order| order != WorkMessage::Done)
+    {}
 }
 
 async fn serve_leases(
@@ -170,7 +196,11 @@ fn last_event(error: &RemoteError) -> GatewayEvent {
 /// Answers one lease, and returns its number.
 async fn serve_lease(
     attempts: &Attempts,
-    RemoteLease { lease, case, keep_output }: RemoteLease,
+    RemoteLease {
+        lease,
+        case,
+        keep_output,
+    }: RemoteLease,
     withdrawn: oneshot::Receiver<()>,
     events: &UnboundedSender<GatewayEvent>,
 ) -> Result<u64, RemoteError> {
@@ -181,19 +211,27 @@ async fn serve_lease(
     let executing = || {
         if queued.get().is_none() {
             queued.set(Some(arrived.elapsed()));
-            tell(RemoteNews::Started { lease, name: name.clone() });
+            tell(RemoteNews::Started {
+                lease,
+                name: name.clone(),
+            });
         }
     };
     let attempt = async |watch: &Watch<'_>| attempts.attempt(case, keep_output, watch).await;
-    let ending =
-        cancellable(attempts, withdrawn, &executing, attempt).await?.unwrap_or(RemoteEnding::Withdrawn);
+    let ending = cancellable(attempts, withdrawn, &executing, attempt)
+        .await?
+        .unwrap_or(RemoteEnding::Withdrawn);
     let mut queued = queued.get();
     // Servers need not report every stage.
     if let (RemoteEnding::Judged(run), None) = (&ending, queued) {
         executing();
         queued = Some(arrived.elapsed().saturating_sub(run.output.duration));
     }
-    tell(RemoteNews::Finished { lease, ending, queued: queued.unwrap_or_default() });
+    tell(RemoteNews::Finished {
+        lease,
+        ending,
+        queued: queued.unwrap_or_default(),
+    });
     Ok(lease)
 }
 
@@ -205,7 +243,10 @@ async fn cancellable<T>(
     work: impl AsyncFnOnce(&Watch<'_>) -> Result<T, RemoteError>,
 ) -> Result<Option<T>, RemoteError> {
     let name = RefCell::default();
-    let watch = Watch { name: &name, executing };
+    let watch = Watch {
+        name: &name,
+        executing,
+    };
     let result = tokio::select! {
         result = work(&watch) => result.map(Some),
         _ = stop => Ok(None),

@@ -27,8 +27,12 @@ pub struct HashFunction(pub Value);
 
 impl HashFunction {
     /// All of them, the preferred one first: files need no second reading for BLAKE3.
-    pub const ALL: [Self; 4] =
-        [Self(Value::Blake3), Self(Value::Sha256), Self(Value::Sha384), Self(Value::Sha512)];
+    pub const ALL: [Self; 4] = [
+        Self(Value::Blake3),
+        Self(Value::Sha256),
+        Self(Value::Sha384),
+        Self(Value::Sha512),
+    ];
 
     /// `None` for BLAKE3.
     fn hasher(self) -> Option<Box<dyn DynDigest>> {
@@ -48,12 +52,19 @@ impl HashFunction {
                 hexadecimal(&mut *hasher)
             },
         );
-        Digest { hash, size_bytes: bytes.len() as i64 }
+        Digest {
+            hash,
+            size_bytes: bytes.len() as i64,
+        }
     }
 
     /// Returns the last parts of a blob's name for ByteStream. The older functions are told by the length of the hash.
     pub fn resource(self, digest: &Digest) -> String {
-        let function = if self.0 == Value::Blake3 { "blake3/" } else { "" };
+        let function = if self.0 == Value::Blake3 {
+            "blake3/"
+        } else {
+            ""
+        };
         format!("{function}{}/{}", digest.hash, digest.size_bytes)
     }
 
@@ -64,25 +75,41 @@ impl HashFunction {
         files: &BTreeMap<OwnDigest, Source>,
         dir: Option<&Path>,
     ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
-        let path =
-            dir.filter(|_| self.hasher().is_some()).map(|dir| dir.join(self.0.as_str_name().to_lowercase()));
-        let body = path.as_ref().and_then(|path| sealed::read(path, &MAGIC)).unwrap_or_default();
+        let path = dir
+            .filter(|_| self.hasher().is_some())
+            .map(|dir| dir.join(self.0.as_str_name().to_lowercase()));
+        let body = path
+            .as_ref()
+            .and_then(|path| sealed::read(path, &MAGIC))
+            .unwrap_or_default();
         let text = String::from_utf8_lossy(&body);
         let length = self.of(b"").hash.len();
-        let entries =
-            text.lines().filter_map(|line| line.split_once(' ')).filter(|(_, hash)| hash.len() == length);
+        let entries = text
+            .lines()
+            .filter_map(|line| line.split_once(' '))
+            .filter(|(_, hash)| hash.len() == length);
         let known: BTreeMap<&str, &str> = entries.collect();
         let hashed = files.par_iter().map(|(own, source)| {
             let (hash, is_new) = match known.get(own.to_string().as_str()) {
                 Some(hash) => ((*hash).to_owned(), false),
                 None => (self.of_file(*own, source)?, true),
             };
-            Ok((*own, Digest { hash, size_bytes: source.size as i64 }, is_new))
+            Ok((
+                *own,
+                Digest {
+                    hash,
+                    size_bytes: source.size as i64,
+                },
+                is_new,
+            ))
         });
         let hashed: Vec<_> = hashed.collect::<Result<_, SendError>>().map_err(outdated)?;
         if let Some(path) = path.filter(|_| hashed.iter().any(|(.., is_new)| *is_new)) {
             let keeps = known.len() < MAX_OTHERS + files.len();
-            let old = known.iter().filter(|_| keeps).map(|(own, hash)| format!("{own} {hash}\n"));
+            let old = known
+                .iter()
+                .filter(|_| keeps)
+                .map(|(own, hash)| format!("{own} {hash}\n"));
             let new = hashed.iter().filter(|(.., is_new)| *is_new || !keeps);
             let new = new.map(|(own, digest, _)| format!("{own} {}\n", digest.hash));
             if let Err(error) = save(&path, &old.chain(new).collect::<String>()) {
@@ -92,11 +119,16 @@ impl HashFunction {
                 );
             }
         }
-        Ok(hashed.into_iter().map(|(own, digest, _)| (own, digest)).collect())
+        Ok(hashed
+            .into_iter()
+            .map(|(own, digest, _)| (own, digest))
+            .collect())
     }
 
     fn of_file(self, own: OwnDigest, source: &Source) -> Result<String, SendError> {
-        let Some(mut hasher) = self.hasher() else { return Ok(own.to_string()) };
+        let Some(mut hasher) = self.hasher() else {
+            return Ok(own.to_string());
+        };
         match &source.content {
             Some(content) => hasher.update(content),
             None => {
@@ -141,9 +173,17 @@ pub struct CheckedFile {
 impl CheckedFile {
     pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
         let path = source.path.clone();
-        let file =
-            flotilla_roots::open(&path).map_err(|source| SendError::Io { path: path.clone(), source })?;
-        Ok(Self { file, path, left: source.size, hasher: Hasher::new(), own })
+        let file = flotilla_roots::open(&path).map_err(|source| SendError::Io {
+            path: path.clone(),
+            source,
+        })?;
+        Ok(Self {
+            file,
+            path,
+            left: source.size,
+            hasher: Hasher::new(),
+            own,
+        })
     }
 
     /// Reads the next `most` bytes, or the rest.
@@ -152,10 +192,15 @@ impl CheckedFile {
             return Ok(None);
         }
         let mut piece = vec![0; self.left.min(most as u64) as usize];
-        self.file.read_exact(&mut piece).map_err(|source| match source.kind() {
-            io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
-            _ => SendError::Io { path: self.path.clone(), source },
-        })?;
+        self.file
+            .read_exact(&mut piece)
+            .map_err(|source| match source.kind() {
+                io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
+                _ => SendError::Io {
+                    path: self.path.clone(),
+                    source,
+                },
+            })?;
         self.hasher.update(&piece);
         self.left -= piece.len() as u64;
         if self.left == 0 && self.hasher.digest() != self.own {
@@ -178,10 +223,18 @@ mod tests {
         let path = dir.path().join("file");
         let files = BTreeMap::from([(
             OwnDigest::of(b"abc"),
-            Source { path: path.clone(), size: 3, order: 1, content: None },
+            Source {
+                path: path.clone(),
+                size: 3,
+                order: 1,
+                content: None,
+            },
         )]);
-        let hash =
-            || sha256.of_files(&files, Some(dir.path())).map(|all| all.into_values().next().unwrap().hash);
+        let hash = || {
+            sha256
+                .of_files(&files, Some(dir.path()))
+                .map(|all| all.into_values().next().unwrap().hash)
+        };
         fs::write(&path, "abd").unwrap();
         assert!(matches!(hash(), Err(RemoteError::Outdated(_))));
         fs::write(&path, "abc").unwrap();

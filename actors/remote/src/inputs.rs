@@ -26,7 +26,13 @@ pub fn convert(
     for ((own, source), digest) in tree.files.iter().zip(files.values()) {
         blobs.insert(digest.clone(), Content::File(*own, source.clone()));
     }
-    let mut conversion = Conversion { tree, files, server, blobs, done: BTreeMap::new() };
+    let mut conversion = Conversion {
+        tree,
+        files,
+        server,
+        blobs,
+        done: BTreeMap::new(),
+    };
     Ok((conversion.directory(tree.root)?, conversion.blobs))
 }
 
@@ -43,9 +49,13 @@ impl Conversion<'_> {
         if let Some(done) = self.done.get(&own) {
             return Ok(done.clone());
         }
-        let entries = self.tree.directories.get(&own).and_then(|blob| OwnDirectory::decode(blob).ok());
-        let entries =
-            entries.ok_or_else(|| RemoteError::Refused("internal error: a directory is missing".into()))?;
+        let entries = self
+            .tree
+            .directories
+            .get(&own)
+            .and_then(|blob| OwnDirectory::decode(blob).ok());
+        let entries = entries
+            .ok_or_else(|| RemoteError::Refused("internal error: a directory is missing".into()))?;
         let mut directory = Directory::default();
         // Both forms are sorted by bytes.
         for entry in entries.entries() {
@@ -59,9 +69,10 @@ impl Conversion<'_> {
                     ));
                 }
                 EntryKind::Directory { digest } => {
-                    directory
-                        .directories
-                        .push(DirectoryNode { name, digest: Some(self.directory(*digest)?) });
+                    directory.directories.push(DirectoryNode {
+                        name,
+                        digest: Some(self.directory(*digest)?),
+                    });
                 }
                 EntryKind::Symlink { target } => {
                     directory.symlinks.push(SymlinkNode {
@@ -79,12 +90,21 @@ impl Conversion<'_> {
 }
 
 pub fn file(name: &str, digest: Option<Digest>, is_executable: bool) -> FileNode {
-    FileNode { name: name.into(), digest, is_executable, node_properties: None }
+    FileNode {
+        name: name.into(),
+        digest,
+        is_executable,
+        node_properties: None,
+    }
 }
 
 fn text(name: &[u8]) -> Result<String, RemoteError> {
     let shown = || flotilla_messages::untrusted_text(name, flotilla_messages::untrusted::NAME);
-    let refused =
-        |_| RemoteError::Refused(format!("cannot send the input {}: the API needs names in UTF-8", shown()));
+    let refused = |_| {
+        RemoteError::Refused(format!(
+            "cannot send the input {}: the API needs names in UTF-8",
+            shown()
+        ))
+    };
     String::from_utf8(name.to_vec()).map_err(refused)
 }

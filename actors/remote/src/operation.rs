@@ -6,8 +6,8 @@ use std::time::Duration;
 use bazel_remote_apis::build::bazel::remote::execution::v2::action_cache_client::ActionCacheClient;
 use bazel_remote_apis::build::bazel::remote::execution::v2::execution_client::ExecutionClient;
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
-    ActionResult, Digest, ExecuteOperationMetadata, ExecuteRequest, ExecuteResponse, GetActionResultRequest,
-    WaitExecutionRequest, execution_stage,
+    ActionResult, Digest, ExecuteOperationMetadata, ExecuteRequest, ExecuteResponse,
+    GetActionResultRequest, WaitExecutionRequest, execution_stage,
 };
 use bazel_remote_apis::google::longrunning::operations_client::OperationsClient;
 use bazel_remote_apis::google::longrunning::{CancelOperationRequest, Operation, operation};
@@ -54,7 +54,9 @@ impl Server {
                 backoff = Backoff::default();
             }
             match error {
-                RemoteError::Missing(_) if forgotten < MAX_FORGOTTEN && watch.name.take().is_some() => {
+                RemoteError::Missing(_)
+                    if forgotten < MAX_FORGOTTEN && watch.name.take().is_some() =>
+                {
                     forgotten += 1;
                 }
                 error => backoff.after(error).await?,
@@ -69,33 +71,49 @@ impl Server {
         watch: &Watch<'_>,
         backoff: &mut Backoff,
     ) -> Result<Option<operation::Result>, RemoteError> {
-        let mut client = ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+        let mut client =
+            ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
         let name = watch.name.borrow().clone();
         let stream = match name {
-            Some(name) => client.wait_execution(self.request(WaitExecutionRequest { name })).await,
+            Some(name) => {
+                client
+                    .wait_execution(self.request(WaitExecutionRequest { name }))
+                    .await
+            }
             None => client.execute(self.request(request.clone())).await,
         };
         let mut stream = stream?.into_inner();
-        while let Some(Operation { name, metadata, done, result }) = stream.message().await? {
+        while let Some(Operation {
+            name,
+            metadata,
+            done,
+            result,
+        }) = stream.message().await?
+        {
             if done {
                 return Ok(result);
             }
             // Proxies end streams at any time. A server that answers is there, and --peer-timeout limits the wait for it.
             *backoff = Backoff::default();
             watch.name.replace(Some(name));
-            let metadata = metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
+            let metadata =
+                metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
             if metadata.is_some_and(|it| it.stage() == execution_stage::Value::Executing) {
                 (watch.executing)();
             }
         }
-        Err(RemoteError::Unavailable("it keeps ending the stream of an operation before its result".into()))
+        Err(RemoteError::Unavailable(
+            "it keeps ending the stream of an operation before its result".into(),
+        ))
     }
 
     /// Asks the server to stop an operation. It need not do so.
     pub async fn cancel(&self, name: String) {
         let mut client = OperationsClient::new(self.channel.clone());
-        let answer =
-            timeout(CANCEL_TIMEOUT, client.cancel_operation(self.request(CancelOperationRequest { name })));
+        let answer = timeout(
+            CANCEL_TIMEOUT,
+            client.cancel_operation(self.request(CancelOperationRequest { name })),
+        );
         if let Ok(Err(status)) = answer.await {
             log::debug!("cannot cancel an action: {}", RemoteError::from(status));
         }
@@ -112,7 +130,10 @@ impl Server {
             };
             let mut client =
                 ActionCacheClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
-            Ok(client.get_action_result(self.request(request)).await?.into_inner())
+            Ok(client
+                .get_action_result(self.request(request))
+                .await?
+                .into_inner())
         };
         match patiently(REQUEST_TIMEOUT, ask).await {
             Err(RemoteError::Missing(_)) => Ok(None),
@@ -124,7 +145,9 @@ impl Server {
 fn response(result: Option<operation::Result>) -> Result<ExecuteResponse, RemoteError> {
     let invalid = || RemoteError::Failed("it has ended an operation without a valid result".into());
     match result.ok_or_else(invalid)? {
-        operation::Result::Response(any) => ExecuteResponse::decode(&*any.value).map_err(|_| invalid()),
+        operation::Result::Response(any) => {
+            ExecuteResponse::decode(&*any.value).map_err(|_| invalid())
+        }
         operation::Result::Error(status) => Err(check(Some(status)).err().unwrap_or_else(invalid)),
     }
 }

@@ -41,27 +41,57 @@ impl Planner {
             _ => None,
         };
         let (env, _) = environment(Path::new(TMP), libraries, &packet.env, &[]);
-        let env = env.into_iter().map(|(name, value)| (text(name), text(value))).collect();
-        let builtin =
-            [Path::new(ROOT).join(SHELL).into()].into_iter().chain(builtin.iter().skip(1).cloned()).collect();
-        Self { packet, root, tree, builtin, env }
+        let env = env
+            .into_iter()
+            .map(|(name, value)| (text(name), text(value)))
+            .collect();
+        let builtin = [Path::new(ROOT).join(SHELL).into()]
+            .into_iter()
+            .chain(builtin.iter().skip(1).cloned())
+            .collect();
+        Self {
+            packet,
+            root,
+            tree,
+            builtin,
+            env,
+        }
     }
 
     /// Returns the commands that show whether the engines run there at all, each with whether it is the built-in shell.
     pub fn probes(&self) -> Vec<(Vec<String>, bool)> {
         let Engine::Native(native) = &self.packet.engine else {
-            return vec![(vec![text(Path::new(ROOT).join(SHELL)), "--version".into()], true)];
+            return vec![(
+                vec![text(Path::new(ROOT).join(SHELL)), "--version".into()],
+                true,
+            )];
         };
         let resolved = |(program, args): (&String, &[String])| {
             ([&[text(self.tree.join(program))], args].concat(), false)
         };
-        native.probes.iter().filter_map(|words| words.split_first()).map(resolved).collect()
+        native
+            .probes
+            .iter()
+            .filter_map(|words| words.split_first())
+            .map(resolved)
+            .collect()
     }
 
     pub fn command(&self, step: Step, needs_shell: bool) -> ActionSpec {
-        let step = Step { env: self.env(&BTreeMap::new(), &[]), ..step };
-        let plan = Plan { directory: text(&self.tree), links: Vec::new(), steps: vec![step] };
-        ActionSpec { plan, made: BTreeMap::new(), needs_shell }
+        let step = Step {
+            env: self.env(&BTreeMap::new(), &[]),
+            ..step
+        };
+        let plan = Plan {
+            directory: text(&self.tree),
+            links: Vec::new(),
+            steps: vec![step],
+        };
+        ActionSpec {
+            plan,
+            made: BTreeMap::new(),
+            needs_shell,
+        }
     }
 
     /// Returns the action of a test. Its setup command is the first step: no action sees what another one has done.
@@ -73,9 +103,11 @@ impl Planner {
         let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {
             let here = |path: &Path| {
-                path.strip_prefix(&self.tree).map_or_else(|_| path.into(), |it| self.root.join(it))
+                path.strip_prefix(&self.tree)
+                    .map_or_else(|_| path.into(), |it| self.root.join(it))
             };
-            let assembled = recipe.assemble(&self.tree, |path| read_tree_file(&self.root, &here(path)));
+            let assembled =
+                recipe.assemble(&self.tree, |path| read_tree_file(&self.root, &here(path)));
             let assembled = assembled.map_err(|error| {
                 format!(
                     "cannot assemble the test: cannot read {}: {}",
@@ -84,19 +116,38 @@ impl Planner {
                 )
             })?;
             made.insert(COMPILED_NAME.into(), assembled.file);
-            made.extend(assembled.harness.map(|bytes| (text(harness_path(Path::new(COMPILED_NAME))), bytes)));
+            made.extend(
+                assembled
+                    .harness
+                    .map(|bytes| (text(harness_path(Path::new(COMPILED_NAME))), bytes)),
+            );
             links.extend(recipe.beside.iter().map(|path| text(self.tree.join(path))));
         }
         let setup = case.setup.as_deref().map(|setup| Step {
-            argv: setup.argv(&self.tree, &self.builtin).into_iter().map(text).collect(),
+            argv: setup
+                .argv(&self.tree, &self.builtin)
+                .into_iter()
+                .map(text)
+                .collect(),
             env: self.env(&setup.env, &setup.unset_env),
             timeout: setup.timeout,
             ..Step::default()
         });
         let needs_shell = case.program == Program::Builtin
-            || case.setup.as_ref().is_some_and(|it| it.program == Program::Builtin);
+            || case
+                .setup
+                .as_ref()
+                .is_some_and(|it| it.program == Program::Builtin);
         let steps = setup.into_iter().chain([self.step(case)]).collect();
-        Ok(ActionSpec { plan: Plan { directory: text(&self.tree), links, steps }, made, needs_shell })
+        Ok(ActionSpec {
+            plan: Plan {
+                directory: text(&self.tree),
+                links,
+                steps,
+            },
+            made,
+            needs_shell,
+        })
     }
 
     fn step(&self, case: &TestCase) -> Step {
@@ -108,17 +159,24 @@ impl Planner {
         });
         let compiled = case.recipe.as_ref().map(|_| compiled(TMP));
         Step {
-            argv: case.argv(&self.tree, &self.builtin, compiled.as_deref()).into_iter().map(text).collect(),
-            env: self.env(&case.env.clone().into_iter().chain(supplied).collect(), &case.unset_env),
+            argv: case
+                .argv(&self.tree, &self.builtin, compiled.as_deref())
+                .into_iter()
+                .map(text)
+                .collect(),
+            env: self.env(
+                &case.env.clone().into_iter().chain(supplied).collect(),
+                &case.unset_env,
+            ),
             timeout: case.timeout,
             grace: case.term_grace,
             abort: process.abort_on_timeout,
             streams: match process.streams {
                 Streams::Pipes => StepStreams::Pipes,
                 Streams::Files => StepStreams::Files,
-                Streams::Terminal { input } => {
-                    StepStreams::Terminal(text(input.map(|it| it.resolve(&self.tree)).unwrap_or_default()))
-                }
+                Streams::Terminal { input } => StepStreams::Terminal(text(
+                    input.map(|it| it.resolve(&self.tree)).unwrap_or_default(),
+                )),
             },
             umask: process.umask,
             address_space: process.address_space,

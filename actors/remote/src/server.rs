@@ -1,13 +1,17 @@
 //! The connection to a server, and what the server offers.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::path::Path;
 use std::time::Duration;
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::capabilities_client::CapabilitiesClient;
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
-    GetCapabilitiesRequest, RequestMetadata, ServerCapabilities, ToolDetails, compressor, digest_function,
+    GetCapabilitiesRequest, RequestMetadata, ServerCapabilities, ToolDetails, compressor,
+    digest_function,
 };
 use flotilla_actors::execution::marker::RunId;
 use prost::Message;
@@ -46,7 +50,10 @@ impl Server {
     /// Connects, and asks for the server's capabilities.
     pub async fn connect(settings: &RemoteSettings) -> Result<Self, RemoteError> {
         let metadata = metadata(settings).map_err(RemoteError::Refused)?;
-        let channel = endpoint(settings).map_err(RemoteError::Refused)?.connect().await;
+        let channel = endpoint(settings)
+            .map_err(RemoteError::Refused)?
+            .connect()
+            .await;
         let channel = channel.map_err(|error| unreachable(settings, &root_cause(&error)))?;
         let mut server = Self {
             channel,
@@ -58,8 +65,13 @@ impl Server {
             metadata,
         };
         let ask = || async {
-            let request = server.request(GetCapabilitiesRequest { instance_name: server.instance.clone() });
-            Ok(CapabilitiesClient::new(server.channel.clone()).get_capabilities(request).await?.into_inner())
+            let request = server.request(GetCapabilitiesRequest {
+                instance_name: server.instance.clone(),
+            });
+            Ok(CapabilitiesClient::new(server.channel.clone())
+                .get_capabilities(request)
+                .await?
+                .into_inner())
         };
         let offered = patiently(CONNECT_TIMEOUT, ask).await.map_err(|error| match error {
             RemoteError::Missing(why) | RemoteError::Failed(why) => RemoteError::Refused(format!(
@@ -110,11 +122,17 @@ impl Server {
 }
 
 fn unreachable(settings: &RemoteSettings, cause: &str) -> RemoteError {
-    let has_port = settings.authority.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+    let has_port = settings
+        .authority
+        .rsplit_once(':')
+        .is_some_and(|(_, port)| !port.ends_with(']'));
     RemoteError::Unavailable(match settings.tls {
         true if cause.contains("corrupt message") => "it does not speak TLS: try grpc://".into(),
         _ if has_port => format!("cannot connect: {cause}"),
-        tls => format!("cannot connect to port {}: {cause}", if tls { 443 } else { 80 }),
+        tls => format!(
+            "cannot connect to port {}: {cause}",
+            if tls { 443 } else { 80 }
+        ),
     })
 }
 
@@ -127,8 +145,9 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, String> {
     if !settings.tls {
         return Ok(endpoint);
     }
-    let read =
-        |path: &Path| std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()));
+    let read = |path: &Path| {
+        std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
+    };
     let mut tls = match &settings.ca {
         Some(path) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(path)?)),
         None => ClientTlsConfig::new().with_native_roots(),
@@ -144,21 +163,31 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, String> {
 fn metadata(settings: &RemoteSettings) -> Result<MetadataMap, String> {
     let mut metadata = MetadataMap::new();
     for (name, value) in &settings.headers {
-        let invalid =
-            || format!("the header '{}' has an invalid name or value (remote.headers)", name.escape_debug());
+        let invalid = || {
+            format!(
+                "the header '{}' has an invalid name or value (remote.headers)",
+                name.escape_debug()
+            )
+        };
         let key: MetadataKey<Ascii> = name.parse().map_err(|_| invalid())?;
         let mut value: MetadataValue<Ascii> = value.parse().map_err(|_| invalid())?;
         value.set_sensitive(true);
         metadata.append(key, value);
     }
-    let tool = ToolDetails { tool_name: "flotilla".into(), tool_version: env!("CARGO_PKG_VERSION").into() };
+    let tool = ToolDetails {
+        tool_name: "flotilla".into(),
+        tool_version: env!("CARGO_PKG_VERSION").into(),
+    };
     let details = RequestMetadata {
         tool_details: Some(tool),
         tool_invocation_id: uuid(),
         ..RequestMetadata::default()
     };
     let details = MetadataValue::from_bytes(&details.encode_to_vec());
-    metadata.insert_bin("build.bazel.remote.execution.v2.requestmetadata-bin", details);
+    metadata.insert_bin(
+        "build.bazel.remote.execution.v2.requestmetadata-bin",
+        details,
+    );
     Ok(metadata)
 }
 

@@ -12,9 +12,12 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Val
 use flotilla_actors::content::inputs::{Selection, StatCache, scan};
 use flotilla_actors::run::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
-use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{
+    JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+};
 use flotilla_messages::{
-    Arg, Exit, Fingerprint, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
+    Arg, Exit, Fingerprint, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams,
+    TestCase,
 };
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::Code;
@@ -38,7 +41,11 @@ impl Site {
         let (double, address) = Double::start(function, zstd);
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("t/empty")).unwrap();
-        fs::write(root.path().join("t/sh"), "#!/bin/sh\nexec /bin/sh -c \"$@\"\n").unwrap();
+        fs::write(
+            root.path().join("t/sh"),
+            "#!/bin/sh\nexec /bin/sh -c \"$@\"\n",
+        )
+        .unwrap();
         fs::set_permissions(root.path().join("t/sh"), PermissionsExt::from_mode(0o755)).unwrap();
         fs::write(root.path().join("t/large"), "0123456789".repeat(300_000)).unwrap();
         fs::write(root.path().join("t/small"), "typed\n".repeat(100)).unwrap();
@@ -57,14 +64,23 @@ impl Site {
             digests: None,
             builtin: Vec::new(),
         };
-        Self { double, settings, root, probes: Vec::new(), sent: 0 }
+        Self {
+            double,
+            settings,
+            root,
+            probes: Vec::new(),
+            sent: 0,
+        }
     }
 
     /// Runs a job with one test. Returns its ending, or why the gateway has failed.
     async fn run(&mut self, case: TestCase) -> Result<RemoteEnding, String> {
         let root = self.root.path().to_owned();
-        let selection =
-            Selection { root: root.clone().into(), chosen: vec!["t".into()], ..Selection::default() };
+        let selection = Selection {
+            root: root.clone().into(),
+            chosen: vec!["t".into()],
+            ..Selection::default()
+        };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let packet = WorkPacket {
             offers_all: false,
@@ -72,7 +88,10 @@ impl Site {
             exporter: [0; 32],
             root: tree.root,
             client_root: root.display().to_string(),
-            engine: Engine::Native(Native { probes: self.probes.clone(), ..Native::here() }),
+            engine: Engine::Native(Native {
+                probes: self.probes.clone(),
+                ..Native::here()
+            }),
             trials: Vec::new(),
             env: vec![("A".into(), "of the run".into())],
             output_cap: 4 << 20,
@@ -93,9 +112,15 @@ impl Site {
         loop {
             match incoming.recv().await.unwrap() {
                 GatewayEvent::Sent { unpacked, .. } => self.sent += unpacked,
-                GatewayEvent::Failed { reason, .. } | GatewayEvent::Outdated(reason) => return Err(reason),
+                GatewayEvent::Failed { reason, .. } | GatewayEvent::Outdated(reason) => {
+                    return Err(reason);
+                }
                 GatewayEvent::Said(WorkMessage::Ready { .. }) => {
-                    let lease = RemoteLease { lease: 1, case: case.clone(), keep_output: true };
+                    let lease = RemoteLease {
+                        lease: 1,
+                        case: case.clone(),
+                        keep_output: true,
+                    };
                     to_gateway.send(WorkMessage::Assign(vec![lease])).unwrap();
                 }
                 GatewayEvent::Said(WorkMessage::News(mut news)) => {
@@ -157,12 +182,25 @@ async fn inputs_and_outputs_arrive_whole_with_each_digest_function_and_only_once
         assert!(output.stdout.bytes == fs::read(site.root.path().join("t/large")).unwrap());
         assert_eq!(
             output.stderr.bytes,
-            [b"\xff", format!("of the run {}", site.root.path().display()).as_bytes()].concat()
+            [
+                b"\xff",
+                format!("of the run {}", site.root.path().display()).as_bytes()
+            ]
+            .concat()
         );
         assert!(site.sent > 3_000_000);
-        assert_eq!(site.double.state().compressed.map(|count| count > 0), [zstd; 2]);
+        assert_eq!(
+            site.double.state().compressed.map(|count| count > 0),
+            [zstd; 2]
+        );
         let (request, action) = site.double.state().executed.remove(0);
-        assert_eq!((request.execution_policy.unwrap().priority, action.do_not_cache), (7, true));
+        assert_eq!(
+            (
+                request.execution_policy.unwrap().priority,
+                action.do_not_cache
+            ),
+            (7, true)
+        );
         assert_eq!(action.platform.unwrap().properties[0].name, "pool");
         site.judged(test).await;
         assert_eq!(site.sent, 0);
@@ -173,13 +211,32 @@ async fn inputs_and_outputs_arrive_whole_with_each_digest_function_and_only_once
 async fn signals_timeouts_and_leftovers_are_reported() {
     let mut site = Site::new(Sha256, false);
     let crashed = site.judged(script("kill -SEGV $$")).await;
-    assert_eq!((crashed.judgement.outcome, crashed.output.exit), (Outcome::Crash, Exit::Signal(11)));
-    assert_eq!(site.judged(script("exit 139")).await.judgement.outcome, Outcome::Fail);
+    assert_eq!(
+        (crashed.judgement.outcome, crashed.output.exit),
+        (Outcome::Crash, Exit::Signal(11))
+    );
+    assert_eq!(
+        site.judged(script("exit 139")).await.judgement.outcome,
+        Outcome::Fail
+    );
     let timeout = Duration::from_secs(1);
     let term_grace = Some(Duration::from_millis(100));
-    let flooded = site.judged(TestCase { timeout, term_grace, ..script("trap '' TERM; yes") }).await;
-    assert_eq!((flooded.judgement.outcome, flooded.output.exit), (Outcome::Timeout, Exit::Signal(9)));
-    let left = site.judged(script("setsid sleep 1000 &")).await.output.left_behind;
+    let flooded = site
+        .judged(TestCase {
+            timeout,
+            term_grace,
+            ..script("trap '' TERM; yes")
+        })
+        .await;
+    assert_eq!(
+        (flooded.judgement.outcome, flooded.output.exit),
+        (Outcome::Timeout, Exit::Signal(9))
+    );
+    let left = site
+        .judged(script("setsid sleep 1000 &"))
+        .await
+        .output
+        .left_behind;
     assert_eq!(left.len(), 1);
     assert!(!fs::exists(format!("/proc/{}", left[0].pid)).unwrap());
 }
@@ -192,51 +249,108 @@ async fn made_files_setup_commands_and_terminals_work() {
         Part::QuotedPath("t/small".into()),
         Part::Text("; ls ${0%/*}".into()),
     ];
-    let recipe = Some(Box::new(Recipe { parts, harness: None, beside: vec!["t/large".into()] }));
+    let recipe = Some(Box::new(Recipe {
+        parts,
+        harness: None,
+        beside: vec!["t/large".into()],
+    }));
     let args = vec![Arg::Text(". $0".into()), Arg::Compiled];
-    assert_eq!(site.stdout(TestCase { recipe, args, ..script("") }).await, "100\nlarge\n");
+    assert_eq!(
+        site.stdout(TestCase {
+            recipe,
+            args,
+            ..script("")
+        })
+        .await,
+        "100\nlarge\n"
+    );
 
     let with_setup = |text| {
-        let TestCase { program, args, env, unset_env, timeout, .. } = script(text);
+        let TestCase {
+            program,
+            args,
+            env,
+            unset_env,
+            timeout,
+            ..
+        } = script(text);
         TestCase {
-            setup: Some(Box::new(SetupCommand { program, args, env, unset_env, timeout })),
+            setup: Some(Box::new(SetupCommand {
+                program,
+                args,
+                env,
+                unset_env,
+                timeout,
+            })),
             ..script("cat $TMPDIR/a")
         }
     };
-    assert_eq!(site.stdout(with_setup("echo ready >$TMPDIR/a")).await, "ready\n");
+    assert_eq!(
+        site.stdout(with_setup("echo ready >$TMPDIR/a")).await,
+        "ready\n"
+    );
     assert!(
-        site.unable(with_setup("echo no; false")).await.ends_with("failed: it ended with exit code 1\nno")
+        site.unable(with_setup("echo no; false"))
+            .await
+            .ends_with("failed: it ended with exit code 1\nno")
     );
 
     let with = |streams, text| TestCase {
-        process: Some(Box::new(ProcessSetup { streams, umask: Some(0o27), ..Default::default() })),
+        process: Some(Box::new(ProcessSetup {
+            streams,
+            umask: Some(0o27),
+            ..Default::default()
+        })),
         ..script(text)
     };
-    assert_eq!(site.stdout(with(Streams::Files, "test -f /dev/stdout && umask")).await, "0027\n");
-    let terminal = Streams::Terminal { input: Some(Arg::Path("t/small".into())) };
-    assert!(site.stdout(with(terminal, "read word </dev/tty; echo \"<$word>\"")).await.contains("<typed>"));
+    assert_eq!(
+        site.stdout(with(Streams::Files, "test -f /dev/stdout && umask"))
+            .await,
+        "0027\n"
+    );
+    let terminal = Streams::Terminal {
+        input: Some(Arg::Path("t/small".into())),
+    };
+    assert!(
+        site.stdout(with(terminal, "read word </dev/tty; echo \"<$word>\""))
+            .await
+            .contains("<typed>")
+    );
 }
 
 #[tokio::test]
 async fn faults_of_the_server_are_mended_or_are_no_verdict() {
     let mut site = Site::new(Sha256, false);
-    for (fault, executions) in
-        [(Fault::Broken, 1), (Fault::Short(8), 1), (Fault::Forgotten, 2), (Fault::Evicted, 1)]
-    {
+    for (fault, executions) in [
+        (Fault::Broken, 1),
+        (Fault::Short(8), 1),
+        (Fault::Forgotten, 2),
+        (Fault::Evicted, 1),
+    ] {
         site.double.state().faults.push(fault);
         assert_eq!(site.stdout(script("echo a")).await, "a\n");
         assert_eq!(site.executions(), executions, "{fault:?}");
     }
-    for code in [Code::Internal, Code::DeadlineExceeded, Code::ResourceExhausted] {
+    for code in [
+        Code::Internal,
+        Code::DeadlineExceeded,
+        Code::ResourceExhausted,
+    ] {
         site.double.state().faults.push(Fault::Status(code));
-        assert_eq!(site.unable(script("exit 1")).await, format!("it says {code:?}: no disk"));
+        assert_eq!(
+            site.unable(script("exit 1")).await,
+            format!("it says {code:?}: no disk")
+        );
     }
     assert!(
         site.unable(script("kill -9 $PPID"))
             .await
             .starts_with("the wrapper ended with exit code 1 and no report")
     );
-    let missing = TestCase { program: Program::Shell(Arg::Path("t/none".into())), ..script("") };
+    let missing = TestCase {
+        program: Program::Shell(Arg::Path("t/none".into())),
+        ..script("")
+    };
     assert!(site.unable(missing).await.contains("t/none: No such file"));
 }
 
@@ -250,19 +364,37 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
             .unwrap_err()
             .contains("does not work there (remote.platform): sh ended with exit code 127")
     );
-    site.double.state().faults.push(Fault::Status(Code::Internal));
+    site.double
+        .state()
+        .faults
+        .push(Fault::Status(Code::Internal));
     assert_eq!(
         site.run(script("")).await.unwrap_err(),
         "the server cannot run an action: it says Internal: no disk"
     );
     fs::write(site.root.path().join("t/sh"), "#!/no/such/loader\n").unwrap();
     let reason = site.run(script("")).await.unwrap_err();
-    assert!(reason.starts_with("the engine does not work there"), "{reason}");
-    assert!(reason.ends_with("(the file exists, but its interpreter or loader does not)"), "{reason}");
-    site.settings.headers.clear();
-    assert!(site.run(script("")).await.unwrap_err().starts_with("it refuses the credentials"));
     assert!(
-        Site::new(Md5, false).run(script("")).await.unwrap_err().starts_with("its digest function is MD5")
+        reason.starts_with("the engine does not work there"),
+        "{reason}"
+    );
+    assert!(
+        reason.ends_with("(the file exists, but its interpreter or loader does not)"),
+        "{reason}"
+    );
+    site.settings.headers.clear();
+    assert!(
+        site.run(script(""))
+            .await
+            .unwrap_err()
+            .starts_with("it refuses the credentials")
+    );
+    assert!(
+        Site::new(Md5, false)
+            .run(script(""))
+            .await
+            .unwrap_err()
+            .starts_with("its digest function is MD5")
     );
 }
 
@@ -279,7 +411,11 @@ async fn only_passes_come_from_the_cache_and_only_on_request() {
         (CacheUse::On, "false", false),
     ] {
         site.settings.cache = cache;
-        assert_eq!(site.judged(script(text)).await.output.cached, is_cached, "{cache:?} {text}");
+        assert_eq!(
+            site.judged(script(text)).await.output.cached,
+            is_cached,
+            "{cache:?} {text}"
+        );
         assert_eq!(site.executions(), usize::from(!is_cached));
     }
     fs::write(site.root.path().join("t/small"), "changed").unwrap();

@@ -33,7 +33,11 @@ impl Retention {
         let mut bytes = 0_u64;
         for found in FoundWorkspace::all(work) {
             let with_it = bytes.saturating_add(found.size());
-            let why = if found.used.elapsed().is_ok_and(|age| age > self.workspace_age) {
+            let why = if found
+                .used
+                .elapsed()
+                .is_ok_and(|age| age > self.workspace_age)
+            {
                 Some("it has not been used for a long time (work.workspace-days)")
             } else if count > 0 && with_it > self.workspace_limit {
                 Some("workspaces take too much space (work.workspace-limit)")
@@ -62,7 +66,12 @@ impl Retention {
     pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
         let lacking = DiskSpace::of(work, self.free_disk)
             .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
-        let workspaces = || FoundWorkspace::all(work).iter().map(FoundWorkspace::size).sum::<u64>();
+        let workspaces = || {
+            FoundWorkspace::all(work)
+                .iter()
+                .map(FoundWorkspace::size)
+                .sum::<u64>()
+        };
         lacking == 0 || lacking <= store.usage().used + workspaces()
     }
 
@@ -74,7 +83,9 @@ impl Retention {
 
     fn free_until(&self, work: &Path, store: &mut BlobStore, wanted: impl Fn(u64) -> u64) {
         let lacking = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
-        free(work, store, |path| DiskSpace::of(path, self.free_disk).map_or(0, lacking));
+        free(work, store, |path| {
+            DiskSpace::of(path, self.free_disk).map_or(0, lacking)
+        });
     }
 }
 
@@ -83,12 +94,19 @@ impl Retention {
 fn free(work: &Path, store: &mut BlobStore, lacking: impl Fn(&Path) -> u64) {
     const WHY: &str = "the disk is short of space (work.min-free-disk)";
     if lacking(work) > 0 {
-        for found in FoundWorkspace::all(work).iter().rev().take_while(|_| lacking(work) > 0) {
+        for found in FoundWorkspace::all(work)
+            .iter()
+            .rev()
+            .take_while(|_| lacking(work) > 0)
+        {
             remove(found, WHY);
         }
     }
     let before = store.usage().blobs;
-    match store.free(lacking(store.dir())).map(|()| before - store.usage().blobs) {
+    match store
+        .free(lacking(store.dir()))
+        .map(|()| before - store.usage().blobs)
+    {
         Ok(0) => {}
         Ok(count) => log::info!(target: "work", "removed {count} blobs: {WHY}"),
         Err(error) => log::warn!(target: "work", "{error}"),
@@ -132,8 +150,16 @@ mod tests {
     fn open(work: &Path, hours: u8) -> (PathBuf, Workspace) {
         let dir = work.join(Fingerprint([hours; 32]).to_string());
         let mut workspace = Workspace::open(&dir).unwrap();
-        workspace.begin(Survey { bytes: 100, ..Survey::default() }).unwrap();
-        File::open(dir.join("lock")).unwrap().set_modified(SystemTime::now() - HOUR * hours.into()).unwrap();
+        workspace
+            .begin(Survey {
+                bytes: 100,
+                ..Survey::default()
+            })
+            .unwrap();
+        File::open(dir.join("lock"))
+            .unwrap()
+            .set_modified(SystemTime::now() - HOUR * hours.into())
+            .unwrap();
         (dir, workspace)
     }
 
@@ -142,7 +168,10 @@ mod tests {
     fn a_tree_larger_than_the_disk_is_known_not_to_fit() {
         let dir = tempfile::tempdir().unwrap();
         let store = BlobStore::open(dir.path().join("blobs"), 1 << 20).unwrap();
-        assert_eq!([1, 1 << 62].map(|bytes| ALL.could_hold(dir.path(), &store, bytes)), [true, false]);
+        assert_eq!(
+            [1, 1 << 62].map(|bytes| ALL.could_hold(dir.path(), &store, bytes)),
+            [true, false]
+        );
     }
 
     #[test]
@@ -154,12 +183,34 @@ mod tests {
         let (in_use, _workspace) = open(work, 99);
         let left = |retention: Retention| {
             retention.clean(work, None);
-            closed.iter().filter(|dir| dir.exists()).cloned().collect::<Vec<_>>()
+            closed
+                .iter()
+                .filter(|dir| dir.exists())
+                .cloned()
+                .collect::<Vec<_>>()
         };
         assert_eq!(left(ALL), closed[..MAX_WORKSPACES]);
-        assert_eq!(left(Retention { workspace_age: 19 * HOUR / 2, ..ALL }), closed[..10]);
-        assert_eq!(left(Retention { workspace_limit: 399, ..ALL }), closed[..3]);
-        assert_eq!(left(Retention { workspace_limit: 1, ..ALL }), closed[..1]);
+        assert_eq!(
+            left(Retention {
+                workspace_age: 19 * HOUR / 2,
+                ..ALL
+            }),
+            closed[..10]
+        );
+        assert_eq!(
+            left(Retention {
+                workspace_limit: 399,
+                ..ALL
+            }),
+            closed[..3]
+        );
+        assert_eq!(
+            left(Retention {
+                workspace_limit: 1,
+                ..ALL
+            }),
+            closed[..1]
+        );
         assert!(in_use.exists() && work.join("notes").exists());
     }
 
@@ -171,7 +222,14 @@ mod tests {
         let digests = [b"1", b"2", b"3"].map(|bytes| {
             let mut packer = Packer::new().unwrap();
             let digest = Digest::of(bytes);
-            packer.add(PackPart { digest, total: 1, offset: 0, bytes }).unwrap();
+            packer
+                .add(PackPart {
+                    digest,
+                    total: 1,
+                    offset: 0,
+                    bytes,
+                })
+                .unwrap();
             let pack = packer.finish().unwrap();
             store.put(Owner(0), &pack, &pack.unpack().unwrap()).unwrap();
             digest
@@ -180,9 +238,15 @@ mod tests {
         let [young, old] = [1, 2].map(|hours| open(work, hours).0);
         let (in_use, _workspace) = open(work, 3);
         free(work, &mut store, |_| old.exists().into());
-        assert_eq!((young.exists(), old.exists(), store.usage().blobs), (true, false, 3));
+        assert_eq!(
+            (young.exists(), old.exists(), store.usage().blobs),
+            (true, false, 3)
+        );
         free(work, &mut store, |_| 1);
-        assert_eq!((young.exists(), store.missing(digests)), (false, vec![digests[1]]));
+        assert_eq!(
+            (young.exists(), store.missing(digests)),
+            (false, vec![digests[1]])
+        );
         free(work, &mut store, |_| u64::MAX);
         assert_eq!(store.missing(digests), digests[1..]);
         assert!(in_use.exists());

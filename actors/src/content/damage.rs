@@ -21,8 +21,10 @@ pub struct Findings {
 /// Whether an error of reading means that the content is lost, and must be fetched again: the file is gone or too short,
 /// a sector is bad, or a checksum of the file system is wrong.
 pub(super) fn is_damage(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
-        || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
+    ) || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
 /// Reads to the end, and returns the digest of the bytes.
@@ -32,7 +34,10 @@ pub(crate) fn digest_of(from: impl Read) -> io::Result<Digest> {
 
 /// Copies to the end, and returns the digest of the bytes. The outer error is that of writing, the inner one that of
 /// reading.
-pub(super) fn copy_and_digest(mut from: impl Read, mut to: impl Write) -> io::Result<io::Result<Digest>> {
+pub(super) fn copy_and_digest(
+    mut from: impl Read,
+    mut to: impl Write,
+) -> io::Result<io::Result<Digest>> {
     let mut buffer = vec![0; BUFFER];
     let mut hasher = Hasher::new();
     loop {

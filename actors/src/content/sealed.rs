@@ -21,7 +21,10 @@ const LARGEST: u64 = 512 << 20;
 /// warning.
 pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let damaged = |why: &str| {
-        log::warn!("ignoring {}, which will be rewritten: {why}", path.display());
+        log::warn!(
+            "ignoring {}, which will be rewritten: {why}",
+            path.display()
+        );
         None
     };
     let mut bytes = match ReadRoot::default().with_limit(LARGEST >> 20).read(path) {
@@ -94,6 +97,10 @@ mod tests {
             fs::write(&path, &whole[..at]).unwrap();
             assert_eq!(read(&path, &MAGIC), None, "cut at {at}");
         }
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else is left");
+        assert_eq!(
+            fs::read_dir(dir.path()).unwrap().count(),
+            1,
+            "nothing else is left"
+        );
     }
 }

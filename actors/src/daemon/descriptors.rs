@@ -5,7 +5,12 @@ use crate::kit::allow_descriptors;
 use crate::net::link::Quotas;
 
 /// The quotas of the Local port. All its links have the same key.
-const LOCAL: Quotas = Quotas { half_open: 64, links: 128, per_key: 128, strangers: 0 };
+const LOCAL: Quotas = Quotas {
+    half_open: 64,
+    links: 128,
+    per_key: 128,
+    strangers: 0,
+};
 /// Descriptors kept for the daemon's own files and sockets, and two for each connection to its page.
 const OWN: usize = 192;
 /// Descriptors kept for each job slot.
@@ -23,7 +28,10 @@ pub struct PortQuotas {
 impl PortQuotas {
     /// Raises this process's soft limit of open files as far as needed and allowed, and returns the quotas that fit.
     pub fn afford(network: Quotas, jobs: u16) -> Self {
-        let wanted = Self { network, local: LOCAL };
+        let wanted = Self {
+            network,
+            local: LOCAL,
+        };
         let needed = (wanted.descriptors() + kept(jobs)) as u64;
         let available = allow_descriptors(needed);
         let quotas = wanted.within(usize::try_from(available).unwrap_or(usize::MAX), jobs);
@@ -48,7 +56,10 @@ impl PortQuotas {
         if available >= self.descriptors() {
             return self;
         }
-        Self { network: shrunk(self.network, available / 4), local: shrunk(self.local, available / 8) }
+        Self {
+            network: shrunk(self.network, available / 4),
+            local: shrunk(self.local, available / 8),
+        }
     }
 }
 
@@ -60,7 +71,12 @@ fn kept(jobs: u16) -> usize {
 fn shrunk(quotas: Quotas, descriptors: usize) -> Quotas {
     let half_open = quotas.half_open.min(descriptors / 2);
     let links = quotas.links.min(descriptors - half_open);
-    Quotas { half_open, links, strangers: quotas.strangers.min(links / 2), ..quotas }
+    Quotas {
+        half_open,
+        links,
+        strangers: quotas.strangers.min(links / 2),
+        ..quotas
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! The load of the system.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 /// Returns the one-minute load average in hundredths; `None` where the system does not provide it.
 pub fn average() -> Option<u32> {

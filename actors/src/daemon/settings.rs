@@ -65,7 +65,11 @@ impl Route {
 
 impl fmt::Debug for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "elsewhere" } else { "as dialled" })
+        f.write_str(if self.0.is_some() {
+            "elsewhere"
+        } else {
+            "as dialled"
+        })
     }
 }
 

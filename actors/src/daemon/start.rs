@@ -25,18 +25,26 @@ use crate::daemon::work::{self, WorkHandler, WorkSettings};
 use crate::execution::confine::{Confinement, guest_user};
 use crate::kit::{DeathWatch, Endpoint, unix_seconds};
 use crate::net::discovery::{
-    Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState, StopDiscovery,
+    Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState,
+    StopDiscovery,
 };
 use crate::net::link::{
-    self, Admission, LinkNews, LinkRecords, Listening, Open, Quotas, Tls, TlsError, WireMessage, listen,
+    self, Admission, LinkNews, LinkRecords, Listening, Open, Quotas, Tls, TlsError, WireMessage,
+    listen,
 };
 use crate::trust::identity::{Home, HomeError};
 use crate::trust::{self, Decision, Ledger, TrustOrder, TrustStore, TrustedKeys};
 
 /// The maximum size of a message between daemons; a page of serials has 40 KiB.
-const STATUS_LIMITS: Limits = Limits { wire: 256 << 10, body: 512 << 10 };
+const STATUS_LIMITS: Limits = Limits {
+    wire: 256 << 10,
+    body: 512 << 10,
+};
 /// The maximum size of a message from a runner on this host.
-const LOCAL_LIMITS: Limits = Limits { wire: 1 << 20, body: 4 << 20 };
+const LOCAL_LIMITS: Limits = Limits {
+    wire: 1 << 20,
+    body: 4 << 20,
+};
 
 /// The maximum time that a shutdown waits until the last messages are sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -109,7 +117,9 @@ impl Daemon {
     /// A [`StartError`]; then nothing is left running.
     pub async fn start(home: &Home, settings: Settings) -> Result<Self, StartError> {
         let (ledger, mut warnings) = Ledger::open(home, settings.trust, unix_seconds())?;
-        warnings.iter().for_each(|warning| log::warn!(target: "trust", "{warning}"));
+        warnings
+            .iter()
+            .for_each(|warning| log::warn!(target: "trust", "{warning}"));
         let boot = home.next_boot(SystemTime::now())?;
         let identity = ledger.identity();
         let fingerprint = identity.fingerprint();
@@ -117,26 +127,57 @@ impl Daemon {
         let trusted = TrustedKeys::default();
         let tls = PortTls::new(&key, fingerprint, &trusted)?;
         let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
-        let extent = confinement.as_ref().ok().map(|confinement| confinement.extent);
+        let extent = confinement
+            .as_ref()
+            .ok()
+            .map(|confinement| confinement.extent);
         let info = info(home, &settings, fingerprint, extent, warnings);
         // The contexts come first, because these actors need one another's addresses.
         let actors = Contexts::default();
         let open = Open::default();
-        let ports = ListenerPorts::new(&settings, &open, boot, extent).open_all(home, &tls, &actors).await?;
+        let ports = ListenerPorts::new(&settings, &open, boot, extent)
+            .open_all(home, &tls, &actors)
+            .await?;
         let mut addresses = ports.addresses();
-        let Contexts { registry, status, local, work, pairing } = actors;
+        let Contexts {
+            registry,
+            status,
+            local,
+            work,
+            pairing,
+        } = actors;
 
         let (ending, ended) = unbounded_channel();
         let watch = |name| DeathWatch::new(name, ending.clone());
-        let state = OwnState { jobs: settings.jobs, ..OwnState::default() };
-        let discovery = discovery(&settings, key, boot, &ports, state, registry.address().recipient())?;
+        let state = OwnState {
+            jobs: settings.jobs,
+            ..OwnState::default()
+        };
+        let discovery = discovery(
+            &settings,
+            key,
+            boot,
+            &ports,
+            state,
+            registry.address().recipient(),
+        )?;
 
         let decisions = vec![registry.address().recipient(), work.address().recipient()];
         let orders = status.address().recipient();
-        let (arbiter, trust) = start_trust(ledger, trusted.clone(), orders, decisions, watch("TrustStore"));
+        let (arbiter, trust) = start_trust(
+            ledger,
+            trusted.clone(),
+            orders,
+            decisions,
+            watch("TrustStore"),
+        );
         let worker_keys = trusted.clone();
         let registry = registry.run(PeerRegistry::new(
-            ThisMachine { own: fingerprint, versions: settings.versions, state },
+            ThisMachine {
+                own: fingerprint,
+                versions: settings.versions,
+                state,
+            },
             trusted,
             trust.clone(),
             status.address().recipient(),
@@ -150,14 +191,21 @@ impl Daemon {
             settings: for_pairing(&ports.status.settings),
             trust: trust.clone(),
             registry: registry.clone(),
-            discovery: discovery.clone().map(Addr::recipient).zip(shared_port(&settings)),
+            discovery: discovery
+                .clone()
+                .map(Addr::recipient)
+                .zip(shared_port(&settings)),
         };
         let pairing = pairing.run(Pairing::new(dependencies, watch("Pairing")));
         let reports = registry.clone().recipient();
         let status = status.run(StatusHandler::new(
             fingerprint,
             ports.status.listening,
-            StatusDialler { tls: tls.peers, settings: ports.status.settings, route: settings.route },
+            StatusDialler {
+                tls: tls.peers,
+                settings: ports.status.settings,
+                route: settings.route,
+            },
             trust.clone(),
             reports,
             pairing.clone().recipient(),
@@ -167,7 +215,11 @@ impl Daemon {
             own: fingerprint,
             trusted: worker_keys,
             jobs: settings.jobs,
-            store_paths: settings.work_settings.store_paths(home.blobs(), home.work(), guest_user()),
+            store_paths: settings.work_settings.store_paths(
+                home.blobs(),
+                home.work(),
+                guest_user(),
+            ),
             settings: with_memory_board(home, settings.work_settings),
             confinement,
             dialler: Some(ports.work.dialler(tls.workers, &registry)),
@@ -175,8 +227,12 @@ impl Daemon {
         };
         let load = local.address().recipient();
         let work_watch = watch("WorkHandler");
-        let work =
-            work.run(WorkHandler::new(Some(ports.work.listening), work_dependencies, load, work_watch));
+        let work = work.run(WorkHandler::new(
+            Some(ports.work.listening),
+            work_dependencies,
+            load,
+            work_watch,
+        ));
         let dependencies = LocalDependencies {
             trust: trust.clone(),
             registry: registry.clone(),
@@ -186,11 +242,20 @@ impl Daemon {
             average,
         };
         let load = status.clone().recipient();
-        let local =
-            local.run(LocalHandler::new(ports.local, info, dependencies, load, watch("LocalHandler")));
+        let local = local.run(LocalHandler::new(
+            ports.local,
+            info,
+            dependencies,
+            load,
+            watch("LocalHandler"),
+        ));
         if let Some(discovery) = &discovery {
             registry.do_send(SetDiscovery(discovery.clone()));
-            addresses.discovery = discovery.send(GetCensus).await.ok().map(|census| census.unicast_port);
+            addresses.discovery = discovery
+                .send(GetCensus)
+                .await
+                .ok()
+                .map(|census| census.unicast_port);
         }
         Ok(Self {
             fingerprint,
@@ -229,7 +294,10 @@ impl Daemon {
 
     /// Returns read access to the daemon's state.
     pub fn observer(&self) -> Observer {
-        Observer { status: self.local.clone().recipient(), activities: self.status.clone().recipient() }
+        Observer {
+            status: self.local.clone().recipient(),
+            activities: self.status.clone().recipient(),
+        }
     }
 
     /// Waits for the event that ends the daemon.
@@ -248,8 +316,18 @@ impl Daemon {
         if let Some(discovery) = self.discovery {
             let _ = discovery.send(StopDiscovery).await;
         }
-        let _ = self.work.send(work::StopWork { reason: reason.clone() }).await;
-        let _ = self.status.send(status::StopStatus { reason: reason.clone() }).await;
+        let _ = self
+            .work
+            .send(work::StopWork {
+                reason: reason.clone(),
+            })
+            .await;
+        let _ = self
+            .status
+            .send(status::StopStatus {
+                reason: reason.clone(),
+            })
+            .await;
         let _ = self.local.send(local::StopLocal { reason }).await;
         // A peer that does not read delays the shutdown only this long.
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.open.drained()).await;
@@ -317,7 +395,9 @@ fn info(
 
 /// Makes the limit of memory one for all jobs together.
 fn with_memory_board(home: &Home, mut settings: WorkSettings) -> WorkSettings {
-    settings.limits.board = std::path::absolute(home.work().join("memory")).ok().map(Into::into);
+    settings.limits.board = std::path::absolute(home.work().join("memory"))
+        .ok()
+        .map(Into::into);
     settings
 }
 
@@ -330,7 +410,9 @@ fn discovery(
     state: OwnState,
     notices: Recipient<Notice>,
 ) -> Result<Option<Addr<Discovery>>, DiscoveryError> {
-    let Some(udp) = &settings.discovery else { return Ok(None) };
+    let Some(udp) = &settings.discovery else {
+        return Ok(None);
+    };
     let announced = Announced {
         boot,
         protocol: (settings.versions.oldest, settings.versions.newest),
@@ -338,7 +420,11 @@ fn discovery(
         status_port: ports.status.address.port(),
         name: MachineName::new(&settings.name),
     };
-    let UdpSettings { network, static_peers, capacity } = udp.clone();
+    let UdpSettings {
+        network,
+        static_peers,
+        capacity,
+    } = udp.clone();
     Discovery::start(DiscoverySetup {
         key,
         announced,
@@ -359,9 +445,16 @@ fn shared_port(settings: &Settings) -> Option<u16> {
 
 /// Returns the settings of links that are dialled for pairing.
 fn for_pairing(settings: &link::Settings) -> Rc<link::Settings> {
-    let hello = Hello { pairing: true, ..settings.hello.clone() };
+    let hello = Hello {
+        pairing: true,
+        ..settings.hello.clone()
+    };
     // Any stranger can ask to be dialled, and must not fill the log.
-    Rc::new(link::Settings { hello, level: log::Level::Debug, ..settings.clone() })
+    Rc::new(link::Settings {
+        hello,
+        level: log::Level::Debug,
+        ..settings.clone()
+    })
 }
 
 /// The contexts of actors, which have addresses before the actors are created.
@@ -406,7 +499,13 @@ impl OpenPort {
     fn dialler(&self, tls: Tls, registry: &Addr<PeerRegistry>) -> work::Dialler {
         let settings = Rc::clone(&self.settings);
         let registry = registry.clone().recipient();
-        work::Dialler { tls, settings, registry, own: self.address, failures: Rc::default() }
+        work::Dialler {
+            tls,
+            settings,
+            registry,
+            own: self.address,
+            failures: Rc::default(),
+        }
     }
 }
 
@@ -418,9 +517,15 @@ struct OpenPorts {
 
 impl OpenPorts {
     fn addresses(&self) -> Addresses {
-        let Self { status, work, local } = self;
+        let Self {
+            status,
+            work,
+            local,
+        } = self;
         let discovery = None;
-        let tcp = local.iter().find(|listening| matches!(listening.endpoint(), Endpoint::Tcp(_)));
+        let tcp = local
+            .iter()
+            .find(|listening| matches!(listening.endpoint(), Endpoint::Tcp(_)));
         Addresses {
             local: tcp.map(Listening::address),
             work: work.address,
@@ -446,26 +551,51 @@ impl<'a> ListenerPorts<'a> {
         // The pipes and directories of a job take about as many descriptors as a job slot.
         let jobs = settings.jobs.max(settings.work_settings.clients.get());
         let quotas = PortQuotas::afford(settings.quotas, jobs);
-        Self { settings, open, records: LinkRecords::default(), quotas, boot, extent }
+        Self {
+            settings,
+            open,
+            records: LinkRecords::default(),
+            quotas,
+            boot,
+            extent,
+        }
     }
 
-    async fn open_all(&self, home: &Home, tls: &PortTls, actors: &Contexts) -> Result<OpenPorts, StartError> {
+    async fn open_all(
+        &self,
+        home: &Home,
+        tls: &PortTls,
+        actors: &Contexts,
+    ) -> Result<OpenPorts, StartError> {
         let Settings { status, work, .. } = *self.settings;
         let status_settings = self.settings(STATUS_LIMITS);
         let common = self.settings(Limits::ESTABLISHED);
         let work_settings = Rc::new(link::Settings {
-            hello: Hello { confinement: self.extent, ..common.hello.clone() },
+            hello: Hello {
+                confinement: self.extent,
+                ..common.hello.clone()
+            },
             timing: link::Timing::default(),
             outgoing: work::OUTGOING,
             ..(*common).clone()
         });
         let quotas = self.quotas.network;
         let owner = actors.status.address().recipient();
-        let status = self.open("Status", status, &tls.peers, status_settings, quotas, owner).await?;
+        let status = self
+            .open("Status", status, &tls.peers, status_settings, quotas, owner)
+            .await?;
         let owner = actors.work.address().recipient();
-        let work = self.open("Work", work, &tls.workers, work_settings, quotas, owner).await?;
-        let local = self.open_local(home.socket(), &tls.oneself, actors.local.address()).await?;
-        Ok(OpenPorts { status, work, local })
+        let work = self
+            .open("Work", work, &tls.workers, work_settings, quotas, owner)
+            .await?;
+        let local = self
+            .open_local(home.socket(), &tls.oneself, actors.local.address())
+            .await?;
+        Ok(OpenPorts {
+            status,
+            work,
+            local,
+        })
     }
 
     /// Opens the socket, and TCP if requested. Each has its own places, because any user can take those of TCP.
@@ -485,28 +615,60 @@ impl<'a> ListenerPorts<'a> {
         let owner = handler.recipient();
         let socket = Endpoint::Unix(path.clone());
         let mut listeners = Vec::new();
-        match listen(socket, tls.clone(), Rc::clone(&settings), quotas, owner.clone()).await {
+        match listen(
+            socket,
+            tls.clone(),
+            Rc::clone(&settings),
+            quotas,
+            owner.clone(),
+        )
+        .await
+        {
             Ok(listening) => {
                 log::info!(target: "daemon", "Local port: {}", path.display());
                 listeners.push(listening);
             }
-            Err(source) if self.settings.local.is_none() => return Err(StartError::Socket { path, source }),
+            Err(source) if self.settings.local.is_none() => {
+                return Err(StartError::Socket { path, source });
+            }
             // Some file systems cannot hold sockets.
-            Err(error) => log::info!(target: "daemon", "cannot listen on {}: {error}", path.display()),
+            Err(error) => {
+                log::info!(target: "daemon", "cannot listen on {}: {error}", path.display())
+            }
         }
         if let Some(address) = self.settings.local {
-            listeners.push(self.open("Local", address, tls, settings, quotas, owner).await?.listening);
+            listeners.push(
+                self.open("Local", address, tls, settings, quotas, owner)
+                    .await?
+                    .listening,
+            );
         }
         Ok(listeners)
     }
 
     fn settings(&self, limits: Limits) -> Rc<link::Settings> {
-        let Settings { versions, timing, jobs, .. } = *self.settings;
+        let Settings {
+            versions,
+            timing,
+            jobs,
+            ..
+        } = *self.settings;
         let name = self.settings.name.clone();
-        let hello = Hello { versions, name, boot: Some(self.boot), ..Hello::of_this_build(jobs.into()) };
+        let hello = Hello {
+            versions,
+            name,
+            boot: Some(self.boot),
+            ..Hello::of_this_build(jobs.into())
+        };
         let open = self.open.clone();
         let records = self.records.clone();
-        Rc::new(link::Settings { timing, limits, open, records, ..link::Settings::new(hello) })
+        Rc::new(link::Settings {
+            timing,
+            limits,
+            open,
+            records,
+            ..link::Settings::new(hello)
+        })
     }
 
     async fn open<M: WireMessage>(
@@ -519,23 +681,45 @@ impl<'a> ListenerPorts<'a> {
         owner: Recipient<LinkNews<M>>,
     ) -> Result<OpenPort, StartError> {
         let at = async |address: SocketAddr| {
-            listen(address, tls.clone(), Rc::clone(&settings), quotas, owner.clone()).await
+            listen(
+                address,
+                tls.clone(),
+                Rc::clone(&settings),
+                quotas,
+                owner.clone(),
+            )
+            .await
         };
         let listening = match at(address).await {
             // On a machine without IPv6, all addresses are IPv4 addresses.
-            Err(error) if has_no_ipv6(&error) && address.ip().is_unspecified() && address.is_ipv6() => {
+            Err(error)
+                if has_no_ipv6(&error) && address.ip().is_unspecified() && address.is_ipv6() =>
+            {
                 at((Ipv4Addr::UNSPECIFIED, address.port()).into()).await
             }
             listening => listening,
         };
-        let listening = listening.map_err(|source| StartError::Port { port, address, source })?;
+        let listening = listening.map_err(|source| StartError::Port {
+            port,
+            address,
+            source,
+        })?;
         let address = listening.address();
         log::info!(target: "daemon", "{port} port: {address}");
-        Ok(OpenPort { listening, address, settings })
+        Ok(OpenPort {
+            listening,
+            address,
+            settings,
+        })
     }
 }
 
 fn has_no_ipv6(error: &io::Error) -> bool {
-    let code = error.raw_os_error().map(rustix::io::Errno::from_raw_os_error);
-    matches!(code, Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL))
+    let code = error
+        .raw_os_error()
+        .map(rustix::io::Errno::from_raw_os_error);
+    matches!(
+        code,
+        Some(rustix::io::Errno::AFNOSUPPORT | rustix::io::Errno::ADDRNOTAVAIL)
+    )
 }

@@ -47,11 +47,26 @@ async fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
     let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let status = free.local_addr().unwrap();
     drop(free);
-    let settings = Settings { status, work: address, ..alone() };
+    let settings = Settings {
+        status,
+        work: address,
+        ..alone()
+    };
     let error = Daemon::start(&home, settings.clone()).await.err().unwrap();
-    let StartError::Port { port: "Work", address: named, .. } = &error else { panic!("{error}") };
+    let StartError::Port {
+        port: "Work",
+        address: named,
+        ..
+    } = &error
+    else {
+        panic!("{error}")
+    };
     assert_eq!(*named, address);
-    assert!(error.to_string().starts_with(&format!("cannot listen on {address} (Work port): ")));
+    assert!(
+        error
+            .to_string()
+            .starts_with(&format!("cannot listen on {address} (Work port): "))
+    );
     // The failed start had already opened the Status port. The port is free as soon as the task of its listener has
     // ended.
     drop(taken);
@@ -65,14 +80,20 @@ async fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
         }
     };
     let daemon = tokio::time::timeout(PATIENCE, again).await.unwrap();
-    assert_eq!((daemon.addresses().status, daemon.addresses().work), (status, address));
+    assert_eq!(
+        (daemon.addresses().status, daemon.addresses().work),
+        (status, address)
+    );
     daemon.stop("done").await;
 }
 
 #[actix_rt::test]
 async fn without_an_identity_nothing_starts() {
     let dir = tempfile::tempdir().unwrap();
-    let error = Daemon::start(&Home::at(dir.path()), alone()).await.err().unwrap();
+    let error = Daemon::start(&Home::at(dir.path()), alone())
+        .await
+        .err()
+        .unwrap();
     assert!(matches!(error, StartError::Home(_)), "{error}");
 }
 
@@ -92,7 +113,10 @@ async fn a_stopped_daemon_has_closed_its_ports_and_can_be_started_on_them_again(
         }
         daemon.stop("done").await;
         for port in ports {
-            assert!(TcpStream::connect(port).await.is_err(), "{port} is still open");
+            assert!(
+                TcpStream::connect(port).await.is_err(),
+                "{port} is still open"
+            );
         }
     }
 }
@@ -101,9 +125,20 @@ async fn a_stopped_daemon_has_closed_its_ports_and_can_be_started_on_them_again(
 async fn all_addresses_of_both_families_are_listened_at() {
     let (_dir, home) = home();
     let any = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0));
-    let daemon = Daemon::start(&home, Settings { work: any, status: any, ..alone() }).await.unwrap();
+    let daemon = Daemon::start(
+        &home,
+        Settings {
+            work: any,
+            status: any,
+            ..alone()
+        },
+    )
+    .await
+    .unwrap();
     let port = daemon.addresses().status.port();
-    TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port))
+        .await
+        .unwrap();
     daemon.stop("done").await;
 }
 
@@ -114,7 +149,16 @@ async fn the_death_of_an_actor_is_the_end_of_the_daemon() {
     daemon.trust().send(StopTrustStore).await.unwrap();
     assert_eq!(daemon.ended().await, DaemonEvent::Died("TrustStore"));
     // Until the daemon has ended, no key is trusted, and requests are answered.
-    assert!(daemon.registry().send(GetPeers).await.unwrap().standings.keys.is_empty());
+    assert!(
+        daemon
+            .registry()
+            .send(GetPeers)
+            .await
+            .unwrap()
+            .standings
+            .keys
+            .is_empty()
+    );
     assert!(daemon.trust().send(GetStandings).await.is_err());
     daemon.stop("done").await;
 }
@@ -122,11 +166,21 @@ async fn the_death_of_an_actor_is_the_end_of_the_daemon() {
 #[actix_rt::test]
 async fn each_start_has_a_higher_number_and_discovery_has_a_port_of_its_own() {
     let (_dir, home) = home();
-    let network = Network { port: 0, interfaces: Interfaces::Only(Vec::new()), ..Network::default() };
-    let udp = super::UdpSettings { network, ..super::UdpSettings::default() };
+    let network = Network {
+        port: 0,
+        interfaces: Interfaces::Only(Vec::new()),
+        ..Network::default()
+    };
+    let udp = super::UdpSettings {
+        network,
+        ..super::UdpSettings::default()
+    };
     let mut last = 0;
     for _ in 0..2 {
-        let settings = Settings { discovery: Some(udp.clone()), ..alone() };
+        let settings = Settings {
+            discovery: Some(udp.clone()),
+            ..alone()
+        };
         let daemon = Daemon::start(&home, settings).await.unwrap();
         assert!(daemon.addresses().discovery.is_some_and(|port| port > 0));
         let text = std::fs::read_to_string(home.path().join("data/boot")).unwrap();
@@ -160,13 +214,31 @@ async fn a_trusted_key_that_makes_statement_upon_statement_does_not_keep_the_dis
     let daemon = Daemon::start(&home, alone()).await.unwrap();
     let key = SigningKey::from_bytes(&[7; 32]);
     let issuer = Fingerprint::of(&key.verifying_key());
-    daemon.trust().send(Command::Approve(key.verifying_key().to_bytes())).await.unwrap().unwrap();
+    daemon
+        .trust()
+        .send(Command::Approve(key.verifying_key().to_bytes()))
+        .await
+        .unwrap()
+        .unwrap();
     for serial in 1..=300 {
-        let statement = Statement::new(key.verifying_key(), serial, unix_seconds(), []).sign(&key).unwrap();
+        let statement = Statement::new(key.verifying_key(), serial, unix_seconds(), [])
+            .sign(&key)
+            .unwrap();
         let bytes = ByteBuf::from(statement.bytes());
-        daemon.trust().send(TrustInput::Statement { from: issuer, bytes }).await.unwrap();
+        daemon
+            .trust()
+            .send(TrustInput::Statement {
+                from: issuer,
+                bytes,
+            })
+            .await
+            .unwrap();
     }
-    let kept = daemon.trust().send(GetStatements(vec![issuer])).await.unwrap();
+    let kept = daemon
+        .trust()
+        .send(GetStatements(vec![issuer]))
+        .await
+        .unwrap();
     let kept = SignedStatement::open(&kept[0]).unwrap();
     // 64 are accepted at once; on a slow machine, some more may have been accepted meanwhile.
     assert!((64..200).contains(&kept.content().serial), "{kept:?}");

@@ -23,7 +23,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::event::DaemonEvent;
 use super::status::OwnActivity;
-use super::work::{self, ClientLoad, StopWork, SweepInputs, WorkDependencies, WorkHandler, WorkSettings};
+use super::work::{
+    self, ClientLoad, StopWork, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
+};
 use crate::execution::confine::guest_user;
 use crate::execution::limits::JobLimits;
 use crate::kit::lock_error;
@@ -104,8 +106,12 @@ pub async fn serve_runner(
     settings: WorkSettings,
     stop: impl Future<Output = String>,
 ) -> Result<(), WorkerError> {
-    let (part, lock) =
-        lock_part(store).await.map_err(|source| WorkerError::Store { path: store.into(), source })?;
+    let (part, lock) = lock_part(store)
+        .await
+        .map_err(|source| WorkerError::Store {
+            path: store.into(),
+            source,
+        })?;
     let (mut port, mut died) = WorkPort::start(&part, jobs, settings).await?;
     if is_sweep_due(&lock) {
         port.handler.do_send(SweepInputs);
@@ -127,8 +133,15 @@ async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
     let until = Instant::now() + LOCK_PATIENCE;
     loop {
         let part = std::path::absolute(store)?.join(number.to_string());
-        DirBuilder::new().recursive(true).mode(0o711).create(&part)?;
-        let lock = File::options().write(true).create(true).truncate(false).open(part.join("lock"))?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o711)
+            .create(&part)?;
+        let lock = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(part.join("lock"))?;
         match lock.try_lock() {
             Ok(()) => return Ok((part, lock)),
             Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(LOCK_RETRY).await,
@@ -140,7 +153,11 @@ async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
 
 /// Workers rarely live until the handler's own sweep. The time of the lock file is that of the last one.
 fn is_sweep_due(lock: &File) -> bool {
-    let age = lock.metadata().and_then(|it| it.modified()).ok().and_then(|then| then.elapsed().ok());
+    let age = lock
+        .metadata()
+        .and_then(|it| it.modified())
+        .ok()
+        .and_then(|then| then.elapsed().ok());
     age.is_none_or(|age| age > SWEEP_EVERY) && lock.set_modified(SystemTime::now()).is_ok()
 }
 
@@ -175,14 +192,21 @@ impl WorkPort {
             name: host_name(),
             ..Hello::of_this_build(jobs.into())
         };
-        let link = Rc::new(link::Settings { outgoing: work::OUTGOING, ..link::Settings::new(hello) });
+        let link = Rc::new(link::Settings {
+            outgoing: work::OUTGOING,
+            ..link::Settings::new(hello)
+        });
         let own = Identity::anonymous().fingerprint();
         let unwatched = Unwatched.start();
         let dependencies = WorkDependencies {
             own,
             trusted: TrustedKeys::from_iter([own]),
             jobs,
-            store_paths: settings.store_paths(part.join("blobs"), part.join("work"), confinement.user),
+            store_paths: settings.store_paths(
+                part.join("blobs"),
+                part.join("work"),
+                confinement.user,
+            ),
             settings,
             confinement: Ok(confinement),
             dialler: None,
@@ -191,7 +215,14 @@ impl WorkPort {
         let (dying, died) = unbounded_channel();
         let watch = DeathWatch::new("WorkHandler", dying);
         let handler = WorkHandler::new(None, dependencies, unwatched.recipient(), watch).start();
-        Ok((Self { handler, link, links: 0 }, died))
+        Ok((
+            Self {
+                handler,
+                link,
+                links: 0,
+            },
+            died,
+        ))
     }
 
     async fn serve_all(&mut self, runner: RunnerAt) -> Result<(), WorkerError> {
@@ -200,8 +231,10 @@ impl WorkPort {
             RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
             RunnerAt::Pilot { file, number } => return self.serve_as_pilot(&file, number).await,
         };
-        let failed =
-            |error: io::Error| WorkerError::Runner { place: place.clone(), reason: error.to_string() };
+        let failed = |error: io::Error| WorkerError::Runner {
+            place: place.clone(),
+            reason: error.to_string(),
+        };
         let mut stream = stream.map_err(failed)?;
         match greet(&mut *stream, 0).await {
             Ok(()) => self.serve(stream).await,
@@ -239,7 +272,12 @@ impl WorkPort {
         let (open, closed) = oneshot::channel::<()>();
         self.links += 1;
         let stream = Box::new(Duplex::new(reader, writer, open));
-        Link::over(self.links, stream, Rc::clone(&self.link), self.handler.clone().recipient());
+        Link::over(
+            self.links,
+            stream,
+            Rc::clone(&self.link),
+            self.handler.clone().recipient(),
+        );
         let _ = closed.await;
     }
 }
@@ -252,13 +290,20 @@ fn has_left(error: &io::Error) -> bool {
 
 /// The originals stay open, so the runner sees the end of the stream only when the worker has cleaned up and exited.
 fn stdio() -> io::Result<Box<dyn ByteStream>> {
-    let [input, output] =
-        [io::stdin().as_fd().try_clone_to_owned()?, io::stdout().as_fd().try_clone_to_owned()?];
+    let [input, output] = [
+        io::stdin().as_fd().try_clone_to_owned()?,
+        io::stdout().as_fd().try_clone_to_owned()?,
+    ];
     rustix::io::ioctl_fionbio(&input, true)?;
     rustix::io::ioctl_fionbio(&output, true)?;
     // Unchecked, because sshd may pass sockets.
-    let pipes = pipe::Receiver::from_owned_fd_unchecked(input)
-        .and_then(|input| Ok(Duplex::new(input, pipe::Sender::from_owned_fd_unchecked(output)?, ())));
+    let pipes = pipe::Receiver::from_owned_fd_unchecked(input).and_then(|input| {
+        Ok(Duplex::new(
+            input,
+            pipe::Sender::from_owned_fd_unchecked(output)?,
+            (),
+        ))
+    });
     Ok(Box::new(pipes.map_err(|_| {
         io::Error::other("input and output must be pipes or sockets; runner starts workers itself")
     })?))
@@ -266,7 +311,10 @@ fn stdio() -> io::Result<Box<dyn ByteStream>> {
 
 async fn accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
     use std::os::unix::fs::FileTypeExt;
-    if path.symlink_metadata().is_ok_and(|found| !found.file_type().is_socket()) {
+    if path
+        .symlink_metadata()
+        .is_ok_and(|found| !found.file_type().is_socket())
+    {
         return Err(io::Error::other("it exists and is not a socket"));
     }
     let socket = PrivateSocket::bind(path)?;
@@ -307,7 +355,10 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         let first = lock_part(store.path()).await.unwrap();
         let second = lock_part(store.path()).await.unwrap();
-        assert_eq!([&first.0, &second.0], [&store.path().join("0"), &store.path().join("1")]);
+        assert_eq!(
+            [&first.0, &second.0],
+            [&store.path().join("0"), &store.path().join("1")]
+        );
         assert!(!is_sweep_due(&first.1));
         first.1.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert!(is_sweep_due(&first.1) && !is_sweep_due(&first.1));

@@ -10,7 +10,8 @@ use actix::Message;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
-    Captured, CaseId, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName, Unrunnable,
+    Captured, CaseId, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName,
+    Unrunnable,
 };
 
 /// An executor's number within one run.
@@ -171,11 +172,18 @@ impl LeaseResult {
         {
             // An abort counts as a plain failure, and so does the crash of a shell's child. Their output has the stack.
             if let Exit::Code(code @ ..128) = run.output.exit {
-                let ended =
-                    if code == 0 { String::new() } else { format!("; the test ended with exit code {code}") };
+                let ended = if code == 0 {
+                    String::new()
+                } else {
+                    format!("; the test ended with exit code {code}")
+                };
                 // A sanitizer exits with 1 by default, and its report is on standard error.
                 let said = untrusted_lines(run.output.stderr.text().trim(), LONG);
-                let said = if code == 0 || said.is_empty() { String::new() } else { format!(":\n{said}") };
+                let said = if code == 0 || said.is_empty() {
+                    String::new()
+                } else {
+                    format!(":\n{said}")
+                };
                 return Self::Failed(Box::new(Failed::of(case, reason + &ended + &said)));
             }
             run.judgement.outcome = Outcome::Fail;
@@ -189,9 +197,10 @@ impl LeaseResult {
     pub fn of_ending(case: TestCase, ending: RemoteEnding) -> Self {
         match ending {
             RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged::new(case, run))),
-            RemoteEnding::Failed { outcome, reason } => {
-                Self::Failed(Box::new(Failed { outcome, ..Failed::of(case, reason) }))
-            }
+            RemoteEnding::Failed { outcome, reason } => Self::Failed(Box::new(Failed {
+                outcome,
+                ..Failed::of(case, reason)
+            })),
             RemoteEnding::Withdrawn => Self::Withdrawn,
             RemoteEnding::Unable { reason } => Self::Unable { reason },
         }
@@ -200,7 +209,8 @@ impl LeaseResult {
     /// Returns the result for a process that has the case already. The output of a test that ended as expected is left
     /// out, unless `keep_output` is set.
     pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
-        let is_excused = matches!(&self, Self::Judged(it) if it.case.excuses(it.run.judgement.outcome));
+        let is_excused =
+            matches!(&self, Self::Judged(it) if it.case.excuses(it.run.judgement.outcome));
         let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_excused;
         match self {
             Self::Judged(judged) => {
@@ -211,7 +221,10 @@ impl LeaseResult {
                 }
                 RemoteEnding::Judged(run)
             }
-            Self::Failed(failed) => RemoteEnding::Failed { outcome: failed.outcome, reason: failed.reason },
+            Self::Failed(failed) => RemoteEnding::Failed {
+                outcome: failed.outcome,
+                reason: failed.reason,
+            },
             Self::Withdrawn => RemoteEnding::Withdrawn,
             Self::Unable { reason } | Self::Unsent { reason } => RemoteEnding::Unable { reason },
         }
@@ -248,7 +261,9 @@ impl LeaseResult {
     /// Whether the verdict is as the status files expect; `None` if there is no verdict.
     pub fn as_expected(&self) -> Option<bool> {
         match self {
-            Self::Judged(judged) => Some(judged.case.expectation.allows(judged.run.judgement.outcome)),
+            Self::Judged(judged) => {
+                Some(judged.case.expectation.allows(judged.run.judgement.outcome))
+            }
             Self::Failed(_) => Some(false),
             Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => None,
         }
@@ -287,12 +302,23 @@ pub struct Failed {
 impl Judged {
     /// Joins a case with its run.
     pub fn new(case: TestCase, run: JudgedRun) -> Self {
-        Self { case, run, changed: ChangedInputs::default() }
+        Self {
+            case,
+            run,
+            changed: ChangedInputs::default(),
+        }
     }
 
     /// Creates the result of a test whose output was not compared with an expected file.
     pub fn of(case: TestCase, output: Output, judgement: Judgement) -> Self {
-        Self::new(case, JudgedRun { output, judgement, difference: None })
+        Self::new(
+            case,
+            JudgedRun {
+                output,
+                judgement,
+                difference: None,
+            },
+        )
     }
 }
 
@@ -313,7 +339,14 @@ impl Failed {
     pub fn unrunnable(unrunnable: Unrunnable) -> Self {
         let reason = format!("cannot run the test: {unrunnable}");
         let Unrunnable { name, id, .. } = unrunnable;
-        Self { name, id, case: None, outcome: Outcome::Fail, reason, changed: ChangedInputs::default() }
+        Self {
+            name,
+            id,
+            case: None,
+            outcome: Outcome::Fail,
+            reason,
+            changed: ChangedInputs::default(),
+        }
     }
 
     /// Creates the failure of a test if only its number is known.

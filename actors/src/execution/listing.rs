@@ -51,8 +51,16 @@ impl ListProcesses {
         let end = |_: &[u8]| stop_signal.stop(StopStage::Kill);
         let mut long_out = end;
         let mut long_err = end;
-        let ended = worker.run(&self.launcher, launch, limits, [&mut long_out, &mut long_err], &stop_signal);
-        let Ended { output, suspended, .. } = ended.map_err(|error| error.to_string())?;
+        let ended = worker.run(
+            &self.launcher,
+            launch,
+            limits,
+            [&mut long_out, &mut long_err],
+            &stop_signal,
+        );
+        let Ended {
+            output, suspended, ..
+        } = ended.map_err(|error| error.to_string())?;
         if let Some(reason) = suspended {
             return Err(reason);
         }
@@ -71,7 +79,9 @@ impl ListRunner for ListProcesses {
         let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, None)
             .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
             .inspect_err(|error| {
-                log::warn!("a command that lists tests may keep running if this process is killed: {error}");
+                log::warn!(
+                    "a command that lists tests may keep running if this process is killed: {error}"
+                );
             })
             .ok();
         if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
@@ -90,6 +100,8 @@ impl ListRunner for ListProcesses {
 
 impl fmt::Debug for ListProcesses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ListProcesses").field("reaper", &self.reaper).finish_non_exhaustive()
+        f.debug_struct("ListProcesses")
+            .field("reaper", &self.reaper)
+            .finish_non_exhaustive()
     }
 }

@@ -91,7 +91,10 @@ mod tests {
         let block = |item: &str| format!("A=1\0{item}\0B=2\0").into_bytes();
         let own = format!("{VARIABLE}={}", id.value(LeaseId(7)));
         assert_eq!(find(&block(&own), &id.needle()), Mark::Of(LeaseId(7)));
-        assert_eq!(find(&block(&format!("X{own}")), &id.needle()), Mark::Foreign);
+        assert_eq!(
+            find(&block(&format!("X{own}")), &id.needle()),
+            Mark::Foreign
+        );
         assert_eq!(find(&block(&own), &RunId::random().needle()), Mark::Foreign);
         assert_eq!(find(b"", &id.needle()), Mark::Unknown);
     }

@@ -11,7 +11,8 @@ use std::process::{Command, ExitCode, Stdio};
 use flotilla_messages::{Exit, Output};
 use rustix::fs::Mode;
 use rustix::process::{
-    Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid, umask,
+    Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid,
+    umask,
 };
 
 use crate::execution::confine::isolate_network;
@@ -57,27 +58,43 @@ impl PrepareStep {
         match word.split_once('=') {
             Some(("address-space", bytes)) => bytes.parse().ok().map(Self::AddressSpace),
             Some(("umask", mask)) => mask.parse().ok().map(Self::Umask),
-            _ => [Self::OwnNetwork, Self::Terminal, Self::Attendant, Self::NoCore]
-                .into_iter()
-                .find(|step| step.word() == word),
+            _ => [
+                Self::OwnNetwork,
+                Self::Terminal,
+                Self::Attendant,
+                Self::NoCore,
+            ]
+            .into_iter()
+            .find(|step| step.word() == word),
         }
     }
 
     fn take(self) -> Result<(), String> {
-        let limit =
-            |resource, soft, hard| setrlimit(resource, Rlimit { current: Some(soft), maximum: Some(hard) });
+        let limit = |resource, soft, hard| {
+            setrlimit(
+                resource,
+                Rlimit {
+                    current: Some(soft),
+                    maximum: Some(hard),
+                },
+            )
+        };
         let (what, done) = match self {
             Self::OwnNetwork => return isolate_network().map_err(|error| error.to_string()),
-            Self::Terminal => ("take its terminal", setsid().and_then(|_| ioctl_tiocsctty(io::stdin()))),
+            Self::Terminal => (
+                "take its terminal",
+                setsid().and_then(|_| ioctl_tiocsctty(io::stdin())),
+            ),
             Self::Attendant => (
                 "start a session",
                 setsid().and_then(|_| set_parent_process_death_signal(Some(Signal::TERM))),
             ),
             Self::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
             // The hard limit is that of Node's tools/test.py.
-            Self::AddressSpace(bytes) => {
-                ("limit its address space", limit(Resource::As, bytes, bytes.saturating_add(1)))
-            }
+            Self::AddressSpace(bytes) => (
+                "limit its address space",
+                limit(Resource::As, bytes, bytes.saturating_add(1)),
+            ),
             Self::Umask(mask) => {
                 umask(Mode::from_raw_mode(mask & 0o777));
                 return Ok(());
@@ -90,14 +107,22 @@ impl PrepareStep {
 /// Returns the command that takes these steps and then executes `argv`. `program` is this program.
 pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> Vec<OsString> {
     let steps = steps.iter().map(|step| step.word().into());
-    [program.into(), OPTION.into()].into_iter().chain(steps).chain(["--".into()]).chain(argv).collect()
+    [program.into(), OPTION.into()]
+        .into_iter()
+        .chain(steps)
+        .chain(["--".into()])
+        .chain(argv)
+        .collect()
 }
 
 /// Returns why a [`command`] did not get as far as the test, if it did not.
 pub fn failure(output: &Output) -> Option<String> {
     let reason = |text: &str| Some(text.split_once(REPORT)?.1.trim_end().to_owned());
     let streams = [&output.stderr, &output.stdout];
-    streams.iter().filter(|_| output.exit == Exit::Code(FAILED.into())).find_map(|it| reason(&it.text()))
+    streams
+        .iter()
+        .filter(|_| output.exit == Exit::Code(FAILED.into()))
+        .find_map(|it| reason(&it.text()))
 }
 
 /// Finds out whether `program`, which is this program, can give tests a network namespace.
@@ -106,10 +131,16 @@ pub fn failure(output: &Output) -> Option<String> {
 /// Why it cannot.
 pub fn check_isolation(program: &OsStr) -> Result<(), String> {
     let mut check = Command::new(program);
-    let output = check.args([OPTION, &PrepareStep::OwnNetwork.word()]).stdin(Stdio::null()).output();
+    let output = check
+        .args([OPTION, &PrepareStep::OwnNetwork.word()])
+        .stdin(Stdio::null())
+        .output();
     match output.map_err(|error| error.to_string())? {
         output if output.status.success() => Ok(()),
-        output => Err(String::from_utf8_lossy(&output.stderr).trim().trim_start_matches(REPORT).to_owned()),
+        output => Err(String::from_utf8_lossy(&output.stderr)
+            .trim()
+            .trim_start_matches(REPORT)
+            .to_owned()),
     }
 }
 
@@ -117,13 +148,22 @@ pub fn check_isolation(program: &OsStr) -> Result<(), String> {
 /// command, it only takes the steps. The process must have one thread.
 pub fn main(words: &[OsString]) -> ExitCode {
     let mut parts = words.splitn(2, |word| word == "--");
-    let take = |word: &OsString| word.to_str().and_then(PrepareStep::parse).ok_or("unknown step")?.take();
+    let take = |word: &OsString| {
+        word.to_str()
+            .and_then(PrepareStep::parse)
+            .ok_or("unknown step")?
+            .take()
+    };
     let taken = parts.next().unwrap_or_default().iter().try_for_each(take);
     let reason = match (taken, parts.next().and_then(<[OsString]>::split_first)) {
         (Err(reason), _) => reason,
         (Ok(()), None) => return ExitCode::SUCCESS,
         (Ok(()), Some((program, args))) => {
-            format!("cannot start {}: {}", program.display(), Command::new(program).args(args).exec())
+            format!(
+                "cannot start {}: {}",
+                program.display(),
+                Command::new(program).args(args).exec()
+            )
         }
     };
     let _ = writeln!(io::stderr(), "{REPORT}{reason}");

@@ -1,6 +1,9 @@
 //! The parts of /proc that are needed to find processes.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -15,8 +18,8 @@ use crate::execution::marker::{self, Mark};
 /// foreign; one that no longer has an environment is unknown.
 pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
     let mut block = Vec::new();
-    let read =
-        File::open(format!("/proc/{pid}/environ")).and_then(|mut environ| environ.read_to_end(&mut block));
+    let read = File::open(format!("/proc/{pid}/environ"))
+        .and_then(|mut environ| environ.read_to_end(&mut block));
     match read {
         Ok(0) if has_empty_environment(pid) => Mark::Foreign,
         Ok(_) => marker::find(&block, needle),

@@ -13,7 +13,9 @@ use crate::execution::marker::RunId;
 /// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
 pub fn of(run: &RunId, parent: Option<&Path>) -> PathBuf {
     // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
-    parent.map_or_else(std::env::temp_dir, Path::to_owned).join(format!("flo-{:.8}", run.to_string()))
+    parent
+        .map_or_else(std::env::temp_dir, Path::to_owned)
+        .join(format!("flo-{:.8}", run.to_string()))
 }
 
 /// Creates a directory that only this user can enter, unless it exists.
@@ -62,8 +64,11 @@ fn make_writable(top: &Path) {
     while let Some(dir) = pending.pop() {
         let _ = fs::set_permissions(&dir, fs::Permissions::from_mode(0o700));
         let entries = fs::read_dir(&dir).into_iter().flatten().flatten();
-        pending
-            .extend(entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir())).map(|it| it.path()));
+        pending.extend(
+            entries
+                .filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()))
+                .map(|it| it.path()),
+        );
     }
 }
 
@@ -79,7 +84,10 @@ mod tests {
         let dir = parent.path().join("flotilla-x");
         make(&dir).unwrap();
         make(&dir).unwrap();
-        assert_eq!(fs::metadata(&dir).unwrap().permissions().mode() & 0o777, 0o700);
+        assert_eq!(
+            fs::metadata(&dir).unwrap().permissions().mode() & 0o777,
+            0o700
+        );
         fs::create_dir_all(dir.join("locked/below")).unwrap();
         fs::set_permissions(dir.join("locked"), fs::Permissions::from_mode(0o000)).unwrap();
         remove(&dir);
@@ -92,6 +100,11 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("flotilla-x");
         symlink(parent.path(), &dir).unwrap();
-        assert!(make(&dir).unwrap_err().to_string().contains("belongs to another user"));
+        assert!(
+            make(&dir)
+                .unwrap_err()
+                .to_string()
+                .contains("belongs to another user")
+        );
     }
 }

@@ -1,6 +1,9 @@
 //! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged.
 
-#![allow(clippy::disallowed_methods, reason = "the directory is checked not to be planted")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the directory is checked not to be planted"
+)]
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -104,7 +107,9 @@ impl DatabaseError {
             | rusqlite::Error::IntegralValueOutOfRange(..)
             | rusqlite::Error::InvalidColumnType(..) => Self::Damaged { path, source },
             rusqlite::Error::SqliteFailure(error, _) => match error.code {
-                ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt => Self::Damaged { path, source },
+                ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt => {
+                    Self::Damaged { path, source }
+                }
                 // SQLite takes a lock that cannot be had for one that is held.
                 ErrorCode::DatabaseBusy | ErrorCode::SystemIoFailure if lacks_locks(&path) => {
                     Self::NoLocks { path }
@@ -133,23 +138,33 @@ impl DatabaseError {
 ///
 /// # Errors
 /// [`DatabaseError`] if the file cannot be used.
-pub(super) fn open(path: &Path, schema: &Schema, create: bool) -> Result<Option<Connection>, DatabaseError> {
+pub(super) fn open(
+    path: &Path,
+    schema: &Schema,
+    create: bool,
+) -> Result<Option<Connection>, DatabaseError> {
     if !create && !path.exists() {
         return Ok(None);
     }
     if let (true, Some(directory)) = (create, path.parent()) {
-        flotilla_roots::create_dirs(directory)
-            .map_err(|source| DatabaseError::Io { path: directory.to_owned(), source })?;
+        flotilla_roots::create_dirs(directory).map_err(|source| DatabaseError::Io {
+            path: directory.to_owned(),
+            source,
+        })?;
     }
     let failed = |source| DatabaseError::of(path, source);
-    let (name, mut flags) =
-        guarded(path).map_err(|source| DatabaseError::Io { path: path.to_owned(), source })?;
+    let (name, mut flags) = guarded(path).map_err(|source| DatabaseError::Io {
+        path: path.to_owned(),
+        source,
+    })?;
     flags |= OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
     let mut connection = Connection::open_with_flags(name, flags).map_err(failed)?;
     connection.busy_timeout(PATIENCE).map_err(failed)?;
     // A new file has nothing to lose, and the disk may be slow.
-    connection.pragma_update(None, "synchronous", "off").map_err(failed)?;
+    connection
+        .pragma_update(None, "synchronous", "off")
+        .map_err(failed)?;
     let mut state = snapshot(&connection).map_err(failed)?;
     if state.is_empty && create {
         // In WAL mode, readers never wait for writers. The mode is stored in the file.
@@ -160,19 +175,27 @@ pub(super) fn open(path: &Path, schema: &Schema, create: bool) -> Result<Option<
     match state {
         DatabaseState { is_empty: true, .. } => Ok(None),
         DatabaseState { application, .. } if application != schema.application => {
-            Err(DatabaseError::Foreign { path: path.to_owned() })
+            Err(DatabaseError::Foreign {
+                path: path.to_owned(),
+            })
         }
-        DatabaseState { version, .. } if version > schema.version => {
-            Err(DatabaseError::Newer { path: path.to_owned(), found: version, known: schema.version })
-        }
+        DatabaseState { version, .. } if version > schema.version => Err(DatabaseError::Newer {
+            path: path.to_owned(),
+            found: version,
+            known: schema.version,
+        }),
         DatabaseState { version, .. } => {
             if version < schema.version {
                 upgrade(&mut connection, schema).map_err(failed)?;
             }
             // A power failure may lose the last results, but never the file. Data stays in the -wal file until that
             // reaches 4 MB, or a checkpoint is asked for: a run that wrote nothing should not wait for the disk.
-            connection.pragma_update(None, "synchronous", "normal").map_err(failed)?;
-            connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).map_err(failed)?;
+            connection
+                .pragma_update(None, "synchronous", "normal")
+                .map_err(failed)?;
+            connection
+                .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
+                .map_err(failed)?;
             Ok(Some(connection))
         }
     }
@@ -195,10 +218,15 @@ fn snapshot(connection: &Connection) -> rusqlite::Result<DatabaseState> {
 
 fn state(connection: &Connection) -> rusqlite::Result<DatabaseState> {
     let pragma = |name| connection.pragma_query_value(None, name, |row| row.get(0));
-    let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
+    let tables: i64 =
+        connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
     let application = pragma("application_id")?;
     let version = pragma("user_version")?;
-    Ok(DatabaseState { application, version, is_empty: tables == 0 && application == 0 && version == 0 })
+    Ok(DatabaseState {
+        application,
+        version,
+        is_empty: tables == 0 && application == 0 && version == 0,
+    })
 }
 
 /// Creates the tables, unless another process has just done so.
@@ -221,7 +249,11 @@ fn upgrade(connection: &mut Connection, schema: &Schema) -> rusqlite::Result<()>
 }
 
 fn bring_up(transaction: &Connection, schema: &Schema, from: i32) -> rusqlite::Result<()> {
-    for upgrade in schema.upgrades.iter().skip(usize::try_from(from).unwrap_or(1).saturating_sub(1)) {
+    for upgrade in schema
+        .upgrades
+        .iter()
+        .skip(usize::try_from(from).unwrap_or(1).saturating_sub(1))
+    {
         transaction.execute_batch(upgrade)?;
     }
     transaction.pragma_update(None, "user_version", schema.version)
@@ -232,12 +264,17 @@ fn bring_up(transaction: &Connection, schema: &Schema, from: i32) -> rusqlite::R
 ///
 /// # Errors
 /// [`DatabaseError`] if the file cannot be used.
-pub(super) fn read(path: &Path, schema: &Schema) -> Result<Option<(Connection, i32)>, DatabaseError> {
+pub(super) fn read(
+    path: &Path,
+    schema: &Schema,
+) -> Result<Option<(Connection, i32)>, DatabaseError> {
     if !path.exists() {
         return Ok(None);
     }
-    let (name, guard) =
-        guarded(path).map_err(|source| DatabaseError::Io { path: path.to_owned(), source })?;
+    let (name, guard) = guarded(path).map_err(|source| DatabaseError::Io {
+        path: path.to_owned(),
+        source,
+    })?;
     let open = |name: &Path, flags| {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX | flags;
         let connection = Connection::open_with_flags(name, flags)?;
@@ -257,18 +294,25 @@ pub(super) fn read(path: &Path, schema: &Schema) -> Result<Option<(Connection, i
     match state {
         DatabaseState { is_empty: true, .. } => Ok(None),
         DatabaseState { application, .. } if application != schema.application => {
-            Err(DatabaseError::Foreign { path: path.to_owned() })
+            Err(DatabaseError::Foreign {
+                path: path.to_owned(),
+            })
         }
-        DatabaseState { version, .. } if version > schema.version => {
-            Err(DatabaseError::Newer { path: path.to_owned(), found: version, known: schema.version })
-        }
+        DatabaseState { version, .. } if version > schema.version => Err(DatabaseError::Newer {
+            path: path.to_owned(),
+            found: version,
+            known: schema.version,
+        }),
         DatabaseState { version, .. } => Ok(Some((connection, version))),
     }
 }
 
 /// Whether SQLite was not allowed to write or to create a file.
 fn is_refused(error: &rusqlite::Error) -> bool {
-    matches!(error.sqlite_error_code(), Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen))
+    matches!(
+        error.sqlite_error_code(),
+        Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen)
+    )
 }
 
 /// Returns the URI by which SQLite reads a file that nothing changes meanwhile.
@@ -337,7 +381,9 @@ fn open_guard(guard: &Path) -> io::Result<File> {
 /// would release the locks of this process.
 fn lacks_locks(path: &Path) -> bool {
     let probe = with(path, ".probe");
-    let Ok(file) = open_guard(&probe) else { return false };
+    let Ok(file) = open_guard(&probe) else {
+        return false;
+    };
     let locked = fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive);
     let _ = fs::remove_file(&probe);
     locked.is_err_and(|error| means_no_locks(&error.into()))
@@ -358,7 +404,9 @@ fn patient_lock(lock: &File) -> io::Result<()> {
 /// Whether the file is an intact database, of this program or another.
 fn is_whole(path: &Path, schema: &Schema) -> bool {
     let check = |connection: Connection| {
-        connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0)).ok()
+        connection
+            .query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
+            .ok()
     };
     match open(path, schema, false) {
         Ok(Some(connection)) => check(connection).is_some_and(|result| result == "ok"),

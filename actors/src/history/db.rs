@@ -82,8 +82,7 @@ pub(super) const MORE_COLUMNS: &str =
 const WRITE: &str = "INSERT OR REPLACE INTO results VALUES \
                      (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20)";
 /// Adds a configuration unless it is there, and returns its id.
-const CONFIGURATION: &str =
-    "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
+const CONFIGURATION: &str = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
 /// The number of days to keep results after the test's last run: older ones say little about the current test. Only days
 /// with runs count, so a clock that jumps ahead costs one day.
 const RETENTION_DAYS: i64 = 90;
@@ -111,8 +110,14 @@ impl HistoryDb {
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be used.
-    pub fn open(path: &Path, configuration: &str, create: bool) -> Result<Option<Self>, DatabaseError> {
-        let Some(connection) = database::open(path, &SCHEMA, create)? else { return Ok(None) };
+    pub fn open(
+        path: &Path,
+        configuration: &str,
+        create: bool,
+    ) -> Result<Option<Self>, DatabaseError> {
+        let Some(connection) = database::open(path, &SCHEMA, create)? else {
+            return Ok(None);
+        };
         let number = "SELECT id FROM configurations WHERE name = ?1";
         let number = connection
             .query_row(number, [configuration], |row| row.get(0))
@@ -120,7 +125,13 @@ impl HistoryDb {
             .map_err(|source| DatabaseError::of(path, source))?;
         let path = path.to_owned();
         let configuration = configuration.to_owned();
-        Ok(Some(Self { path, connection, configuration, number, build: 0 }))
+        Ok(Some(Self {
+            path,
+            connection,
+            configuration,
+            number,
+            build: 0,
+        }))
     }
 
     /// Sets the engine of new results. Its files are read unless their times prove that they are known.
@@ -130,21 +141,27 @@ impl HistoryDb {
     pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
         let stamp = engine.lasting_stamp().map(u64::cast_signed);
         let digest = || {
-            let known =
-                self.connection.query_row("SELECT digest FROM engines WHERE stamp = ?1", [stamp], |row| {
-                    row.get::<_, i64>(0)
-                });
+            let known = self.connection.query_row(
+                "SELECT digest FROM engines WHERE stamp = ?1",
+                [stamp],
+                |row| row.get::<_, i64>(0),
+            );
             if let Some(digest) = known.optional()? {
                 return Ok(digest.cast_unsigned());
             }
-            let digest = if engine.0.is_empty() { Ok(0) } else { engine.digest() };
+            let digest = if engine.0.is_empty() {
+                Ok(0)
+            } else {
+                engine.digest()
+            };
             let digest = digest.unwrap_or_else(|error| {
                 log::info!("cannot tell builds of the engine apart: {error}");
                 0
             });
             if let Some(stamp) = stamp.filter(|_| digest != 0) {
                 let values = [stamp, digest.cast_signed()];
-                self.connection.execute("INSERT OR REPLACE INTO engines VALUES (?1, ?2)", values)?;
+                self.connection
+                    .execute("INSERT OR REPLACE INTO engines VALUES (?1, ?2)", values)?;
             }
             Ok(digest)
         };
@@ -161,8 +178,14 @@ impl HistoryDb {
         if self.connection.total_changes() == 0 {
             return Ok(());
         }
-        let checkpoint = |()| self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
-        let done = self.connection.busy_timeout(Duration::ZERO).and_then(checkpoint);
+        let checkpoint = |()| {
+            self.connection
+                .query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
+        };
+        let done = self
+            .connection
+            .busy_timeout(Duration::ZERO)
+            .and_then(checkpoint);
         done.map_err(|source| DatabaseError::of(&self.path, source))
     }
 
@@ -180,7 +203,9 @@ impl HistoryDb {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn means(&self, go_on: &dyn Fn() -> bool) -> Result<Vec<(u64, f32)>, DatabaseError> {
-        let Some(number) = self.number else { return Ok(Vec::new()) };
+        let Some(number) = self.number else {
+            return Ok(Vec::new());
+        };
         let read = || {
             let sql = "SELECT test, millis, samples FROM results WHERE configuration = ?1";
             let mut statement = self.connection.prepare(sql)?;
@@ -205,9 +230,14 @@ impl HistoryDb {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn record(&self, id: &str) -> Result<Option<Record>, DatabaseError> {
-        let Some(number) = self.number else { return Ok(None) };
+        let Some(number) = self.number else {
+            return Ok(None);
+        };
         let key = history_key(id).cast_signed();
-        let found = self.connection.query_row(&read(), [number, key], record).optional();
+        let found = self
+            .connection
+            .query_row(&read(), [number, key], record)
+            .optional();
         found.map_err(|source| DatabaseError::of(&self.path, source))
     }
 
@@ -217,21 +247,31 @@ impl HistoryDb {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be written.
     pub fn write(&mut self, noted: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
-        let Self { path, connection, configuration, number, build } = self;
+        let Self {
+            path,
+            connection,
+            configuration,
+            number,
+            build,
+        } = self;
         // Sorted by key, so that neighbours in the file are written together. Verdicts on one test keep their order.
-        let mut ordered: Vec<(i64, &NewVerdict)> =
-            noted.iter().map(|noted| (history_key(&noted.id).cast_signed(), noted)).collect();
+        let mut ordered: Vec<(i64, &NewVerdict)> = noted
+            .iter()
+            .map(|noted| (history_key(&noted.id).cast_signed(), noted))
+            .collect();
         ordered.sort_by_key(|(key, _)| *key);
         let mut write = || {
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let transaction =
+                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             // Done each time: another run may have deleted the configuration if all its tests were old.
             let configuration: i64 =
                 transaction.query_row(CONFIGURATION, [&*configuration], |row| row.get(0))?;
             {
-                let mut runs =
-                    transaction.prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
+                let mut runs = transaction
+                    .prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
                 let any_unrun = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
-                let any_unrun: bool = transaction.query_row(any_unrun, [configuration], |row| row.get(0))?;
+                let any_unrun: bool =
+                    transaction.query_row(any_unrun, [configuration], |row| row.get(0))?;
                 let mut read = transaction.prepare(&read())?;
                 let mut write = transaction.prepare(WRITE)?;
                 let mut name = transaction.prepare(
@@ -285,16 +325,24 @@ impl HistoryDb {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be written.
     pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
-        let Self { path, connection, configuration, number, .. } = self;
+        let Self {
+            path,
+            connection,
+            configuration,
+            number,
+            ..
+        } = self;
         let mut write = || {
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let transaction =
+                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             let configuration: i64 =
                 transaction.query_row(CONFIGURATION, [&*configuration], |row| row.get(0))?;
             {
                 let mut name = transaction.prepare(
                     "INSERT INTO tests (key, id, variation) VALUES (?1, ?2, ?3) ON CONFLICT DO NOTHING",
                 )?;
-                let mut write = transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
+                let mut write =
+                    transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
                 for test in tests {
                     let key = history_key(&test.id).cast_signed();
                     name.execute(params![key, test.id, test.variation])?;
@@ -314,25 +362,33 @@ impl HistoryDb {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be written.
     pub fn prune(&mut self, now: u64) -> Result<bool, DatabaseError> {
-        let Self { path, connection, .. } = self;
+        let Self {
+            path, connection, ..
+        } = self;
         let mut prune = || {
             let due: i64 = now.saturating_sub(UPKEEP).cast_signed();
-            let pruned: i64 =
-                connection.query_row("SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1", [], |row| {
-                    row.get(0)
-                })?;
+            let pruned: i64 = connection.query_row(
+                "SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1",
+                [],
+                |row| row.get(0),
+            )?;
             // A clock that was ahead for a while must not postpone this for ever.
             if pruned > due && pruned <= now.cast_signed() {
                 return Ok(false);
             }
-            let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let transaction =
+                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             // The table has a row for each of the last days with runs.
             transaction.execute("INSERT INTO upkeep VALUES (?1)", [now.cast_signed()])?;
-            let days_gone = transaction
-                .execute("DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1", [RETENTION_DAYS])?;
+            let days_gone = transaction.execute(
+                "DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1",
+                [RETENTION_DAYS],
+            )?;
             let oldest: i64 = match days_gone {
                 0 => 0,
-                _ => transaction.query_row("SELECT min(pruned) FROM upkeep", [], |row| row.get(0))?,
+                _ => {
+                    transaction.query_row("SELECT min(pruned) FROM upkeep", [], |row| row.get(0))?
+                }
             };
             let gone = transaction.execute("DELETE FROM results WHERE last_run < ?1", [oldest])?
                 + transaction.execute("DELETE FROM unrun WHERE since < ?1", [oldest])?;
@@ -342,8 +398,10 @@ impl HistoryDb {
                      WHERE key NOT IN (SELECT test FROM results) AND key NOT IN (SELECT test FROM unrun)",
                     [],
                 )?;
-                transaction
-                    .execute("DELETE FROM engines WHERE digest NOT IN (SELECT build FROM results)", [])?;
+                transaction.execute(
+                    "DELETE FROM engines WHERE digest NOT IN (SELECT build FROM results)",
+                    [],
+                )?;
                 transaction.execute(
                     "DELETE FROM configurations
                      WHERE id NOT IN (SELECT configuration FROM results)
@@ -361,29 +419,43 @@ impl HistoryDb {
     /// Makes SQLite refuse to let the file grow; for tests.
     #[cfg(test)]
     pub(crate) fn fill_disk(&self) {
-        self.connection.pragma_update(None, "max_page_count", 1).unwrap();
+        self.connection
+            .pragma_update(None, "max_page_count", 1)
+            .unwrap();
     }
 }
 
 /// Reads a record from a row that begins with [`COLUMNS`] and [`MORE_COLUMNS`].
 pub(super) fn record(row: &Row<'_>) -> rusqlite::Result<Record> {
-    let time = |at| row.get::<_, i64>(at).map(|time| u64::try_from(time).unwrap_or_default());
+    let time = |at| {
+        row.get::<_, i64>(at)
+            .map(|time| u64::try_from(time).unwrap_or_default())
+    };
     let previous: Option<String> = row.get(4)?;
     let expected: Option<bool> = row.get(5)?;
     let previous = match (previous, expected) {
-        (Some(text), Some(as_expected)) => Some(Verdict { outcome: outcome(4, &text)?, as_expected }),
+        (Some(text), Some(as_expected)) => Some(Verdict {
+            outcome: outcome(4, &text)?,
+            as_expected,
+        }),
         _ => None,
     };
     Ok(Record {
         mean: Mean::of(row.get(0)?, row.get(1)?),
-        last: Verdict { outcome: outcome(2, &row.get::<_, String>(2)?)?, as_expected: row.get(3)? },
+        last: Verdict {
+            outcome: outcome(2, &row.get::<_, String>(2)?)?,
+            as_expected: row.get(3)?,
+        },
         previous,
         runs: row.get(6)?,
         unexpected: row.get(7)?,
         changes: row.get(8)?,
         last_run: time(9)?,
         last_change: time(10)?,
-        changed_from: row.get::<_, Option<String>>(11)?.map(|text| outcome(11, &text)).transpose()?,
+        changed_from: row
+            .get::<_, Option<String>>(11)?
+            .map(|text| outcome(11, &text))
+            .transpose()?,
         flaky: row.get(12)?,
         last_flaky: time(13)?,
         flaky_last: row.get(14)?,
@@ -394,9 +466,16 @@ pub(super) fn record(row: &Row<'_>) -> rusqlite::Result<Record> {
 }
 
 fn outcome(column: usize, text: &str) -> rusqlite::Result<Outcome> {
-    let all = [Outcome::Pass, Outcome::Fail, Outcome::Crash, Outcome::Timeout];
-    all.into_iter().find(|outcome| outcome.as_str() == text).ok_or_else(|| {
-        let error = format!("'{text}' is no outcome").into();
-        rusqlite::Error::FromSqlConversionFailure(column, rusqlite::types::Type::Text, error)
-    })
+    let all = [
+        Outcome::Pass,
+        Outcome::Fail,
+        Outcome::Crash,
+        Outcome::Timeout,
+    ];
+    all.into_iter()
+        .find(|outcome| outcome.as_str() == text)
+        .ok_or_else(|| {
+            let error = format!("'{text}' is no outcome").into();
+            rusqlite::Error::FromSqlConversionFailure(column, rusqlite::types::Type::Text, error)
+        })
 }

@@ -29,7 +29,11 @@ pub struct TestDigests {
 impl TestDigests {
     /// Creates the digests of the tests of the tree at `root`, for a run that begins now.
     pub fn new(root: PathBuf) -> Self {
-        Self { root, began: unix_nanos(), files: HashMap::new() }
+        Self {
+            root,
+            began: unix_nanos(),
+            files: HashMap::new(),
+        }
     }
 
     /// Forgets all files, which may have changed since they were read.
@@ -66,12 +70,21 @@ impl EngineFiles {
     pub fn stamp(&self) -> u64 {
         let mut hasher = Hasher::new();
         for file in &self.0 {
-            let Ok(metadata) = file.metadata() else { continue };
-            let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            let Ok(metadata) = file.metadata() else {
+                continue;
+            };
+            let modified = metadata
+                .modified()
+                .ok()
+                .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
             let time = modified.unwrap_or_default().as_nanos();
             hasher.update(format!("{} {} {time};", file.display(), metadata.len()).as_bytes());
         }
-        if self.0.is_empty() { 0 } else { number(&hasher.digest()) }
+        if self.0.is_empty() {
+            0
+        } else {
+            number(&hasher.digest())
+        }
     }
 
     /// Returns a number that changes whenever the content of a file does, also between runs; `None` if the times of a
@@ -114,11 +127,19 @@ fn as_of(began: i64, path: &Path) -> Option<Digest> {
     // A test without its file fails. The file's absence is part of its content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
     let (digest, dated) = match fs::metadata(path) {
-        Ok(metadata) if metadata.is_file() => {
-            (flotilla_roots::open(path).and_then(digest_of).unwrap_or(ABSENT), metadata)
-        }
+        Ok(metadata) if metadata.is_file() => (
+            flotilla_roots::open(path)
+                .and_then(digest_of)
+                .unwrap_or(ABSENT),
+            metadata,
+        ),
         Ok(_) => return Some(ABSENT),
-        Err(_) => (ABSENT, path.ancestors().skip(1).find_map(|above| fs::metadata(above).ok())?),
+        Err(_) => (
+            ABSENT,
+            path.ancestors()
+                .skip(1)
+                .find_map(|above| fs::metadata(above).ok())?,
+        ),
     };
     (nanoseconds(dated.ctime(), dated.ctime_nsec()) <= began).then_some(digest)
 }
@@ -139,8 +160,10 @@ mod tests {
     #[test]
     fn a_tests_content_changes_only_with_its_files() {
         let dir = tempfile::tempdir().unwrap();
-        let content =
-            TestContent { digest: Digest::of(b"case"), files: vec!["a.js".into(), "gone.js".into()] };
+        let content = TestContent {
+            digest: Digest::of(b"case"),
+            files: vec!["a.js".into(), "gone.js".into()],
+        };
         let digest = || TestDigests::new(dir.path().to_owned()).of(&content);
         fs::write(dir.path().join("a.js"), "1").unwrap();
         let first = digest();
@@ -155,8 +178,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("a.js"), "1").unwrap();
         for file in ["a.js", "gone.js"] {
-            let content = TestContent { digest: Digest::of(b"case"), files: vec![file.into()] };
-            let of = |began| TestDigests { began, ..TestDigests::new(dir.path().to_owned()) }.of(&content);
+            let content = TestContent {
+                digest: Digest::of(b"case"),
+                files: vec![file.into()],
+            };
+            let of = |began| {
+                TestDigests {
+                    began,
+                    ..TestDigests::new(dir.path().to_owned())
+                }
+                .of(&content)
+            };
             assert!(of(0) == 0 && of(i64::MAX) != 0, "{file}");
         }
     }
@@ -168,7 +200,12 @@ mod tests {
         let write = |text: &str, seconds: u64| {
             fs::write(&engine.0[0], text).unwrap();
             let time = UNIX_EPOCH + std::time::Duration::from_secs(seconds);
-            File::options().write(true).open(&engine.0[0]).unwrap().set_modified(time).unwrap();
+            File::options()
+                .write(true)
+                .open(&engine.0[0])
+                .unwrap()
+                .set_modified(time)
+                .unwrap();
             (engine.stamp(), engine.digest().unwrap())
         };
         let (stamp, digest) = write("engine", 1);

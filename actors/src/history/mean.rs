@@ -16,12 +16,18 @@ pub struct Mean {
 impl Mean {
     /// Restores a mean that was stored. Values that cannot be a mean result in an empty one.
     pub fn of(millis: f64, samples: i64) -> Self {
-        let sane = millis.is_finite() && millis >= 0.0 && millis <= f64::from(u32::MAX) && samples > 0;
+        let sane =
+            millis.is_finite() && millis >= 0.0 && millis <= f64::from(u32::MAX) && samples > 0;
         if !sane {
             return Self::default();
         }
-        let samples = u32::try_from(samples).unwrap_or(MAX_SAMPLES).min(MAX_SAMPLES);
-        Self { millis: millis as f32, samples }
+        let samples = u32::try_from(samples)
+            .unwrap_or(MAX_SAMPLES)
+            .min(MAX_SAMPLES);
+        Self {
+            millis: millis as f32,
+            samples,
+        }
     }
 
     /// Returns the mean after one more run of this many milliseconds.
@@ -30,7 +36,10 @@ impl Mean {
         let samples = (self.samples + 1).min(MAX_SAMPLES);
         // Rounding must not make it negative.
         let mean = (self.millis + (millis as f32 - self.millis) / samples as f32).max(0.0);
-        Self { millis: mean, samples }
+        Self {
+            millis: mean,
+            samples,
+        }
     }
 
     /// Returns the mean in milliseconds, if anything is known.

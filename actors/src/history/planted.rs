@@ -36,7 +36,10 @@ pub fn check_not_planted(path: &Path) -> io::Result<()> {
     if path.ends_with(BUILD_HISTORY_DIR)
         && let Some(link) = path.ancestors().skip(1).find(|above| above.is_symlink())
     {
-        return Err(io::Error::other(format!("{} has become a symbolic link", link.display())));
+        return Err(io::Error::other(format!(
+            "{} has become a symbolic link",
+            link.display()
+        )));
     }
     let found = match path.symlink_metadata() {
         // Another runner has just removed its journal.
@@ -48,5 +51,8 @@ pub fn check_not_planted(path: &Path) -> io::Result<()> {
         Some(uid) => format!("belongs to another user (uid {uid})"),
         None => return Ok(()),
     };
-    Err(io::Error::other(format!("{} {fault}", path.file_name().unwrap_or_default().display())))
+    Err(io::Error::other(format!(
+        "{} {fault}",
+        path.file_name().unwrap_or_default().display()
+    )))
 }

@@ -37,7 +37,11 @@ impl HistoryReader {
     /// [`DatabaseError`] if the file cannot be used.
     pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
         let opened = database::read(path, &SCHEMA)?;
-        Ok(opened.map(|(connection, version)| Self { path: path.to_owned(), connection, version }))
+        Ok(opened.map(|(connection, version)| Self {
+            path: path.to_owned(),
+            connection,
+            version,
+        }))
     }
 
     /// Returns the names of the configurations, sorted.
@@ -46,7 +50,9 @@ impl HistoryReader {
     /// [`DatabaseError`] if the file cannot be read.
     pub fn configurations(&self) -> Result<Vec<String>, DatabaseError> {
         let read = || -> rusqlite::Result<Vec<String>> {
-            let mut names = self.connection.prepare("SELECT name FROM configurations ORDER BY name")?;
+            let mut names = self
+                .connection
+                .prepare("SELECT name FROM configurations ORDER BY name")?;
             names.query_map([], |row| row.get(0))?.collect()
         };
         read().map_err(|source| DatabaseError::of(&self.path, source))
@@ -64,7 +70,10 @@ impl HistoryReader {
         // The values of columns that older versions lack: the events that they record never happened.
         let (more, variation) = match self.version {
             ..2 => ("NULL, 0, 0, 0, 0, 0, 0", "NULL"),
-            2 => ("changed_from, flaky, last_flaky, flaky_last, build, 0, 0", "NULL"),
+            2 => (
+                "changed_from, flaky, last_flaky, flaky_last, build, 0, 0",
+                "NULL",
+            ),
             3.. => (MORE_COLUMNS, "tests.variation"),
         };
         let sql = format!(
@@ -107,5 +116,9 @@ impl HistoryReader {
 }
 
 fn kept(row: &Row<'_>) -> rusqlite::Result<KeptTest> {
-    Ok(KeptTest { record: record(row)?, id: row.get(18)?, variation: row.get(19)? })
+    Ok(KeptTest {
+        record: record(row)?,
+        id: row.get(18)?,
+        variation: row.get(19)?,
+    })
 }

@@ -29,11 +29,21 @@ pub struct NewVerdict {
 impl NewVerdict {
     /// Takes the verdict from a test's report. The content is not known yet.
     pub fn of(report: &TestReport, variation: String) -> Self {
-        let millis = report.output.as_ref().map(|output| output.duration.min(LONGEST).as_millis() as u32);
+        let millis = report
+            .output
+            .as_ref()
+            .map(|output| output.duration.min(LONGEST).as_millis() as u32);
         let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
         let id = report.id.clone();
         let result = report.verdict();
-        Self { id, variation, result, millis, flaky, content: 0 }
+        Self {
+            id,
+            variation,
+            result,
+            millis,
+            flaky,
+            content: 0,
+        }
     }
 }
 
@@ -91,7 +101,11 @@ impl Record {
 
     /// Returns the last time when the test proved to be flaky, if it is flaky.
     pub fn last_flaky_at(&self) -> u64 {
-        if self.unexplained > 0 { self.last_flaky.max(self.last_change) } else { self.last_flaky }
+        if self.unexplained > 0 {
+            self.last_flaky.max(self.last_change)
+        } else {
+            self.last_flaky
+        }
     }
 
     /// True if the test runs again when only failed tests do: it failed in the last run, or was flaky there.
@@ -122,18 +136,27 @@ impl Record {
         let old = before.unwrap_or(first);
         let changed = before.is_some() && old.last.outcome != result.outcome;
         let is_same = |old: u64, new: u64| new != 0 && old == new;
-        let unexplained = changed && is_same(old.build, build) && is_same(old.content, noted.content);
+        let unexplained =
+            changed && is_same(old.build, build) && is_same(old.content, noted.content);
         Self {
-            mean: noted.millis.map_or(old.mean, |millis| old.mean.with(millis)),
+            mean: noted
+                .millis
+                .map_or(old.mean, |millis| old.mean.with(millis)),
             last: result,
             previous: before.map(|before| before.last),
             runs: old.runs.saturating_add(1),
-            unexpected: old.unexpected.saturating_add(u32::from(!result.as_expected)),
+            unexpected: old
+                .unexpected
+                .saturating_add(u32::from(!result.as_expected)),
             changes: old.changes.saturating_add(u32::from(changed)),
             // The clock may have been set back.
             last_run: now,
             last_change: if changed { now } else { old.last_change },
-            changed_from: if changed { Some(old.last.outcome) } else { old.changed_from },
+            changed_from: if changed {
+                Some(old.last.outcome)
+            } else {
+                old.changed_from
+            },
             flaky: old.flaky.saturating_add(u32::from(noted.flaky)),
             last_flaky: if noted.flaky { now } else { old.last_flaky },
             flaky_last: noted.flaky,
@@ -151,23 +174,51 @@ mod tests {
     use super::*;
 
     fn noted(outcome: Outcome, millis: Option<u32>) -> NewVerdict {
-        let result = Verdict { outcome, as_expected: outcome == Outcome::Pass };
-        NewVerdict { id: "a".into(), variation: "default".into(), result, millis, flaky: false, content: 1 }
+        let result = Verdict {
+            outcome,
+            as_expected: outcome == Outcome::Pass,
+        };
+        NewVerdict {
+            id: "a".into(),
+            variation: "default".into(),
+            result,
+            millis,
+            flaky: false,
+            content: 1,
+        }
     }
 
     #[test]
     fn a_test_that_changes_is_known_by_it() {
         let first = Record::after(None, &noted(Outcome::Pass, Some(10)), 100, 0);
-        assert_eq!((first.previous, first.changes, first.last_change), (None, 0, 0));
+        assert_eq!(
+            (first.previous, first.changes, first.last_change),
+            (None, 0, 0)
+        );
         let same = Record::after(Some(first), &noted(Outcome::Pass, Some(20)), 200, 0);
-        assert_eq!((same.previous, same.changes, same.runs), (Some(first.last), 0, 2));
+        assert_eq!(
+            (same.previous, same.changes, same.runs),
+            (Some(first.last), 0, 2)
+        );
         let other = Record::after(Some(same), &noted(Outcome::Crash, None), 300, 0);
         assert_eq!(other.previous, Some(same.last));
-        assert_eq!((other.changes, other.last_change, other.unexpected), (1, 300, 1));
-        assert_eq!(other.mean, same.mean, "a test without a process took no time");
+        assert_eq!(
+            (other.changes, other.last_change, other.unexpected),
+            (1, 300, 1)
+        );
+        assert_eq!(
+            other.mean, same.mean,
+            "a test without a process took no time"
+        );
         let back = Record::after(Some(other), &noted(Outcome::Pass, None), 400, 0);
-        assert_eq!((other.changed_from, back.changed_from), (Some(Outcome::Pass), Some(Outcome::Crash)));
-        assert!(!back.is_flaky(), "whether the engine was the same is not known");
+        assert_eq!(
+            (other.changed_from, back.changed_from),
+            (Some(Outcome::Pass), Some(Outcome::Crash))
+        );
+        assert!(
+            !back.is_flaky(),
+            "whether the engine was the same is not known"
+        );
         assert_eq!((back.changes, back.last_change, back.runs), (2, 400, 4));
     }
 
@@ -177,25 +228,48 @@ mod tests {
         // The outcome, the engine and the test's content of each run.
         let contents = |runs: &[(Outcome, u64, u64)]| {
             let run = |record, (time, &(outcome, build, content)): (u64, &(Outcome, u64, u64))| {
-                let noted = NewVerdict { content, ..noted(outcome, None) };
+                let noted = NewVerdict {
+                    content,
+                    ..noted(outcome, None)
+                };
                 Some(Record::after(record, &noted, time, build))
             };
             (1..).zip(runs).fold(None, run).unwrap()
         };
         let runs = |runs: &[(Outcome, u64)]| {
-            contents(&runs.iter().map(|&(outcome, build)| (outcome, build, 1)).collect::<Vec<_>>())
+            contents(
+                &runs
+                    .iter()
+                    .map(|&(outcome, build)| (outcome, build, 1))
+                    .collect::<Vec<_>>(),
+            )
         };
         let pass = Outcome::Pass;
         let fail = Outcome::Fail;
-        assert!(!contents(&[(pass, 1, 1), (fail, 1, 2), (pass, 1, 1)]).is_flaky(), "the test was edited");
-        assert!(!contents(&[(pass, 1, 0), (fail, 1, 0)]).is_flaky(), "whether it was edited is not known");
+        assert!(
+            !contents(&[(pass, 1, 1), (fail, 1, 2), (pass, 1, 1)]).is_flaky(),
+            "the test was edited"
+        );
+        assert!(
+            !contents(&[(pass, 1, 0), (fail, 1, 0)]).is_flaky(),
+            "whether it was edited is not known"
+        );
         let flaky = runs(&[(pass, 1), (fail, 1), (pass, 1), (pass, 2)]);
         assert!(flaky.is_flaky() && flaky.last_flaky_at() == 3 && !flaky.failed_last());
-        assert!(!runs(&[(pass, 1), (fail, 2), (pass, 3)]).is_flaky(), "the engine was broken and mended");
-        let within = NewVerdict { flaky: true, ..noted(pass, None) };
+        assert!(
+            !runs(&[(pass, 1), (fail, 2), (pass, 3)]).is_flaky(),
+            "the engine was broken and mended"
+        );
+        let within = NewVerdict {
+            flaky: true,
+            ..noted(pass, None)
+        };
         let within = Record::after(Some(runs(&[(pass, 1)])), &within, 9, 1);
         assert!(within.is_flaky() && within.failed_last());
-        assert_eq!((within.flaky, within.last_flaky_at(), within.changes), (1, 9, 0));
+        assert_eq!(
+            (within.flaky, within.last_flaky_at(), within.changes),
+            (1, 9, 0)
+        );
         // In the same second.
         let after = Record::after(Some(within), &noted(pass, None), 9, 1);
         assert!(after.is_flaky() && !after.failed_last());
@@ -205,14 +279,23 @@ mod tests {
     #[test]
     fn a_new_expectation_does_not_count_as_a_changed_outcome() {
         let first = Record::after(None, &noted(Outcome::Fail, None), 100, 1);
-        let expected = Verdict { outcome: Outcome::Fail, as_expected: true };
+        let expected = Verdict {
+            outcome: Outcome::Fail,
+            as_expected: true,
+        };
         let same = Record::after(
             Some(first),
-            &NewVerdict { result: expected, ..noted(Outcome::Fail, None) },
+            &NewVerdict {
+                result: expected,
+                ..noted(Outcome::Fail, None)
+            },
             200,
             1,
         );
-        assert_eq!((same.changes, same.last_change, same.changed_from), (0, 0, None));
+        assert_eq!(
+            (same.changes, same.last_change, same.changed_from),
+            (0, 0, None)
+        );
     }
 
     proptest! {

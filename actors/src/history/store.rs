@@ -70,10 +70,16 @@ impl DurationStore {
             live(&path, &to, &taken);
             let _ = ends.send(());
         };
-        if let Err(error) = std::thread::Builder::new().name("durations".into()).spawn(life) {
+        if let Err(error) = std::thread::Builder::new()
+            .name("durations".into())
+            .spawn(life)
+        {
             log::warn!(target: "local", "test durations will not be saved: cannot start a thread: {error}");
         }
-        Self { jobs: Some(jobs), ended }
+        Self {
+            jobs: Some(jobs),
+            ended,
+        }
     }
 
     /// Stores the current means of a configuration.
@@ -150,7 +156,11 @@ fn done(path: &Path, file: &mut Option<File>, job: &StoreRequest) -> Result<(), 
     if file.is_none() {
         *file = File::open(path, true)?;
     }
-    let Some(file) = file else { return Err(DatabaseError::Foreign { path: path.to_owned() }) };
+    let Some(file) = file else {
+        return Err(DatabaseError::Foreign {
+            path: path.to_owned(),
+        });
+    };
     match job {
         StoreRequest::Keep(stored) => file.keep(stored),
         StoreRequest::Forget(configuration) => file.forget(configuration),
@@ -165,12 +175,17 @@ struct File {
 impl File {
     fn open(path: &Path, create: bool) -> Result<Option<Self>, DatabaseError> {
         let connection = database::open(path, &SCHEMA, create)?;
-        Ok(connection.map(|connection| Self { path: path.to_owned(), connection }))
+        Ok(connection.map(|connection| Self {
+            path: path.to_owned(),
+            connection,
+        }))
     }
 
     fn read(&self) -> Result<Vec<Stored>, DatabaseError> {
         let read = || {
-            let mut names = self.connection.prepare("SELECT name FROM configurations ORDER BY id")?;
+            let mut names = self
+                .connection
+                .prepare("SELECT name FROM configurations ORDER BY id")?;
             let mut statement = self
                 .connection
                 .prepare("SELECT test, millis, samples FROM durations WHERE configuration = ?1")?;
@@ -183,14 +198,23 @@ impl File {
                     let key: i64 = row.get(0)?;
                     means.push((key.cast_unsigned(), Mean::of(row.get(1)?, row.get(2)?)));
                 }
-                all.push(Stored { configuration, means });
+                all.push(Stored {
+                    configuration,
+                    means,
+                });
             }
             Ok(all)
         };
         read().map_err(|source| DatabaseError::of(&self.path, source))
     }
 
-    fn keep(&mut self, Stored { configuration, means }: &Stored) -> Result<(), DatabaseError> {
+    fn keep(
+        &mut self,
+        Stored {
+            configuration,
+            means,
+        }: &Stored,
+    ) -> Result<(), DatabaseError> {
         let mut keep = || {
             let transaction = self.connection.transaction()?;
             // Replacing the row gives it a new id: ids show the order of the last reports.
@@ -200,11 +224,18 @@ impl File {
                 [configuration],
             )?;
             {
-                let mut insert =
-                    transaction.prepare("INSERT OR REPLACE INTO durations VALUES (?1, ?2, ?3, ?4)")?;
+                let mut insert = transaction
+                    .prepare("INSERT OR REPLACE INTO durations VALUES (?1, ?2, ?3, ?4)")?;
                 for (key, mean) in means {
-                    let Some(millis) = mean.millis() else { continue };
-                    insert.execute(params![configuration, key.cast_signed(), millis, mean.samples()])?;
+                    let Some(millis) = mean.millis() else {
+                        continue;
+                    };
+                    insert.execute(params![
+                        configuration,
+                        key.cast_signed(),
+                        millis,
+                        mean.samples()
+                    ])?;
                 }
             }
             transaction.commit()
@@ -215,8 +246,14 @@ impl File {
     fn forget(&mut self, configuration: &str) -> Result<(), DatabaseError> {
         let mut forget = || {
             let transaction = self.connection.transaction()?;
-            transaction.execute("DELETE FROM durations WHERE configuration = ?1", [configuration])?;
-            transaction.execute("DELETE FROM configurations WHERE name = ?1", [configuration])?;
+            transaction.execute(
+                "DELETE FROM durations WHERE configuration = ?1",
+                [configuration],
+            )?;
+            transaction.execute(
+                "DELETE FROM configurations WHERE name = ?1",
+                [configuration],
+            )?;
             transaction.commit()
         };
         forget().map_err(|source| DatabaseError::of(&self.path, source))

@@ -1,19 +1,28 @@
 //! Addresses of peers.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::net::SocketAddr;
 
 /// Returns the name of this host; empty if it is not known.
 pub fn host_name() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim_end().to_owned()
+    std::fs::read_to_string("/proc/sys/kernel/hostname")
+        .unwrap_or_default()
+        .trim_end()
+        .to_owned()
 }
 
 /// Returns an IPv4 address that came through an IPv6 socket as IPv4, and any other one unchanged: `SocketAddr::set_ip`
 /// would drop the interface of a link-local address, without which nothing can be sent to it.
 pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
     match address {
-        SocketAddr::V6(v6) => v6.ip().to_ipv4_mapped().map_or(address, |v4| (v4, v6.port()).into()),
+        SocketAddr::V6(v6) => v6
+            .ip()
+            .to_ipv4_mapped()
+            .map_or(address, |v4| (v4, v6.port()).into()),
         SocketAddr::V4(_) => address,
     }
 }
@@ -38,10 +47,18 @@ mod tests {
     #[test]
     fn a_link_local_address_keeps_its_interface() {
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
-        assert_eq!(canonical(address("[::ffff:10.0.0.1]:7")), address("10.0.0.1:7"));
-        assert_eq!(canonical(address("[fe80::1%3]:7")).to_string(), "[fe80::1%3]:7");
+        assert_eq!(
+            canonical(address("[::ffff:10.0.0.1]:7")),
+            address("10.0.0.1:7")
+        );
+        assert_eq!(
+            canonical(address("[fe80::1%3]:7")).to_string(),
+            "[fe80::1%3]:7"
+        );
         assert_eq!(host_text(&address("[fe80::1%3]:7")), "fe80::1%3");
         assert_eq!(host_text(&address("10.0.0.1:7")), "10.0.0.1");
-        assert!(is_link_local(&address("[fe80::1%3]:7")) && !is_link_local(&address("[fd91::1]:7")));
+        assert!(
+            is_link_local(&address("[fe80::1%3]:7")) && !is_link_local(&address("[fd91::1]:7"))
+        );
     }
 }

@@ -23,7 +23,9 @@ impl DiskSpace {
     /// Measures the disk of this path, on which `keep_free` bytes must stay free, but at most a twentieth of it. `None` if
     /// the system does not tell.
     pub fn of(path: impl AsRef<Path>, keep_free: u64) -> Option<Self> {
-        let disk = rustix::fs::statvfs(path.as_ref()).ok().filter(|disk| disk.f_blocks > 0)?;
+        let disk = rustix::fs::statvfs(path.as_ref())
+            .ok()
+            .filter(|disk| disk.f_blocks > 0)?;
         Some(Self {
             free: disk.f_bavail * disk.f_frsize,
             floor: keep_free.min(disk.f_blocks * disk.f_frsize / 20),

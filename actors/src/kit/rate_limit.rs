@@ -38,7 +38,13 @@ impl RateLimit {
     }
 
     fn new((most, every): (u32, Duration)) -> Self {
-        Self { most, every, passed: 0, since: None, held_back: 0 }
+        Self {
+            most,
+            every,
+            passed: 0,
+            since: None,
+            held_back: 0,
+        }
     }
 
     /// Decides on one event. Returns the number of events held back before it if it may pass, and `None` if it may not.
@@ -46,7 +52,9 @@ impl RateLimit {
         let since = *self.since.get_or_insert(now);
         let regained = now.saturating_duration_since(since).as_secs() / self.every.as_secs();
         if regained > 0 {
-            self.passed = self.passed.saturating_sub(u32::try_from(regained).unwrap_or(u32::MAX));
+            self.passed = self
+                .passed
+                .saturating_sub(u32::try_from(regained).unwrap_or(u32::MAX));
             self.since = Some(now);
         }
         if self.passed >= self.most {
@@ -69,7 +77,11 @@ pub struct StrangerLog<S> {
 
 impl<S> Default for StrangerLog<S> {
     fn default() -> Self {
-        Self { sources: BTreeMap::new(), all: RateLimit::new(OF_ALL_SOURCES), left_out: 0 }
+        Self {
+            sources: BTreeMap::new(),
+            all: RateLimit::new(OF_ALL_SOURCES),
+            left_out: 0,
+        }
     }
 }
 
@@ -80,7 +92,10 @@ impl<S: Ord> StrangerLog<S> {
         if self.sources.len() >= MAX_SOURCES && !self.sources.contains_key(&source) {
             self.sources.clear();
         }
-        let of_source = self.sources.entry(source).or_insert_with(|| RateLimit::new(OF_ONE_SOURCE));
+        let of_source = self
+            .sources
+            .entry(source)
+            .or_insert_with(|| RateLimit::new(OF_ONE_SOURCE));
         if of_source.pass(now).is_none() || self.all.pass(now).is_none() {
             self.left_out += 1;
             return None;
@@ -114,20 +129,29 @@ mod tests {
     fn strangers_cannot_fill_a_log() {
         let start = Instant::now();
         let mut log = StrangerLog::default();
-        assert_eq!((0..1000).filter(|_| log.pass(start, 0).is_some()).count(), 5, "one source");
+        assert_eq!(
+            (0..1000).filter(|_| log.pass(start, 0).is_some()).count(),
+            5,
+            "one source"
+        );
         assert_eq!(
             log.pass(start, 1).as_deref(),
             Some(" (995 similar lines left out)"),
             "is no cover for others"
         );
         assert_eq!(
-            (2..100_000).filter(|source| log.pass(start, *source).is_some()).count(),
+            (2..100_000)
+                .filter(|source| log.pass(start, *source).is_some())
+                .count(),
             24,
             "any sources"
         );
         assert!(log.sources.len() <= MAX_SOURCES);
         let day = (1..=86_400).map(|second| start + Duration::from_secs(second));
-        let lines = day.enumerate().filter(|(source, now)| log.pass(*now, *source).is_some()).count();
+        let lines = day
+            .enumerate()
+            .filter(|(source, now)| log.pass(*now, *source).is_some())
+            .count();
         assert!((1_400..=1_440).contains(&lines), "{lines} lines in a day");
     }
 }

@@ -39,10 +39,13 @@ pub(crate) trait Timed: Actor<Context = Context<Self>> {
             (None, _) => {}
         }
         let Some(due) = due else { return };
-        let handle = context.run_later(due.saturating_duration_since(reactor_now()), |this, context| {
-            this.timer().0 = None;
-            this.on_time(context);
-        });
+        let handle = context.run_later(
+            due.saturating_duration_since(reactor_now()),
+            |this, context| {
+                this.timer().0 = None;
+                this.on_time(context);
+            },
+        );
         self.timer().0 = Some((due, handle));
     }
 }
@@ -147,11 +150,17 @@ mod tests {
     async fn calls(times: &[Option<u64>]) -> Vec<u64> {
         let start = reactor_now();
         let alarm = Alarm::default().start();
-        let set = times.iter().map(|time| time.map(Duration::from_secs)).collect();
+        let set = times
+            .iter()
+            .map(|time| time.map(Duration::from_secs))
+            .collect();
         alarm.send(Due(set)).await.unwrap();
         tokio::time::sleep(Duration::from_secs(100)).await;
         let calls = alarm.send(Due(Vec::new())).await.unwrap();
-        calls.into_iter().map(|call| (call - start).as_secs()).collect()
+        calls
+            .into_iter()
+            .map(|call| (call - start).as_secs())
+            .collect()
     }
 
     #[actix_rt::test]

@@ -72,10 +72,20 @@ impl PilotFile {
             None => bind((Ipv6Addr::UNSPECIFIED, 0).into())
                 .or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into()))?,
         };
-        let addresses = reachable_at(listener.address()?).iter().map(SocketAddr::to_string).collect();
+        let addresses = reachable_at(listener.address()?)
+            .iter()
+            .map(SocketAddr::to_string)
+            .collect();
         let runner = runner.fingerprint().to_string();
         let token = token.to_pem().to_string();
-        Ok((listener, Self { addresses, runner, token }))
+        Ok((
+            listener,
+            Self {
+                addresses,
+                runner,
+                token,
+            },
+        ))
     }
 
     /// Creates the file with mode 0600.
@@ -84,7 +94,12 @@ impl PilotFile {
     /// It exists, or cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let text = toml::to_string(self).map_err(io::Error::other)?;
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(text.as_bytes())
+        OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(path)?
+            .write_all(text.as_bytes())
     }
 
     /// Reads the file and connects to the first address at which the runner proves its key. The runner checks the token
@@ -93,8 +108,10 @@ impl PilotFile {
     /// # Errors
     /// [`PilotError`]
     pub async fn connect(path: &Path) -> Result<(String, Box<dyn ByteStream>), PilotError> {
-        let (addresses, tls) =
-            Self::read(path).map_err(|source| PilotError::File { path: path.into(), source })?;
+        let (addresses, tls) = Self::read(path).map_err(|source| PilotError::File {
+            path: path.into(),
+            source,
+        })?;
         let (results, mut arrived) = unbounded_channel();
         for address in addresses {
             let results = results.clone();
@@ -111,7 +128,10 @@ impl PilotFile {
             match result {
                 Ok(stream) => return Ok((address, stream)),
                 Err(reason) => {
-                    failures.push(format!("{address}: {}", reason.trim_start_matches("cannot connect: ")));
+                    failures.push(format!(
+                        "{address}: {}",
+                        reason.trim_start_matches("cannot connect: ")
+                    ));
                 }
             }
         }
@@ -121,25 +141,39 @@ impl PilotFile {
     fn read(path: &Path) -> io::Result<(Vec<String>, Tls)> {
         let file = File::open(path)?;
         if file.metadata()?.mode() & 0o077 != 0 {
-            return Err(io::Error::other("other users have access to it; its mode must be 0600"));
+            return Err(io::Error::other(
+                "other users have access to it; its mode must be 0600",
+            ));
         }
         // TOML's own message would quote the token.
         let invalid = || io::Error::other("it is not the file of a pilot");
-        let Self { addresses, runner, token } =
-            toml::from_str(&io::read_to_string(file.take(MAX_BYTES))?).map_err(|_| invalid())?;
+        let Self {
+            addresses,
+            runner,
+            token,
+        } = toml::from_str(&io::read_to_string(file.take(MAX_BYTES))?).map_err(|_| invalid())?;
         let token = Identity::from_pem(token.as_bytes()).ok_or_else(invalid)?;
-        Ok((addresses, tls(&token, runner.parse().map_err(|_| invalid())?)?))
+        Ok((
+            addresses,
+            tls(&token, runner.parse().map_err(|_| invalid())?)?,
+        ))
     }
 }
 
 fn tls(own: &Identity, other: Fingerprint) -> io::Result<Tls> {
-    Tls::new(own.signing_key(), Admission::TrustedKeys(TrustedKeys::from_iter([other])))
-        .map_err(io::Error::other)
+    Tls::new(
+        own.signing_key(),
+        Admission::TrustedKeys(TrustedKeys::from_iter([other])),
+    )
+    .map_err(io::Error::other)
 }
 
 async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, String> {
     let mut reason = "it has no address".to_owned();
-    for found in tokio::net::lookup_host(address).await.map_err(|error| error.to_string())? {
+    for found in tokio::net::lookup_host(address)
+        .await
+        .map_err(|error| error.to_string())?
+    {
         match dialled(found.into(), None, tls).await {
             Ok(secured) => return Ok(secured.stream),
             Err(end) => reason = end.to_string(),
@@ -154,12 +188,18 @@ fn reachable_at(bound: SocketAddr) -> Vec<SocketAddr> {
         return vec![bound];
     }
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-    let usable = interfaces.filter(|it| !it.is_loopback() && !it.is_link_local()).map(|it| it.ip());
-    let mut all: Vec<IpAddr> = usable.filter(|ip| ip.is_ipv4() || bound.is_ipv6()).collect();
+    let usable = interfaces
+        .filter(|it| !it.is_loopback() && !it.is_link_local())
+        .map(|it| it.ip());
+    let mut all: Vec<IpAddr> = usable
+        .filter(|ip| ip.is_ipv4() || bound.is_ipv6())
+        .collect();
     if all.is_empty() {
         all.push(Ipv4Addr::LOCALHOST.into());
     }
-    all.into_iter().map(|ip| (ip, bound.port()).into()).collect()
+    all.into_iter()
+        .map(|ip| (ip, bound.port()).into())
+        .collect()
 }
 
 #[cfg(test)]
@@ -183,7 +223,9 @@ mod tests {
         assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o600);
         std::fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
         let runner = actix_rt::spawn(async move { listener.next().await.unwrap().1.await.is_ok() });
-        let pilot = PilotFile::connect(&path).await.map_err(|error| error.to_string());
+        let pilot = PilotFile::connect(&path)
+            .await
+            .map_err(|error| error.to_string());
         let admitted = pilot.is_ok() && runner.await.unwrap();
         (pilot.map(drop), admitted)
     }
@@ -191,12 +233,30 @@ mod tests {
     #[actix_rt::test]
     async fn each_end_checks_the_other() {
         assert_eq!(
-            connected(|file, _| file.addresses.insert(0, "127.0.0.1:1".into()), 0o600).await,
+            connected(
+                |file, _| file.addresses.insert(0, "127.0.0.1:1".into()),
+                0o600
+            )
+            .await,
             (Ok(()), true)
         );
-        assert!(!connected(|file, other| file.token = other.token, 0o600).await.1);
+        assert!(
+            !connected(|file, other| file.token = other.token, 0o600)
+                .await
+                .1
+        );
         let (impostor, _) = connected(|file, other| file.runner = other.runner, 0o600).await;
-        assert!(impostor.unwrap_err().ends_with("the peer's key is not trusted"));
-        assert!(connected(|_, _| (), 0o640).await.0.unwrap_err().ends_with("its mode must be 0600"));
+        assert!(
+            impostor
+                .unwrap_err()
+                .ends_with("the peer's key is not trusted")
+        );
+        assert!(
+            connected(|_, _| (), 0o640)
+                .await
+                .0
+                .unwrap_err()
+                .ends_with("its mode must be 0600")
+        );
     }
 }

@@ -84,25 +84,41 @@ pub async fn drive(
     }
     options.is_empty = options.is_empty && cases.entries().next().is_none();
     let (events, mut incoming) = mpsc::unbounded_channel();
-    let suspend_signal =
-        stop.listen(events.clone()).map_err(|source| RunError::Prepare { what: "catch signals", source })?;
-    let timer = RunTimer { events: events.clone(), paused: Rc::default() };
+    let suspend_signal = stop
+        .listen(events.clone())
+        .map_err(|source| RunError::Prepare {
+            what: "catch signals",
+            source,
+        })?;
+    let timer = RunTimer {
+        events: events.clone(),
+        paused: Rc::default(),
+    };
     if options.is_empty {
         let (scheduler, aggregator) = start_actors(&mut options, cases, reporters, &events)?;
         scheduler.do_send(Nobody::join(LOCAL));
-        let terminal = RunTerminal { suspend_signal, control: None, sandbox: None, reaper: None, aggregator };
+        let terminal = RunTerminal {
+            suspend_signal,
+            control: None,
+            sandbox: None,
+            reaper: None,
+            aggregator,
+        };
         return until_over(&mut incoming, &timer, &scheduler, terminal).await;
     }
     #[cfg(target_os = "linux")]
-    crate::execution::process::keep_child_status()
-        .map_err(|source| RunError::Prepare { what: "learn how processes end", source })?;
+    crate::execution::process::keep_child_status().map_err(|source| RunError::Prepare {
+        what: "learn how processes end",
+        source,
+    })?;
     if let Some(most) = options.total_timeout {
         timer.send_after(most, RunEvent::Stop(StopRequest::TotalTimeout));
     }
     let run = RunId::random();
     let (orphans, mut reaper, mut notices) = watch_processes(&options, &run);
 
-    let (scheduler, aggregator) = start_actors(&mut options, Arc::clone(&cases), reporters, &events)?;
+    let (scheduler, aggregator) =
+        start_actors(&mut options, Arc::clone(&cases), reporters, &events)?;
     let watch = start_watch(&options, &cases, &scheduler, &aggregator)?;
     let peers = options.peers.take().map(|peers| {
         let without_us = if jobs.is_none() { Some(LOCAL) } else { None };
@@ -110,7 +126,9 @@ pub async fn drive(
         let aggregator = aggregator.clone();
         let cases = Arc::clone(&cases);
         let watch = Arc::clone(&watch);
-        Peers::new(peers, &options, cases, watch, scheduler, aggregator, without_us)
+        Peers::new(
+            peers, &options, cases, watch, scheduler, aggregator, without_us,
+        )
     });
     let scratch_dir = scratch::of(&run, options.temp_dir.as_deref());
     let owner = events.clone();
@@ -133,10 +151,28 @@ pub async fn drive(
         isolates_serial: options.isolates_serial,
         review: Some(Arc::new(move |test, result| watch.review(test, result))),
     };
-    let LocalExecutor { join, control, sandbox } = match jobs {
-        Some(jobs) => start_local(jobs, options.max_heavy, setup, options.sandbox, cases, &scheduler)
-            .map_err(|source| RunError::Prepare { what: "start the pool for tests", source })?,
-        None => LocalExecutor { join: Nobody::join(LOCAL), control: None, sandbox: None },
+    let LocalExecutor {
+        join,
+        control,
+        sandbox,
+    } = match jobs {
+        Some(jobs) => start_local(
+            jobs,
+            options.max_heavy,
+            setup,
+            options.sandbox,
+            cases,
+            &scheduler,
+        )
+        .map_err(|source| RunError::Prepare {
+            what: "start the pool for tests",
+            source,
+        })?,
+        None => LocalExecutor {
+            join: Nobody::join(LOCAL),
+            control: None,
+            sandbox: None,
+        },
     };
     // The lister finds tests during this wait.
     if let Some(Err(error)) = reaper.as_mut().map(|guard| guard.wait_ready(REAPER_START)) {
@@ -144,7 +180,10 @@ pub async fn drive(
     }
     scheduler.do_send(join);
     if options.isolates_serial {
-        scheduler.do_send(ExecutorEvent { executor: LOCAL, kind: ExecutorEventKind::IsolatesSerial });
+        scheduler.do_send(ExecutorEvent {
+            executor: LOCAL,
+            kind: ExecutorEventKind::IsolatesSerial,
+        });
     }
     for notice in notices {
         aggregator.do_send(AggregatorMsg::notice(notice));
@@ -191,14 +230,28 @@ fn start_local(
     scheduler: &Addr<Scheduler>,
 ) -> std::io::Result<LocalExecutor> {
     // Without a queue, the verdict on a test is shown before the next one prints.
-    let credit = if setup.viewer.is_some() { jobs.get() } else { LocalPool::credit(jobs) };
-    let join = |orders| Join { executor: LOCAL, place: Place::Local, credit, max_heavy, orders };
+    let credit = if setup.viewer.is_some() {
+        jobs.get()
+    } else {
+        LocalPool::credit(jobs)
+    };
+    let join = |orders| Join {
+        executor: LOCAL,
+        place: Place::Local,
+        credit,
+        max_heavy,
+        orders,
+    };
     let events = scheduler.clone().recipient();
     Ok(match sandbox {
         Some(options) => {
             let sandbox = Rc::new(Sandbox::start(LOCAL, jobs, setup, options, events)?);
             let pool = SandboxPool::new(Rc::clone(&sandbox), cases)?;
-            LocalExecutor { control: None, sandbox: Some(sandbox), join: join(pool.start().recipient()) }
+            LocalExecutor {
+                control: None,
+                sandbox: Some(sandbox),
+                join: join(pool.start().recipient()),
+            }
         }
         None => {
             let pool = LocalPool::new(LOCAL, jobs, setup, cases, events)?;
@@ -213,17 +266,27 @@ fn start_local(
 
 /// Sets up the handling of processes that leave their test's group, and the reaper that kills all processes if this one
 /// is killed. The last element contains notices about anything that is missing.
-fn watch_processes(options: &RunOptions, run: &RunId) -> (Option<Orphans>, Option<ReaperGuard>, Vec<String>) {
+fn watch_processes(
+    options: &RunOptions,
+    run: &RunId,
+) -> (Option<Orphans>, Option<ReaperGuard>, Vec<String>) {
     let mut notices = Vec::new();
     // Adopt before spawning the reaper: children that exist already do not belong to the run.
     let mut orphans = Orphans::adopt(run)
         .inspect_err(|error| {
-            notices
-                .push(format!("processes that leave their test's process group will not be killed: {error}"));
+            notices.push(format!(
+                "processes that leave their test's process group will not be killed: {error}"
+            ));
         })
         .ok();
-    let spawn =
-        |command| ReaperGuard::spawn(command, run, options.temp_dir.as_deref(), options.keys.terminal());
+    let spawn = |command| {
+        ReaperGuard::spawn(
+            command,
+            run,
+            options.temp_dir.as_deref(),
+            options.keys.terminal(),
+        )
+    };
     let reaper = match options.reaper.as_deref().map(spawn) {
         Some(Ok(guard)) => Some(guard),
         Some(Err(error)) => {
@@ -235,9 +298,16 @@ fn watch_processes(options: &RunOptions, run: &RunId) -> (Option<Orphans>, Optio
     if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
         orphans.spare(guard.pid());
     }
-    let launches =
-        |peers: &PeersOptions| peers.peers.iter().any(|peer| matches!(peer.reach, Reach::Worker(_)));
-    if let Some(orphans) = orphans.as_mut().filter(|_| options.peers.as_ref().is_some_and(launches)) {
+    let launches = |peers: &PeersOptions| {
+        peers
+            .peers
+            .iter()
+            .any(|peer| matches!(peer.reach, Reach::Worker(_)))
+    };
+    if let Some(orphans) = orphans
+        .as_mut()
+        .filter(|_| options.peers.as_ref().is_some_and(launches))
+    {
         orphans.spare_unmarked();
     }
     (orphans, reaper, notices)
@@ -272,8 +342,10 @@ fn start_actors(
     };
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
-    let header =
-        Box::new(RunHeader { flaky_fails: options.flaky_fails, ..std::mem::take(&mut options.header) });
+    let header = Box::new(RunHeader {
+        flaky_fails: options.flaky_fails,
+        ..std::mem::take(&mut options.header)
+    });
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for news in options.unusable_peers.drain(..) {
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
@@ -284,7 +356,12 @@ fn start_actors(
         let watch = DeathWatch::new("scheduler", events.clone());
         let scheduler = Scheduler::new(cases, recipient, watch)
             .with_policy(options.confirm_failures, options.reruns, limit, history)
-            .with_infra_retries(options.peers.as_ref().map_or(INFRA_RETRIES, |peers| peers.infra_retries))
+            .with_infra_retries(
+                options
+                    .peers
+                    .as_ref()
+                    .map_or(INFRA_RETRIES, |peers| peers.infra_retries),
+            )
             .unsorted(options.unsorted);
         match options.is_empty {
             true => context.address().do_send(Listing::Ended),
@@ -292,7 +369,10 @@ fn start_actors(
         }
         scheduler
     });
-    listing.map_err(|source| RunError::Prepare { what: "start a thread for listing", source })?;
+    listing.map_err(|source| RunError::Prepare {
+        what: "start a thread for listing",
+        source,
+    })?;
     Ok((scheduler, aggregator))
 }
 
@@ -307,8 +387,18 @@ fn start_watch(
     let builtin = options.builtin.first().map(Into::into).unwrap_or_default();
     let aggregator = aggregator.clone().recipient();
     let scheduler = scheduler.clone().recipient();
-    InputWatch::start(options.watch.clone(), root, builtin, Arc::clone(cases), aggregator, scheduler)
-        .map_err(|source| RunError::Prepare { what: "start a thread that watches the engine", source })
+    InputWatch::start(
+        options.watch.clone(),
+        root,
+        builtin,
+        Arc::clone(cases),
+        aggregator,
+        scheduler,
+    )
+    .map_err(|source| RunError::Prepare {
+        what: "start a thread that watches the engine",
+        source,
+    })
 }
 
 /// Sends events to the run later. Time during which the run is paused does not count.
@@ -364,12 +454,23 @@ async fn until_over(
             Some(RunEvent::Stop(request)) => {
                 requests += usize::from(request != StopRequest::ReaderLeft);
                 // `do_send` is safe here: there are only a few requests per run, so the mailbox cannot fill.
-                scheduler.do_send(Stop { reason: Some(request.reason()), kill: requests > 1 });
-                timer.send_after(if requests > 1 { KILLED } else { STOPPED }, RunEvent::OutOfPatience);
+                scheduler.do_send(Stop {
+                    reason: Some(request.reason()),
+                    kill: requests > 1,
+                });
+                timer.send_after(
+                    if requests > 1 { KILLED } else { STOPPED },
+                    RunEvent::OutOfPatience,
+                );
             }
             Some(RunEvent::OutOfPatience) => {
-                let what = ExecutorEventKind::Lost { reason: "its tests do not exit".into() };
-                scheduler.do_send(ExecutorEvent { executor: LOCAL, kind: what });
+                let what = ExecutorEventKind::Lost {
+                    reason: "its tests do not exit".into(),
+                };
+                scheduler.do_send(ExecutorEvent {
+                    executor: LOCAL,
+                    kind: what,
+                });
             }
             Some(RunEvent::Died(actor)) => return Err(RunError::Died(actor)),
             Some(RunEvent::Broken(what)) => {

@@ -13,18 +13,30 @@ pub(crate) fn case(id: CaseId, words: &[&str]) -> TestCase {
         name: name(id),
         id: format!("fake/{}", id.0),
         program: Program::Shell(Arg::Text((*program).to_owned())),
-        args: args.iter().map(|arg| Arg::Text((*arg).to_owned())).collect(),
+        args: args
+            .iter()
+            .map(|arg| Arg::Text((*arg).to_owned()))
+            .collect(),
         ..TestCase::for_tests("")
     }
 }
 
 pub(crate) fn name(id: CaseId) -> TestName {
-    TestName { suite: "fake".into(), name: id.0.to_string(), variant: "default".into(), detail: None }
+    TestName {
+        suite: "fake".into(),
+        name: id.0.to_string(),
+        variant: "default".into(),
+        detail: None,
+    }
 }
 
 /// Returns an executor's report that the test of this lease has started, with a deadline of a minute.
 pub(crate) fn started(lease: LeaseId, name: TestName) -> ExecutorEventKind {
-    ExecutorEventKind::Started { lease, name, timeout: Duration::from_secs(60) }
+    ExecutorEventKind::Started {
+        lease,
+        name,
+        timeout: Duration::from_secs(60),
+    }
 }
 
 /// The function that makes one test of [`Fake`].
@@ -40,7 +52,10 @@ impl Fake {
     /// Returns `count` tests that run `/bin/sh -c script`, with the test's number as `$0`.
     pub(crate) fn scripts(count: u64, script: &'static str) -> Self {
         let make = move |id: CaseId| Ok(case(id, &["/bin/sh", "-c", script, &id.0.to_string()]));
-        Self { count, make: Box::new(make) }
+        Self {
+            count,
+            make: Box::new(make),
+        }
     }
 }
 

@@ -53,7 +53,13 @@ impl SandboxLeases {
             _ => None,
         };
         // The thread lives as long as the sender.
-        let _ = self.events.send((test, ExecutorEvent { executor: self.executor, kind }));
+        let _ = self.events.send((
+            test,
+            ExecutorEvent {
+                executor: self.executor,
+                kind,
+            },
+        ));
     }
 }
 
@@ -61,18 +67,23 @@ impl SandboxLeases {
 type ReviewQueue = mpsc::Sender<(Option<CaseId>, ExecutorEvent)>;
 
 /// Starts a thread that reviews results, which waits for the disk. Other events pass through it to stay in order.
-fn start_reviews(review: Option<Review>, scheduler: Recipient<ExecutorEvent>) -> io::Result<ReviewQueue> {
+fn start_reviews(
+    review: Option<Review>,
+    scheduler: Recipient<ExecutorEvent>,
+) -> io::Result<ReviewQueue> {
     let (queue, events): (ReviewQueue, _) = mpsc::channel();
-    std::thread::Builder::new().name("reviews".into()).spawn(move || {
-        for (test, mut event) in events {
-            if let (Some(review), Some(test), ExecutorEventKind::Finished { ending, .. }) =
-                (&review, test, &mut event.kind)
-            {
-                review(test, ending);
+    std::thread::Builder::new()
+        .name("reviews".into())
+        .spawn(move || {
+            for (test, mut event) in events {
+                if let (Some(review), Some(test), ExecutorEventKind::Finished { ending, .. }) =
+                    (&review, test, &mut event.kind)
+                {
+                    review(test, ending);
+                }
+                scheduler.do_send(event);
             }
-            scheduler.do_send(event);
-        }
-    })?;
+        })?;
     Ok(queue)
 }
 
@@ -88,7 +99,10 @@ impl Sandbox {
         executor: ExecutorId,
         jobs: NonZeroUsize,
         setup: Setup,
-        SandboxOptions { command, confinement }: SandboxOptions,
+        SandboxOptions {
+            command,
+            confinement,
+        }: SandboxOptions,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
         scratch::make(&setup.scratch)?;
@@ -116,14 +130,20 @@ impl Sandbox {
             viewer: setup.viewer,
             ..HostOwner::of(move |kind| for_events.report(kind))
         };
-        Ok(Self { host: JobHost::start(&command, &host_setup, owner)?, leases })
+        Ok(Self {
+            host: JobHost::start(&command, &host_setup, owner)?,
+            leases,
+        })
     }
 
     /// Returns the last part of what each running test has printed.
     pub async fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
         let outputs = self.host.outputs().await;
         let open = self.leases.open.borrow();
-        outputs.into_iter().filter_map(|(lease, text)| Some((open.get(&lease)?.test, text))).collect()
+        outputs
+            .into_iter()
+            .filter_map(|(lease, text)| Some((open.get(&lease)?.test, text)))
+            .collect()
     }
 }
 
@@ -138,22 +158,46 @@ pub(super) struct SandboxPool {
 impl SandboxPool {
     /// Starts the thread that makes cases.
     pub fn new(sandbox: Rc<Sandbox>, cases: Arc<dyn Cases>) -> io::Result<Self> {
-        Ok(Self { sandbox, maker: CaseMaker::start(cases, None)?, making: BTreeSet::new() })
+        Ok(Self {
+            sandbox,
+            maker: CaseMaker::start(cases, None)?,
+            making: BTreeSet::new(),
+        })
     }
 
     /// Hands a test to the sandbox as soon as it has its permit, unless its lease ends first.
     fn run(&mut self, lease: LeaseId, case: TestCase, context: &mut Context<Self>) {
         let leases = &self.sandbox.leases;
-        if leases.claimed.borrow().get(&lease).is_some_and(|permit| !permit.wait(Duration::ZERO)) {
-            run_later(context, Permits::LOOK, move |this, context| this.run(lease, case, context));
+        if leases
+            .claimed
+            .borrow()
+            .get(&lease)
+            .is_some_and(|permit| !permit.wait(Duration::ZERO))
+        {
+            run_later(context, Permits::LOOK, move |this, context| {
+                this.run(lease, case, context)
+            });
         } else if self.making.remove(&lease) {
-            let urgent = leases.open.borrow().get(&lease).is_some_and(|lease| lease.urgent);
-            self.sandbox.host.run(RemoteLease { lease: lease.0, case, keep_output: true }, urgent);
+            let urgent = leases
+                .open
+                .borrow()
+                .get(&lease)
+                .is_some_and(|lease| lease.urgent);
+            self.sandbox.host.run(
+                RemoteLease {
+                    lease: lease.0,
+                    case,
+                    keep_output: true,
+                },
+                urgent,
+            );
         }
     }
 
     fn answer(&self, lease: LeaseId, ending: LeaseResult) {
-        self.sandbox.leases.report(ExecutorEventKind::Finished { lease, ending });
+        self.sandbox
+            .leases
+            .report(ExecutorEventKind::Finished { lease, ending });
     }
 }
 
@@ -168,7 +212,11 @@ impl Handler<Order> for SandboxPool {
         match order {
             Order::Assign(leases) => {
                 self.making.extend(leases.iter().map(|lease| lease.id));
-                self.sandbox.leases.open.borrow_mut().extend(leases.iter().map(|lease| (lease.id, *lease)));
+                self.sandbox
+                    .leases
+                    .open
+                    .borrow_mut()
+                    .extend(leases.iter().map(|lease| (lease.id, *lease)));
                 self.maker.do_send(Make {
                     leases,
                     sent: Default::default(),
@@ -176,10 +224,14 @@ impl Handler<Order> for SandboxPool {
                 });
             }
             Order::Withdraw(leases) => {
-                let (here, there): (Vec<_>, _) =
-                    leases.into_iter().partition(|lease| self.making.remove(lease));
-                here.into_iter().for_each(|lease| self.answer(lease, LeaseResult::Withdrawn));
-                self.sandbox.host.withdraw(there.into_iter().map(|lease| lease.0).collect());
+                let (here, there): (Vec<_>, _) = leases
+                    .into_iter()
+                    .partition(|lease| self.making.remove(lease));
+                here.into_iter()
+                    .for_each(|lease| self.answer(lease, LeaseResult::Withdrawn));
+                self.sandbox
+                    .host
+                    .withdraw(there.into_iter().map(|lease| lease.0).collect());
             }
             Order::Stop { kill } => {
                 for lease in std::mem::take(&mut self.making) {
@@ -199,9 +251,15 @@ impl Handler<MadeCases> for SandboxPool {
             match case {
                 _ if !self.making.contains(&lease) => {}
                 Ok(case) => {
-                    let SandboxLeases { permits, claimed, .. } = &*self.sandbox.leases;
-                    let permit = permits.as_ref().and_then(|permits| permits.claim(&case, false));
-                    claimed.borrow_mut().extend(permit.map(|permit| (lease, permit)));
+                    let SandboxLeases {
+                        permits, claimed, ..
+                    } = &*self.sandbox.leases;
+                    let permit = permits
+                        .as_ref()
+                        .and_then(|permits| permits.claim(&case, false));
+                    claimed
+                        .borrow_mut()
+                        .extend(permit.map(|permit| (lease, permit)));
                     self.run(lease, *case, context);
                 }
                 Err(failed) => {

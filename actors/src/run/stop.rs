@@ -34,7 +34,10 @@ impl StopSource {
     /// the run.
     pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<SuspendSignal> {
         match self {
-            Self::Signals { with_reader, caught } => {
+            Self::Signals {
+                with_reader,
+                caught,
+            } => {
                 listen_to_signals(&run)?;
                 caught();
                 if with_reader {

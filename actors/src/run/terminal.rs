@@ -59,7 +59,11 @@ fn keys(bytes: &[u8]) -> Vec<Key> {
         b'q' => Some(Key::Quit),
         _ => None,
     };
-    bytes.iter().map(key).collect::<Option<_>>().unwrap_or_default()
+    bytes
+        .iter()
+        .map(key)
+        .collect::<Option<_>>()
+        .unwrap_or_default()
 }
 
 /// What a look at the terminal has brought.
@@ -87,7 +91,11 @@ impl RunTerminal<'_> {
         if self.suspend_signal.is_wanted() {
             looked.paused = self.pause().await;
         }
-        let typed = self.reaper.as_mut().map(|guard| guard.read_keys()).unwrap_or_default();
+        let typed = self
+            .reaper
+            .as_mut()
+            .map(|guard| guard.read_keys())
+            .unwrap_or_default();
         for key in keys(&typed) {
             let asked = match key {
                 Key::Tests => {
@@ -142,9 +150,25 @@ mod tests {
         assert_eq!(keys(b"t"), [Key::Tests]);
         assert_eq!(
             keys(b"\r\nt?hq"),
-            [Key::Counts, Key::Counts, Key::Tests, Key::Help, Key::Help, Key::Quit]
+            [
+                Key::Counts,
+                Key::Counts,
+                Key::Tests,
+                Key::Help,
+                Key::Help,
+                Key::Quit
+            ]
         );
-        for other in [&b""[..], b"x", b"git status -q\n", b"\x1b[A", b"\x1bq", b"\x1bOt", b"T", b"\xff"] {
+        for other in [
+            &b""[..],
+            b"x",
+            b"git status -q\n",
+            b"\x1b[A",
+            b"\x1bq",
+            b"\x1bOt",
+            b"T",
+            b"\xff",
+        ] {
             assert_eq!(keys(other), [], "{other:?}");
         }
     }

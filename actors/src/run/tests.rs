@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    Arg, CaseId, Event, EventKind, Outcome, PeerNews, PeerPart, RunEnd, RunHeader, StopReason, Summary,
-    TestReport, Unrunnable,
+    Arg, CaseId, Event, EventKind, Outcome, PeerNews, PeerPart, RunEnd, RunHeader, StopReason,
+    Summary, TestReport, Unrunnable,
 };
 use tokio::sync::mpsc;
 
@@ -77,8 +77,16 @@ fn run_fake(
     stop: mpsc::UnboundedReceiver<StopRequest>,
 ) -> (Result<Summary, RunError>, Vec<EventKind>) {
     let seen = Seen::default();
-    let watcher = Watcher { seen: Rc::clone(&seen), at: Box::new(at) };
-    let result = run(options, Arc::new(fake), vec![Box::new(watcher)], StopSource::Channel(stop));
+    let watcher = Watcher {
+        seen: Rc::clone(&seen),
+        at: Box::new(at),
+    };
+    let result = run(
+        options,
+        Arc::new(fake),
+        vec![Box::new(watcher)],
+        StopSource::Channel(stop),
+    );
     let incoming = seen.borrow().clone();
     (result.map(|end| end.summary), incoming)
 }
@@ -100,16 +108,34 @@ fn reports(incoming: &[EventKind]) -> Vec<&TestReport> {
 #[test]
 fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
     let (summary, incoming) = run_quietly(options(), Fake::scripts(50, "exit $(($0 % 2))"));
-    assert_eq!((summary.counts.expected, summary.counts.unexpected, summary.not_run), (25, 25, 0));
+    assert_eq!(
+        (
+            summary.counts.expected,
+            summary.counts.unexpected,
+            summary.not_run
+        ),
+        (25, 25, 0)
+    );
     assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
-    assert_eq!(incoming.last(), Some(&EventKind::RunFinished(Box::new(RunEnd::of(summary)))));
-    assert!(incoming.contains(&EventKind::Listed { tests: 50, complete: true }));
+    assert_eq!(
+        incoming.last(),
+        Some(&EventKind::RunFinished(Box::new(RunEnd::of(summary))))
+    );
+    assert!(incoming.contains(&EventKind::Listed {
+        tests: 50,
+        complete: true
+    }));
     for test in (0..50).map(CaseId) {
         let started = incoming
             .iter()
             .position(|event| matches!(event, EventKind::Started { test: id, .. } if *id == test));
-        let of = |event: &EventKind| matches!(event, EventKind::Finished(report) if report.test == test);
-        let finished: Vec<_> = incoming.iter().enumerate().filter(|(_, event)| of(event)).collect();
+        let of =
+            |event: &EventKind| matches!(event, EventKind::Finished(report) if report.test == test);
+        let finished: Vec<_> = incoming
+            .iter()
+            .enumerate()
+            .filter(|(_, event)| of(event))
+            .collect();
         assert_eq!(finished.len(), 1);
         assert!(started.unwrap() < finished[0].0);
     }
@@ -118,7 +144,13 @@ fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
 #[test]
 fn an_empty_run_ends_at_once() {
     for is_empty in [false, true] {
-        let (summary, incoming) = run_quietly(RunOptions { is_empty, ..options() }, Fake::scripts(0, ""));
+        let (summary, incoming) = run_quietly(
+            RunOptions {
+                is_empty,
+                ..options()
+            },
+            Fake::scripts(0, ""),
+        );
         assert_eq!(RunEnd::of(summary).conclusion().exit_code, 2);
         assert_eq!(incoming.len(), 3, "{incoming:?}");
     }
@@ -127,18 +159,44 @@ fn an_empty_run_ends_at_once() {
 /// Regression: the run waited for ever if a skipped test was edited between two listings.
 #[test]
 fn a_test_that_was_not_expected_still_runs() {
-    let (summary, _) = run_quietly(RunOptions { is_empty: true, ..options() }, Fake::scripts(1, "exit 0"));
+    let (summary, _) = run_quietly(
+        RunOptions {
+            is_empty: true,
+            ..options()
+        },
+        Fake::scripts(1, "exit 0"),
+    );
     assert_eq!(summary.counts.expected, 1);
 }
 
 #[test]
 fn the_header_comes_first_and_then_what_is_known_of_unusable_peers() {
-    let header = RunHeader { unused_rules: vec!["a rule".into()], ..RunHeader::default() };
-    let bob = PeerNews { peer: "bob".into(), part: PeerPart::Out { reason: "it is gone".into() } };
-    let options = RunOptions { header: header.clone(), unusable_peers: vec![bob.clone()], ..options() };
+    let header = RunHeader {
+        unused_rules: vec!["a rule".into()],
+        ..RunHeader::default()
+    };
+    let bob = PeerNews {
+        peer: "bob".into(),
+        part: PeerPart::Out {
+            reason: "it is gone".into(),
+        },
+    };
+    let options = RunOptions {
+        header: header.clone(),
+        unusable_peers: vec![bob.clone()],
+        ..options()
+    };
     let (_, incoming) = run_quietly(options, Fake::scripts(1, ""));
-    assert_eq!(incoming[..2], [EventKind::RunStarted(Box::new(header)), EventKind::Peer(bob)]);
-    let Some(EventKind::RunFinished(end)) = incoming.last() else { panic!("{incoming:?}") };
+    assert_eq!(
+        incoming[..2],
+        [
+            EventKind::RunStarted(Box::new(header)),
+            EventKind::Peer(bob)
+        ]
+    );
+    let Some(EventKind::RunFinished(end)) = incoming.last() else {
+        panic!("{incoming:?}")
+    };
     assert_eq!(end.peers["bob"].out.as_deref(), Some("it is gone"));
 }
 
@@ -147,7 +205,11 @@ fn what_cannot_be_run_or_breaks_is_one_tests_failure() {
     let make = |id: CaseId| match id.0 {
         0 => {
             let reason = "cannot read a.js: gone".into();
-            Err(Box::new(Unrunnable { name: name(id), id: "fake/0".into(), reason }))
+            Err(Box::new(Unrunnable {
+                name: name(id),
+                id: "fake/0".into(),
+                reason,
+            }))
         }
         1 => panic!("no such suite"),
         2 => {
@@ -159,10 +221,19 @@ fn what_cannot_be_run_or_breaks_is_one_tests_failure() {
         3 => Ok(case(id, &["/no/such/program"])),
         _ => Ok(case(id, &["/bin/true"])),
     };
-    let (summary, incoming) = run_quietly(options(), Fake { count: 10, make: Box::new(make) });
+    let (summary, incoming) = run_quietly(
+        options(),
+        Fake {
+            count: 10,
+            make: Box::new(make),
+        },
+    );
     assert_eq!((summary.counts.expected, summary.counts.unexpected), (6, 4));
     let why = |test| {
-        let report = reports(&incoming).into_iter().find(|report| report.test == CaseId(test)).unwrap();
+        let report = reports(&incoming)
+            .into_iter()
+            .find(|report| report.test == CaseId(test))
+            .unwrap();
         assert!(!report.as_expected && report.outcome == Outcome::Fail);
         report.why.clone().unwrap()
     };
@@ -172,7 +243,10 @@ fn what_cannot_be_run_or_breaks_is_one_tests_failure() {
         why(2),
         "cannot read the expected output /no/such/file.out: No such file or directory (os error 2); --update writes it"
     );
-    assert_eq!(why(3), "cannot start /no/such/program: No such file or directory (os error 2)");
+    assert_eq!(
+        why(3),
+        "cannot start /no/such/program: No such file or directory (os error 2)"
+    );
 }
 
 #[test]
@@ -200,7 +274,10 @@ fn a_stop_request_ends_running_tests_and_counts_the_unrun_ones() {
 fn a_second_stop_request_kills_stubborn_tests() {
     let dir = tempfile::tempdir().unwrap();
     let begun_file = dir.path().join("begun");
-    let script = format!("trap '' TERM; : > {}; while :; do sleep 0.01; done", begun_file.display());
+    let script = format!(
+        "trap '' TERM; : > {}; while :; do sleep 0.01; done",
+        begun_file.display()
+    );
     let make = move |id| Ok(case(id, &["/bin/sh", "-c", &script]));
     let (stopping, stop) = mpsc::unbounded_channel();
     let at = move |event: &EventKind| {
@@ -218,7 +295,15 @@ fn a_second_stop_request_kills_stubborn_tests() {
     };
     let mut options = options();
     options.jobs = 1;
-    let (result, _) = run_fake(options, Fake { count: 1, make: Box::new(make) }, at, stop);
+    let (result, _) = run_fake(
+        options,
+        Fake {
+            count: 1,
+            make: Box::new(make),
+        },
+        at,
+        stop,
+    );
     let summary = result.unwrap();
     assert_eq!(RunEnd::of(summary).conclusion().exit_code, 3);
     assert_eq!(summary.not_run, 1);
@@ -226,12 +311,21 @@ fn a_second_stop_request_kills_stubborn_tests() {
 
 #[test]
 fn enough_failures_stop_the_run() {
-    let options = RunOptions { exit_after_failures: NonZeroU64::new(3), ..options() };
+    let options = RunOptions {
+        exit_after_failures: NonZeroU64::new(3),
+        ..options()
+    };
     let (summary, incoming) = run_quietly(options, Fake::scripts(500, "exit 1"));
     assert!(summary.counts.unexpected >= 3 && summary.not_run > 0);
     assert_eq!(summary.counts.finished() + summary.not_run, 500);
     assert_eq!(summary.stopped, Some(StopReason::TooManyFailures(3)));
-    assert_eq!(incoming.iter().filter(|event| matches!(event, EventKind::Stopping(_))).count(), 1);
+    assert_eq!(
+        incoming
+            .iter()
+            .filter(|event| matches!(event, EventKind::Stopping(_)))
+            .count(),
+        1
+    );
 }
 
 #[cfg(target_os = "linux")]
@@ -247,14 +341,31 @@ fn grandchildren_that_left_their_session_do_not_outlive_the_run() {
         case.env = [("ORPHANS_OF".to_owned(), std::process::id().to_string())].into();
         Ok(case)
     };
-    let (summary, incoming) = run_quietly(options(), Fake { count: 4, make: Box::new(make) });
+    let (summary, incoming) = run_quietly(
+        options(),
+        Fake {
+            count: 4,
+            make: Box::new(make),
+        },
+    );
     assert_eq!(summary.counts.expected, 4);
-    let printed = |report: &&TestReport| report.output.as_ref().unwrap().stdout.text().lines().count();
+    let printed = |report: &&TestReport| {
+        report
+            .output
+            .as_ref()
+            .unwrap()
+            .stdout
+            .text()
+            .lines()
+            .count()
+    };
     assert_eq!(reports(&incoming).iter().map(printed).sum::<usize>(), 8);
     let needle = format!("ORPHANS_OF={}", std::process::id());
     let left = fs::read_dir("/proc").unwrap().filter_map(|entry| {
         let environ = fs::read(entry.unwrap().path().join("environ")).unwrap_or_default();
-        let found = environ.split(|&byte| byte == 0).any(|item| item == needle.as_bytes());
+        let found = environ
+            .split(|&byte| byte == 0)
+            .any(|item| item == needle.as_bytes());
         found.then_some(())
     });
     assert_eq!(left.count(), 0);
@@ -280,18 +391,35 @@ fn a_run_whose_listing_breaks_is_an_error() {
     let (_stopping, stop) = mpsc::unbounded_channel();
     let last = Rc::new(RefCell::new(None));
     let reporters: Vec<Box<dyn Reporter>> = vec![Box::new(Last(Rc::clone(&last)))];
-    let error = run(options(), Arc::new(Broken), reporters, StopSource::Channel(stop)).unwrap_err();
-    assert_eq!(error.to_string(), "the run was aborted: listing tests failed: no such directory");
+    let error = run(
+        options(),
+        Arc::new(Broken),
+        reporters,
+        StopSource::Channel(stop),
+    )
+    .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "the run was aborted: listing tests failed: no such directory"
+    );
     // The reports are told all the same.
-    let Some(EventKind::RunFinished(end)) = last.take() else { panic!("the run has no end") };
-    assert_eq!((end.summary.stopped, end.summary.listing_complete), (Some(StopReason::Broken), false));
+    let Some(EventKind::RunFinished(end)) = last.take() else {
+        panic!("the run has no end")
+    };
+    assert_eq!(
+        (end.summary.stopped, end.summary.listing_complete),
+        (Some(StopReason::Broken), false)
+    );
 }
 
 #[test]
 fn the_death_of_an_actor_is_noticed() {
     let (run, mut incoming) = mpsc::unbounded_channel();
     drop(DeathWatch::new("scheduler", run));
-    assert!(matches!(incoming.try_recv(), Ok(RunEvent::Died("scheduler"))));
+    assert!(matches!(
+        incoming.try_recv(),
+        Ok(RunEvent::Died("scheduler"))
+    ));
 }
 
 #[test]

@@ -48,13 +48,27 @@ impl Closure {
         };
         let mut level: BTreeSet<Fingerprint> = BTreeSet::new();
         for root in roots {
-            take(&root, Step { through: None, depth: 1 }, &mut level);
+            take(
+                &root,
+                Step {
+                    through: None,
+                    depth: 1,
+                },
+                &mut level,
+            );
         }
         for depth in 2..=depth {
             let mut next = BTreeSet::new();
             for through in &level {
                 for key in approvals(through).unwrap_or_default() {
-                    take(key, Step { through: Some(*through), depth }, &mut next);
+                    take(
+                        key,
+                        Step {
+                            through: Some(*through),
+                            depth,
+                        },
+                        &mut next,
+                    );
                 }
             }
             if next.is_empty() {
@@ -124,7 +138,10 @@ mod tests {
         let closure = reach(&[], 9, 99);
         assert_eq!(closure.chain(&key(4)), Some(vec![key(1), key(4)]));
         assert_eq!(closure.chain(&key(3)), Some(vec![key(1), key(2), key(3)]));
-        assert_eq!((closure.depth(&key(1)), closure.depth(&key(5))), (Some(1), Some(3)));
+        assert_eq!(
+            (closure.depth(&key(1)), closure.depth(&key(5))),
+            (Some(1), Some(3))
+        );
         assert_eq!(closure.keys().count(), 5);
     }
 
@@ -133,7 +150,10 @@ mod tests {
         assert_eq!(reach(&[], 1, 99).keys().count(), 1);
         assert_eq!(reach(&[], 2, 99).keys().count(), 3);
         let three = reach(&[], 9, 3);
-        assert!(three.contains(&key(2)) && three.contains(&key(4)), "the nearest ones");
+        assert!(
+            three.contains(&key(2)) && three.contains(&key(4)),
+            "the nearest ones"
+        );
         assert_eq!(three.keys().count(), 3);
     }
 
@@ -146,7 +166,10 @@ mod tests {
 
     #[test]
     fn nothing_is_reached_through_a_key_that_is_shut() {
-        assert_eq!(reach(&[4], 9, 99).keys().collect::<Vec<_>>(), [&key(1), &key(2), &key(3)]);
+        assert_eq!(
+            reach(&[4], 9, 99).keys().collect::<Vec<_>>(),
+            [&key(1), &key(2), &key(3)]
+        );
         assert_eq!(reach(&[1], 9, 99), Closure::default());
     }
 }

@@ -8,7 +8,9 @@ use std::ops::Range;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
-use flotilla_messages::statement::{LIFETIME, MAX_APPROVALS, Revocation, SKEW, SignedStatement, Statement};
+use flotilla_messages::statement::{
+    LIFETIME, MAX_APPROVALS, Revocation, SKEW, SignedStatement, Statement,
+};
 
 use super::closure::Closure;
 use super::effect::{Effect, TrustRecord};
@@ -132,7 +134,11 @@ impl TrustCore {
             own,
             own_fingerprint,
             policy,
-            approvals: state.approvals.into_iter().map(|key| (Fingerprint::of(&key), key)).collect(),
+            approvals: state
+                .approvals
+                .into_iter()
+                .map(|key| (Fingerprint::of(&key), key))
+                .collect(),
             barred: state.barred.into_iter().collect(),
             statements: BTreeMap::new(),
             strangers: BTreeMap::new(),
@@ -239,11 +245,17 @@ impl TrustCore {
     /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the issuer of a kept
     /// statement.
     pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        let of = |statements: &BTreeMap<_, SignedStatement>| Some(statements.get(name)?.content().issuer);
+        let of = |statements: &BTreeMap<_, SignedStatement>| {
+            Some(statements.get(name)?.content().issuer)
+        };
         if *name == self.own_fingerprint {
             return Some(self.own);
         }
-        self.approvals.get(name).copied().or_else(|| of(&self.statements)).or_else(|| of(&self.strangers))
+        self.approvals
+            .get(name)
+            .copied()
+            .or_else(|| of(&self.statements))
+            .or_else(|| of(&self.strangers))
     }
 
     /// Returns the kept statement of this issuer, which may be given to a trusted peer that requests it. Does not
@@ -254,7 +266,9 @@ impl TrustCore {
 
     /// Returns the issuer and serial of each trusted key's statement, in order of fingerprint.
     pub fn serials(&self) -> impl Iterator<Item = (Fingerprint, u64)> {
-        self.trusted.keys().filter_map(|key| Some((*key, self.held_serial(key)?)))
+        self.trusted
+            .keys()
+            .filter_map(|key| Some((*key, self.held_serial(key)?)))
     }
 
     /// Returns this machine's statement as it was last published.
@@ -264,14 +278,29 @@ impl TrustCore {
 
     /// Returns the next time, in seconds since 1970, at which something may change without any other input.
     pub fn deadline(&self, now: u64) -> Option<u64> {
-        if let Some(settled) = self.settled.as_ref().filter(|settled| settled.contains(&now)) {
+        if let Some(settled) = self
+            .settled
+            .as_ref()
+            .filter(|settled| settled.contains(&now))
+        {
             return Some(settled.end);
         }
-        let renewal = self.issued.iter().map(|issued| issued.issued.saturating_add(RENEWAL));
-        let turns = self.statements.values().chain(self.strangers.values()).flat_map(|statement| {
-            let content = statement.content();
-            [content.issued.saturating_sub(SKEW), content.expires, forgotten(statement)]
-        });
+        let renewal = self
+            .issued
+            .iter()
+            .map(|issued| issued.issued.saturating_add(RENEWAL));
+        let turns = self
+            .statements
+            .values()
+            .chain(self.strangers.values())
+            .flat_map(|statement| {
+                let content = statement.content();
+                [
+                    content.issued.saturating_sub(SKEW),
+                    content.expires,
+                    forgotten(statement),
+                ]
+            });
         renewal.chain(turns).filter(|turn| *turn > now).min()
     }
 
@@ -303,7 +332,12 @@ impl TrustCore {
         Ok(())
     }
 
-    fn revoke(&mut self, now: u64, key: Fingerprint, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
+    fn revoke(
+        &mut self,
+        now: u64,
+        key: Fingerprint,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
         if key == self.own_fingerprint {
             return Err(Refusal::OwnKey(key));
         }
@@ -339,7 +373,10 @@ impl TrustCore {
             return Err(Refusal::Withdrawn { key: issuer, how });
         }
         statement.check_time(now).map_err(Refusal::Time)?;
-        let held = self.statements.get(&issuer).or_else(|| self.strangers.get(&issuer));
+        let held = self
+            .statements
+            .get(&issuer)
+            .or_else(|| self.strangers.get(&issuer));
         if let Some(held) = held {
             let held_serial = held.content().serial;
             if held.bytes() == statement.bytes() {
@@ -349,15 +386,23 @@ impl TrustCore {
                 return Err(Refusal::TwoWithOneSerial { issuer, serial });
             }
             if serial < held_serial {
-                return Err(Refusal::Older { issuer, serial, held: held_serial });
+                return Err(Refusal::Older {
+                    issuer,
+                    serial,
+                    held: held_serial,
+                });
             }
         }
         if let Some(settled) = &mut self.settled {
             settled.end = settled.end.min(statement.content().expires);
         }
         if self.trusted.contains(&issuer) || self.statements.contains_key(&issuer) {
-            let to: Vec<_> =
-                self.live.iter().copied().filter(|key| *key != issuer && Some(*key) != from).collect();
+            let to: Vec<_> = self
+                .live
+                .iter()
+                .copied()
+                .filter(|key| *key != issuer && Some(*key) != from)
+                .collect();
             let changes_chains = !self.changes_no_chain(now, &statement);
             self.keep(statement.clone(), effects);
             if changes_chains || self.excess_approvals() > 0 {
@@ -383,8 +428,9 @@ impl TrustCore {
             return Err(Refusal::Stranger(issuer));
         }
         if self.strangers.len() >= MAX_STRANGERS {
-            let ends =
-                |(key, statement): (&Fingerprint, &SignedStatement)| (statement.content().expires, *key);
+            let ends = |(key, statement): (&Fingerprint, &SignedStatement)| {
+                (statement.content().expires, *key)
+            };
             if let Some((_, first)) = self.strangers.iter().map(ends).min() {
                 self.strangers.remove(&first);
             }
@@ -409,7 +455,10 @@ impl TrustCore {
         }
         self.serial = serial;
         // Other machines have this statement and refuse statements with a lower serial.
-        if self.issued.as_ref().is_none_or(|issued| now >= issued.issued.saturating_add(MIN_ANSWER_INTERVAL))
+        if self
+            .issued
+            .as_ref()
+            .is_none_or(|issued| now >= issued.issued.saturating_add(MIN_ANSWER_INTERVAL))
         {
             self.publish(now, effects);
         }
@@ -447,7 +496,10 @@ impl TrustCore {
 
     fn link_up(&mut self, now: u64, key: Fingerprint, effects: &mut Vec<Effect>) {
         if !self.trusted.contains(&key) {
-            effects.push(Effect::Close { key, reason: self.obstacle(&self.whole(now), &key) });
+            effects.push(Effect::Close {
+                key,
+                reason: self.obstacle(&self.whole(now), &key),
+            });
         } else if self.live.insert(key) {
             effects.push(Effect::Introduce(key));
         }
@@ -464,12 +516,18 @@ impl TrustCore {
         if self.publish_is_due(now) {
             self.publish(now, effects);
         }
-        self.strangers.retain(|_, statement| now < statement.content().expires);
+        self.strangers
+            .retain(|_, statement| now < statement.content().expires);
         let before = std::mem::take(&mut self.trusted);
         loop {
             self.trusted = self.closure(now, self.policy.limit());
             // A statement received from a stranger counts as soon as its issuer is trusted.
-            let Some(key) = self.strangers.keys().copied().find(|key| self.trusted.contains(key)) else {
+            let Some(key) = self
+                .strangers
+                .keys()
+                .copied()
+                .find(|key| self.trusted.contains(key))
+            else {
                 break;
             };
             if let Some(statement) = self.strangers.remove(&key) {
@@ -477,11 +535,22 @@ impl TrustCore {
             }
         }
         self.find_withdrawn(now);
-        let lost: Vec<_> = before.keys().copied().filter(|key| !self.trusted.contains(key)).collect();
-        let whole = if lost.is_empty() { Default::default() } else { self.whole(now) };
+        let lost: Vec<_> = before
+            .keys()
+            .copied()
+            .filter(|key| !self.trusted.contains(key))
+            .collect();
+        let whole = if lost.is_empty() {
+            Default::default()
+        } else {
+            self.whole(now)
+        };
         for key in &lost {
             let reason = self.obstacle(&whole, key);
-            effects.push(Effect::Distrust { key: *key, reason: reason.clone() });
+            effects.push(Effect::Distrust {
+                key: *key,
+                reason: reason.clone(),
+            });
             if self.live.remove(key) {
                 effects.push(Effect::Close { key: *key, reason });
             }
@@ -489,8 +558,15 @@ impl TrustCore {
         for key in self.trusted.keys().filter(|key| !before.contains(key)) {
             let chain = self.trusted.chain(key).unwrap_or_default();
             effects.push(Effect::Trust { key: *key, chain });
-            if self.statements.get(key).is_none_or(|held| held.check_time(now).is_err()) {
-                effects.push(Effect::Fetch { issuer: *key, from: None });
+            if self
+                .statements
+                .get(key)
+                .is_none_or(|held| held.check_time(now).is_err())
+            {
+                effects.push(Effect::Fetch {
+                    issuer: *key,
+                    from: None,
+                });
             }
         }
         self.forget(now, effects);
@@ -511,17 +587,25 @@ impl TrustCore {
 
     /// Returns the approvals in this issuer's statement, if it is valid at `now`.
     pub(super) fn approved_by(&self, now: u64, issuer: &Fingerprint) -> Option<&[Fingerprint]> {
-        let statement = self.statements.get(issuer).filter(|statement| statement.check_time(now).is_ok())?;
+        let statement = self
+            .statements
+            .get(issuer)
+            .filter(|statement| statement.check_time(now).is_ok())?;
         Some(&statement.content().approvals)
     }
 
     /// Returns the approvals to publish. That of a key whose successor was revoked here is withdrawn too.
     fn own_approvals(&self) -> impl Iterator<Item = Fingerprint> {
-        self.approvals.keys().copied().filter(|key| self.stands_for(key).is_some())
+        self.approvals
+            .keys()
+            .copied()
+            .filter(|key| self.stands_for(key).is_some())
     }
 
     fn publish_is_due(&self, now: u64) -> bool {
-        let Some(issued) = &self.issued else { return true };
+        let Some(issued) = &self.issued else {
+            return true;
+        };
         let old = now >= issued.issued.saturating_add(RENEWAL);
         // The clock was ahead when the statement was issued: others may refuse it until that time comes.
         let early = issued.issued > now.saturating_add(SKEW);
@@ -548,7 +632,10 @@ impl TrustCore {
         if self.statements.len() >= MAX_TRUSTED && !self.statements.contains_key(&issuer) {
             // At most MAX_TRUSTED keys are trusted, and the issuer is one of them. So one of the kept statements is of
             // an untrusted key.
-            let gone = self.statements.iter().filter(|(key, _)| !self.trusted.contains(key));
+            let gone = self
+                .statements
+                .iter()
+                .filter(|(key, _)| !self.trusted.contains(key));
             if let Some((_, first)) = gone.map(|(key, kept)| (kept.content().expires, *key)).min() {
                 self.statements.remove(&first);
                 effects.push(Effect::Store(TrustRecord::NoStatement(first)));
@@ -572,7 +659,9 @@ impl TrustCore {
     }
 
     fn held_serial(&self, issuer: &Fingerprint) -> Option<u64> {
-        self.statements.get(issuer).map(|statement| statement.content().serial)
+        self.statements
+            .get(issuer)
+            .map(|statement| statement.content().serial)
     }
 }
 

@@ -45,11 +45,25 @@ impl Ledger {
         let identity = home.identity()?;
         let Contents { state, warnings } = home.contents(&identity)?;
         let own = identity.fingerprint();
-        let own_ones = state.statements.iter().filter(|statement| statement.issuer() == own);
-        let published = own_ones.max_by_key(|statement| statement.content().serial).cloned();
+        let own_ones = state
+            .statements
+            .iter()
+            .filter(|statement| statement.issuer() == own);
+        let published = own_ones
+            .max_by_key(|statement| statement.content().serial)
+            .cloned();
         let mut core = TrustCore::new(identity.public_key(), policy, state);
         core.compute_trusted(now);
-        Ok((Self { home: home.clone(), identity, core, published, unsaved: Vec::new() }, warnings))
+        Ok((
+            Self {
+                home: home.clone(),
+                identity,
+                core,
+                published,
+                unsaved: Vec::new(),
+            },
+            warnings,
+        ))
     }
 
     /// Returns the core, which knows which keys are trusted, and why others are not.
@@ -69,9 +83,11 @@ impl Ledger {
 
     /// Returns the statement of this issuer, which may be this machine.
     pub fn statement(&self, issuer: &Fingerprint) -> Option<&SignedStatement> {
-        self.core
-            .held(issuer)
-            .or_else(|| self.published.as_ref().filter(|published| published.issuer() == *issuer))
+        self.core.held(issuer).or_else(|| {
+            self.published
+                .as_ref()
+                .filter(|published| published.issuer() == *issuer)
+        })
     }
 
     /// Returns the key with this fingerprint, if it is known, even if it is barred.
@@ -143,7 +159,9 @@ impl Ledger {
     /// Notes that a record is on disk. Returns its statement if that is this machine's own.
     fn stored(&mut self, record: &TrustRecord) -> Option<SignedStatement> {
         match record {
-            TrustRecord::Statement(statement) if statement.issuer() == self.identity.fingerprint() => {
+            TrustRecord::Statement(statement)
+                if statement.issuer() == self.identity.fingerprint() =>
+            {
                 self.published = Some(statement.clone());
                 self.published.clone()
             }
@@ -200,21 +218,34 @@ mod tests {
         fs::create_dir(&file).unwrap();
         let handled = ledger.handle(NOW, Input::Tick);
         assert!(handled.published.is_none() && ledger.published().is_none());
-        assert!(ledger.statement(&own).is_none(), "nobody is given it either");
+        assert!(
+            ledger.statement(&own).is_none(),
+            "nobody is given it either"
+        );
         let error = handled.unsaved.unwrap().to_string();
         assert!(error.contains(&own.to_string()), "{error}");
         let handled = ledger.handle(NOW + 5, Input::Approve(key(1)));
         assert!(handled.changed && handled.published.is_none() && handled.unsaved.is_some());
-        assert!(home.trusted_file(&Fingerprint::of(&key(1))).exists(), "the rest is written");
+        assert!(
+            home.trusted_file(&Fingerprint::of(&key(1))).exists(),
+            "the rest is written"
+        );
         assert!(ledger.core().trusts(&Fingerprint::of(&key(1))), "and holds");
         assert!(ledger.save().is_err() && ledger.has_unsaved());
         assert!(open(&home).published().is_none());
         fs::remove_dir(&file).unwrap();
         let saved = ledger.save().unwrap().unwrap();
-        assert_eq!(saved.content().approvals, [Fingerprint::of(&key(1))], "the newest one alone");
+        assert_eq!(
+            saved.content().approvals,
+            [Fingerprint::of(&key(1))],
+            "the newest one alone"
+        );
         assert!(!ledger.has_unsaved() && ledger.save().unwrap().is_none());
         for ledger in [&ledger, &open(&home)] {
-            assert_eq!(ledger.published().map(SignedStatement::bytes), Some(saved.bytes()));
+            assert_eq!(
+                ledger.published().map(SignedStatement::bytes),
+                Some(saved.bytes())
+            );
         }
         assert_eq!(fs::read(&file).unwrap(), saved.bytes());
     }
@@ -228,12 +259,18 @@ mod tests {
         fs::create_dir(&file).unwrap();
         let handled = ledger.handle(NOW, Input::Approve(key(1)));
         assert!(handled.changed && handled.unsaved.is_some());
-        assert!(handled.published.is_some(), "the statement has a file of its own");
+        assert!(
+            handled.published.is_some(),
+            "the statement has a file of its own"
+        );
         let handled = ledger.handle(NOW + 1, Input::Revoke(name));
         assert!(handled.unsaved.is_some() && ledger.has_unsaved());
         fs::remove_dir(&file).unwrap();
         ledger.save().unwrap();
-        assert!(!file.exists(), "an approval that was withdrawn is not written later");
+        assert!(
+            !file.exists(),
+            "an approval that was withdrawn is not written later"
+        );
         let again = open(&home);
         assert!(!again.core().trusts(&name));
         assert_eq!(again.published().unwrap().content().approvals, []);
@@ -250,9 +287,16 @@ mod tests {
         ledger.handle(NOW, Input::Revoke(revoked));
         let mut again = open(&home);
         assert_eq!(again.core().standings(NOW), ledger.core().standings(NOW));
-        assert_eq!(again.key(&revoked), Some(key(2)), "a barred key is still known");
+        assert_eq!(
+            again.key(&revoked),
+            Some(key(2)),
+            "a barred key is still known"
+        );
         let handled = again.handle(NOW, Input::Tick);
-        assert!(!handled.changed && handled.published.is_none(), "nothing new is said after a restart");
+        assert!(
+            !handled.changed && handled.published.is_none(),
+            "nothing new is said after a restart"
+        );
         assert!(handled.effects.is_empty(), "{:?}", handled.effects);
     }
 }

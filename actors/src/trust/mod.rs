@@ -62,7 +62,7 @@ pub use policy::Policy;
 pub use refusal::Refusal;
 pub use standing::Standing;
 pub use store::{
-    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, GetUnconfirmed, Standings,
-    StopTrustStore, TrustInput, TrustStore, follows,
+    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, GetUnconfirmed,
+    Standings, StopTrustStore, TrustInput, TrustStore, follows,
 };
 pub use trusted_keys::TrustedKeys;

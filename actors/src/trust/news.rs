@@ -28,10 +28,14 @@ impl TrustCore {
     pub fn unconfirmed(&self, now: u64, peers: &[Hearsay]) -> Vec<(u32, Fingerprint)> {
         let trusting = self.backwards(now);
         let unconfirmed = peers.iter().filter(|peer| {
-            let is_missing = self.held(&peer.key).is_none_or(|held| held.content().serial < peer.serial);
+            let is_missing = self
+                .held(&peer.key)
+                .is_none_or(|held| held.content().serial < peer.serial);
             is_missing || !(peer.has_accepted || trusting.contains(&peer.key))
         });
-        unconfirmed.filter_map(|peer| Some((self.trusted.depth(&peer.key)?, peer.key))).collect()
+        unconfirmed
+            .filter_map(|peer| Some((self.trusted.depth(&peer.key)?, peer.key)))
+            .collect()
     }
 
     /// Whether it is certain that keeping this valid statement leaves all chains and revocations as they are: it is a renewal, or the
@@ -39,13 +43,18 @@ impl TrustCore {
     pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
         let issuer = statement.issuer();
         let approvals = &statement.content().approvals;
-        let Some(depth) = self.trusted.depth(&issuer) else { return false };
-        let revoked_before = self.held(&issuer).map_or(&[][..], |held| &held.content().revocations);
+        let Some(depth) = self.trusted.depth(&issuer) else {
+            return false;
+        };
+        let revoked_before = self
+            .held(&issuer)
+            .map_or(&[][..], |held| &held.content().revocations);
         if revoked_before != statement.content().revocations {
             return false;
         }
         let is_as_near = |key| self.trusted.depth(key).is_some_and(|other| other <= depth);
-        let is_own = |key: &Fingerprint| *key == self.own_fingerprint && !self.successors.is_replaced(key);
+        let is_own =
+            |key: &Fingerprint| *key == self.own_fingerprint && !self.successors.is_replaced(key);
         match self.approved_by(now, &issuer) {
             Some(before) => before == approvals,
             None => approvals.iter().all(|key| is_as_near(key) || is_own(key)),

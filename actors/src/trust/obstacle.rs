@@ -57,15 +57,29 @@ impl fmt::Display for Obstacle {
             Self::RevokedBy(issuer) => write!(f, "revoked by {}", issuer.short()),
             Self::Replaced(new) => write!(f, "replaced by {}", new.short()),
             Self::ReplacedTwice([one, other]) => {
-                write!(f, "replaced by both {} and {}, so it was copied", one.short(), other.short())
+                write!(
+                    f,
+                    "replaced by both {} and {}, so it was copied",
+                    one.short(),
+                    other.short()
+                )
             }
-            Self::Disputed(old) => write!(f, "one of two keys that claim to replace {}", old.short()),
+            Self::Disputed(old) => {
+                write!(f, "one of two keys that claim to replace {}", old.short())
+            }
             Self::SucceedsBarred(old) => write!(f, "replaces {}, which was revoked", old.short()),
-            Self::ChainsOff => f.write_str("approved only by a trusted key, and trust.transitive is off"),
-            Self::TooDeep { keys, limit } => {
-                write!(f, "its chain of approvals has {keys} keys, and the limit is {limit}")
+            Self::ChainsOff => {
+                f.write_str("approved only by a trusted key, and trust.transitive is off")
             }
-            Self::Stale(issuer) => write!(f, "approved by {issuer}, whose statement is not valid now"),
+            Self::TooDeep { keys, limit } => {
+                write!(
+                    f,
+                    "its chain of approvals has {keys} keys, and the limit is {limit}"
+                )
+            }
+            Self::Stale(issuer) => {
+                write!(f, "approved by {issuer}, whose statement is not valid now")
+            }
             Self::NotApproved => f.write_str("not approved by any trusted key"),
         }
     }

@@ -62,19 +62,28 @@ impl TrustOrder {
     /// Returns the order for an effect of this core, if links alone carry it out.
     pub fn of(effect: &Effect, core: &TrustCore) -> Option<Self> {
         Some(match effect {
-            Effect::Close { key, reason } => Self::Close { key: *key, reason: reason.clone() },
-            Effect::Push { to, statement } => {
-                Self::Tell { to: to.clone(), statement: ByteBuf::from(statement.bytes()) }
-            }
+            Effect::Close { key, reason } => Self::Close {
+                key: *key,
+                reason: reason.clone(),
+            },
+            Effect::Push { to, statement } => Self::Tell {
+                to: to.clone(),
+                statement: ByteBuf::from(statement.bytes()),
+            },
             Effect::Introduce(to) => {
-                let all: Vec<Serial> =
-                    core.serials().map(|(issuer, serial)| Serial { issuer, serial }).collect();
+                let all: Vec<Serial> = core
+                    .serials()
+                    .map(|(issuer, serial)| Serial { issuer, serial })
+                    .collect();
                 Self::Introduce {
                     to: *to,
                     serials: all.chunks(MAX_ISSUERS).map(<[Serial]>::to_vec).collect(),
                 }
             }
-            Effect::Fetch { issuer, from } => Self::Ask { issuer: *issuer, from: *from },
+            Effect::Fetch { issuer, from } => Self::Ask {
+                issuer: *issuer,
+                from: *from,
+            },
             _ => return None,
         })
     }

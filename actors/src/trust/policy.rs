@@ -12,13 +12,20 @@ pub struct Policy {
 impl Default for Policy {
     /// Chains of up to four keys.
     fn default() -> Self {
-        Self { transitive: true, depth: 4 }
+        Self {
+            transitive: true,
+            depth: 4,
+        }
     }
 }
 
 impl Policy {
     /// Returns the effective maximum depth.
     pub(super) fn limit(self) -> u32 {
-        if self.transitive { self.depth.max(1) } else { 1 }
+        if self.transitive {
+            self.depth.max(1)
+        } else {
+            1
+        }
     }
 }

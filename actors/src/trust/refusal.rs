@@ -17,7 +17,9 @@ pub enum Refusal {
     #[error("{0} is a weak key: anyone can forge its signatures")]
     WeakKey(Fingerprint),
     /// This machine's statement has no room for another approval.
-    #[error("{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others")]
+    #[error(
+        "{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others"
+    )]
     TooManyApprovals,
     /// The issuer is not trusted, and its statement does not approve this machine.
     #[error("{0} is not trusted; its statement is ignored")]
@@ -47,7 +49,9 @@ pub enum Refusal {
         held: u64,
     },
     /// The issuer signed two statements with one serial: its key is in use on two machines, or it is dishonest.
-    #[error("{issuer} has signed two statements with serial {serial}: is its key used on two machines?")]
+    #[error(
+        "{issuer} has signed two statements with serial {serial}: is its key used on two machines?"
+    )]
     TwoWithOneSerial {
         /// The key that issues the statement.
         issuer: Fingerprint,

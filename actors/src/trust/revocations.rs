@@ -14,9 +14,19 @@ use super::obstacle::Revoked;
 impl TrustCore {
     /// Returns the revocations that this machine has published last, under its key or a former one, and that still hold.
     pub(super) fn published_revocations(&self) -> Vec<Revocation> {
-        let former = self.lineage.iter().rev().find_map(|handover| self.held(&handover.old()));
-        let Some(last) = self.issued().or(former.map(SignedStatement::content)) else { return Vec::new() };
-        last.revocations.iter().copied().filter(|revocation| self.barred.contains(&revocation.key)).collect()
+        let former = self
+            .lineage
+            .iter()
+            .rev()
+            .find_map(|handover| self.held(&handover.old()));
+        let Some(last) = self.issued().or(former.map(SignedStatement::content)) else {
+            return Vec::new();
+        };
+        last.revocations
+            .iter()
+            .copied()
+            .filter(|revocation| self.barred.contains(&revocation.key))
+            .collect()
     }
 
     /// Adds a key to the revocations that this machine publishes. The oldest one makes room for it.
@@ -33,9 +43,14 @@ impl TrustCore {
 
     /// Computes the revoked keys. This machine's own revocations come first.
     pub(super) fn find_revoked(&self) -> BTreeMap<Fingerprint, Revoked> {
-        let others = self.trusted().filter_map(|key| Some((*key, &self.held(key)?.content().revocations)));
+        let others = self
+            .trusted()
+            .filter_map(|key| Some((*key, &self.held(key)?.content().revocations)));
         let mut revoked = BTreeMap::new();
-        for (by, revocations) in [(self.own_fingerprint, &self.revocations)].into_iter().chain(others) {
+        for (by, revocations) in [(self.own_fingerprint, &self.revocations)]
+            .into_iter()
+            .chain(others)
+        {
             for &Revocation { key, time } in revocations {
                 revoked.entry(key).or_insert(Revoked { by, time });
             }
@@ -59,16 +74,30 @@ mod tests {
 
     /// Returns a statement in which `issuer` approves these keys and has revoked another one.
     fn revoking(issuer: u8, approvals: &[u8], revoked: u8) -> SignedStatement {
-        let revocations = vec![Revocation { key: name(revoked), time: NOW }];
+        let revocations = vec![Revocation {
+            key: name(revoked),
+            time: NOW,
+        }];
         let plain = says(issuer, 2, NOW, approvals).content().clone();
-        Statement { revocations, ..plain }.sign(&secret(issuer)).unwrap()
+        Statement {
+            revocations,
+            ..plain
+        }
+        .sign(&secret(issuer))
+        .unwrap()
     }
 
     #[test]
     fn the_revocation_of_a_trusted_key_is_shown_but_bars_nothing() {
         let mut host = Host::with_chain();
         host.statement(NOW, revoking(1, &[2], 3));
-        assert_eq!(host.core.revoked[&name(3)], Revoked { by: name(1), time: NOW });
+        assert_eq!(
+            host.core.revoked[&name(3)],
+            Revoked {
+                by: name(1),
+                time: NOW
+            }
+        );
         assert_eq!(host.trusted(), [1, 2, 3]);
     }
 
@@ -84,11 +113,18 @@ mod tests {
     fn neither_a_revoked_key_nor_its_successor_is_recommended() {
         let mut host = Host::with_chain();
         let handover = Handover::sign(&secret(2), &secret(4));
-        host.hear(NOW, Input::Handover { from: name(1), handover });
-        let effects = host.statement(NOW, revoking(1, &[], 2));
-        assert!(
-            effects.contains(&Effect::Distrust { key: name(4), reason: Obstacle::SucceedsBarred(name(2)) })
+        host.hear(
+            NOW,
+            Input::Handover {
+                from: name(1),
+                handover,
+            },
         );
+        let effects = host.statement(NOW, revoking(1, &[], 2));
+        assert!(effects.contains(&Effect::Distrust {
+            key: name(4),
+            reason: Obstacle::SucceedsBarred(name(2))
+        }));
 
         let mut host = Host::with_chain();
         host.statement(NOW, revoking(1, &[2], 5));
@@ -101,7 +137,13 @@ mod tests {
         for n in 10..50 {
             host.hear(NOW, Input::Revoke(name(n)));
         }
-        let published = host.core.issued().unwrap().revocations.iter().map(|revocation| revocation.key);
+        let published = host
+            .core
+            .issued()
+            .unwrap()
+            .revocations
+            .iter()
+            .map(|revocation| revocation.key);
         assert!(published.eq((18..50).map(name)));
     }
 }

@@ -42,7 +42,10 @@ impl TrustCore {
                 handover.successor().short()
             ));
         }
-        let disputed = self.lineage.iter().rfind(|own| self.successors.of(&own.old()).len() > 1)?;
+        let disputed = self
+            .lineage
+            .iter()
+            .rfind(|own| self.successors.of(&own.old()).len() > 1)?;
         Some(format!(
             "this machine's former key {} was also replaced elsewhere; machines that approved it need `peerd approve {}`",
             disputed.old().short(),
@@ -51,7 +54,12 @@ impl TrustCore {
     }
 
     /// Keeps a handover, if it is wanted.
-    pub(super) fn handover(&mut self, from: Fingerprint, handover: Handover, effects: &mut Vec<Effect>) {
+    pub(super) fn handover(
+        &mut self,
+        from: Fingerprint,
+        handover: Handover,
+        effects: &mut Vec<Effect>,
+    ) {
         let old = handover.old();
         if !self.wants_handover(from, [old, handover.successor()]) {
             return;
@@ -65,14 +73,19 @@ impl TrustCore {
         self.successors.insert(handover.clone());
         self.strangers.remove(&old);
         self.settled = None;
-        effects.push(Effect::Store(TrustRecord::Handovers(old, self.successors.of(&old).to_vec())));
+        effects.push(Effect::Store(TrustRecord::Handovers(
+            old,
+            self.successors.of(&old).to_vec(),
+        )));
         effects.push(Effect::Spread(handover));
     }
 
     /// Returns the key that is trusted for an approval of `key`. This machine's own key has no successor here: it would
     /// be a thief's.
     pub(super) fn stands_for(&self, key: &Fingerprint) -> Option<Fingerprint> {
-        self.successors.current(*key, |key| *key == self.own_fingerprint || self.barred.contains(key))
+        self.successors.current(*key, |key| {
+            *key == self.own_fingerprint || self.barred.contains(key)
+        })
     }
 
     /// Returns why this key can never be trusted again, if it has withdrawn.
@@ -80,14 +93,21 @@ impl TrustCore {
         match self.successors.of(key) {
             [] => None,
             [only] => Some(Obstacle::Replaced(only.successor())),
-            [one, other, ..] => Some(Obstacle::ReplacedTwice([one, other].map(Handover::successor))),
+            [one, other, ..] => Some(Obstacle::ReplacedTwice(
+                [one, other].map(Handover::successor),
+            )),
         }
     }
 
     /// Computes the keys that a thief may hold: those that follow a revoked or a disputed key, by any number of handovers.
     pub(super) fn find_suspects(&self) -> BTreeMap<Fingerprint, Obstacle> {
-        let disputed = self.replaced.keys().filter(|old| self.successors.of(old).len() > 1);
-        let mut open: Vec<_> = disputed.map(|old| (*old, Obstacle::Disputed(*old))).collect();
+        let disputed = self
+            .replaced
+            .keys()
+            .filter(|old| self.successors.of(old).len() > 1);
+        let mut open: Vec<_> = disputed
+            .map(|old| (*old, Obstacle::Disputed(*old)))
+            .collect();
         // These are taken first, so a revocation outweighs a dispute.
         let revoked = self.barred.iter().chain(self.revoked.keys());
         open.extend(revoked.map(|old| (*old, Obstacle::SucceedsBarred(*old))));
@@ -108,26 +128,50 @@ impl TrustCore {
         if self.trusted.depth(key) != Some(1) || self.approvals.contains_key(key) {
             return None;
         }
-        self.approvals.keys().copied().find(|old| self.stands_for(old) == Some(*key))
+        self.approvals
+            .keys()
+            .copied()
+            .find(|old| self.stands_for(old) == Some(*key))
     }
 
     /// Returns a warning if handovers may have been dropped for lack of room.
     pub(super) fn crowding_warning(&self) -> Option<String> {
-        let warning = "too many keys were replaced to remember them all; `peerd revoke` stolen keys here";
+        let warning =
+            "too many keys were replaced to remember them all; `peerd revoke` stolen keys here";
         self.successors.is_full().then(|| warning.to_owned())
     }
 
     /// Computes the replaced keys that approvals lead to, each with the length of the shortest chain.
     pub(super) fn replaced_in_reach(&self, now: u64) -> BTreeMap<Fingerprint, u32> {
         let of_trusted = self.trusted.keys().filter_map(|issuer| {
-            let depth = self.trusted.depth(issuer).filter(|depth| *depth < self.policy.limit())?;
-            Some(self.approved_by(now, issuer)?.iter().map(move |key| (key, depth + 1)))
+            let depth = self
+                .trusted
+                .depth(issuer)
+                .filter(|depth| *depth < self.policy.limit())?;
+            Some(
+                self.approved_by(now, issuer)?
+                    .iter()
+                    .map(move |key| (key, depth + 1)),
+            )
         });
-        let mut reached: BTreeMap<_, _> = self.lineage.iter().map(|handover| (handover.old(), 0)).collect();
-        let passes = |key: &Fingerprint| self.successors.is_replaced(key) && !self.barred.contains(key);
-        for (approved, depth) in self.approvals.keys().map(|key| (key, 1)).chain(of_trusted.flatten()) {
+        let mut reached: BTreeMap<_, _> = self
+            .lineage
+            .iter()
+            .map(|handover| (handover.old(), 0))
+            .collect();
+        let passes =
+            |key: &Fingerprint| self.successors.is_replaced(key) && !self.barred.contains(key);
+        for (approved, depth) in self
+            .approvals
+            .keys()
+            .map(|key| (key, 1))
+            .chain(of_trusted.flatten())
+        {
             for key in self.successors.line(*approved).take_while(passes) {
-                reached.entry(key).and_modify(|known| *known = depth.min(*known)).or_insert(depth);
+                reached
+                    .entry(key)
+                    .and_modify(|known| *known = depth.min(*known))
+                    .or_insert(depth);
             }
         }
         reached
@@ -137,12 +181,19 @@ impl TrustCore {
         if *key == self.own_fingerprint {
             return 0;
         }
-        self.trusted.depth(key).or_else(|| self.replaced.get(key).copied()).unwrap_or(UNRELATED)
+        self.trusted
+            .depth(key)
+            .or_else(|| self.replaced.get(key).copied())
+            .unwrap_or(UNRELATED)
     }
 
     /// Returns the most distant replaced key, if it is more distant than this one.
     fn farther_than(&self, key: &Fingerprint) -> Option<Fingerprint> {
-        let farthest = self.successors.all().map(Handover::old).max_by_key(|old| self.distance(old))?;
+        let farthest = self
+            .successors
+            .all()
+            .map(Handover::old)
+            .max_by_key(|old| self.distance(old))?;
         (self.distance(&farthest) > self.distance(key)).then_some(farthest)
     }
 }

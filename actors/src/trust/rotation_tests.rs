@@ -14,7 +14,10 @@ use super::simulation::{Host, NOW, name, refusals, says, secret};
 use super::successors::MAX_REPLACED;
 
 fn relayed(from: u8, old: u8, new: u8) -> Input {
-    Input::Handover { from: name(from), handover: Handover::sign(&secret(old), &secret(new)) }
+    Input::Handover {
+        from: name(from),
+        handover: Handover::sign(&secret(old), &secret(new)),
+    }
 }
 
 /// The new key presents its handover.
@@ -30,12 +33,29 @@ fn approve(host: &mut Host, key: u8) -> Vec<Effect> {
 fn a_successor_takes_the_place_of_the_old_key_without_making_chains_longer() {
     let mut host = Host::with_chain();
     rotate(&mut host, 1, 4);
-    assert_eq!(host.trusted(), [4], "a thief may have signed what the old key approved");
+    assert_eq!(
+        host.trusted(),
+        [4],
+        "a thief may have signed what the old key approved"
+    );
     host.statement(NOW, says(4, 1, NOW, &[2]));
     rotate(&mut host, 3, 5);
-    assert_eq!(host.core.chain(&name(5)), Some(vec![name(4), name(2), name(5)]));
-    assert_eq!(host.core.issued().unwrap().approvals, [name(1)], "others may have revoked the old key");
-    host.hear(NOW, Input::Policy(Policy { transitive: false, depth: 1 }));
+    assert_eq!(
+        host.core.chain(&name(5)),
+        Some(vec![name(4), name(2), name(5)])
+    );
+    assert_eq!(
+        host.core.issued().unwrap().approvals,
+        [name(1)],
+        "others may have revoked the old key"
+    );
+    host.hear(
+        NOW,
+        Input::Policy(Policy {
+            transitive: false,
+            depth: 1,
+        }),
+    );
     assert_eq!(host.trusted(), [4]);
 }
 
@@ -44,8 +64,14 @@ fn no_serial_no_approval_and_no_time_brings_the_old_key_back() {
     let mut host = Host::with_chain();
     host.statement(NOW, says(1, u64::MAX - 1, NOW, &[7]));
     rotate(&mut host, 1, 4);
-    let refusal = Refusal::Withdrawn { key: name(1), how: Obstacle::Replaced(name(4)) };
-    assert_eq!(refusals(&host.statement(NOW, says(1, u64::MAX, NOW, &[7]))), [&refusal]);
+    let refusal = Refusal::Withdrawn {
+        key: name(1),
+        how: Obstacle::Replaced(name(4)),
+    };
+    assert_eq!(
+        refusals(&host.statement(NOW, says(1, u64::MAX, NOW, &[7]))),
+        [&refusal]
+    );
     assert_eq!(refusals(&approve(&mut host, 1)), [&refusal]);
     host.hear(NOW + 9 * LIFETIME, Input::Tick);
     assert_eq!(host.trusted(), [4]);
@@ -70,8 +96,14 @@ fn all_successors_of_a_disputed_or_revoked_key_are_shown_as_such() {
     for (old, new) in [(1, 6), (6, 7), (1, 4)] {
         rotate(&mut host, old, new);
     }
-    let why =
-        |host: &Host, key| host.core.standings(NOW).into_iter().find(|one| one.key == name(key))?.trust.err();
+    let why = |host: &Host, key| {
+        host.core
+            .standings(NOW)
+            .into_iter()
+            .find(|one| one.key == name(key))?
+            .trust
+            .err()
+    };
     for key in [4, 7] {
         assert_eq!(why(&host, key), Some(Obstacle::Disputed(name(1))));
     }
@@ -97,7 +129,11 @@ fn revoking_any_key_of_a_line_withdraws_the_approval() {
         rotate(&mut host, 1, 4);
         rotate(&mut host, 4, 5);
         host.hear(NOW, Input::Revoke(name(revoked)));
-        assert_eq!(rotate(&mut host, 5, 6), [], "nothing is written for a key without trust");
+        assert_eq!(
+            rotate(&mut host, 5, 6),
+            [],
+            "nothing is written for a key without trust"
+        );
         assert!(host.trusted().is_empty() && host.core.issued().unwrap().approvals.is_empty());
     }
 }
@@ -108,7 +144,12 @@ fn a_machine_never_trusts_a_successor_of_its_own_key_and_warns_of_it() {
     host.statement(NOW, says(1, 2, NOW, &[0]));
     host.hear(NOW, relayed(1, 0, 7));
     assert_eq!(host.trusted(), [1]);
-    assert!(host.core.takeover_warning().unwrap().contains(&name(7).short()));
+    assert!(
+        host.core
+            .takeover_warning()
+            .unwrap()
+            .contains(&name(7).short())
+    );
 }
 
 #[test]
@@ -119,13 +160,24 @@ fn made_up_handovers_do_not_crowd_out_a_real_one() {
         let mut seed = [99; 32];
         seed[..2].copy_from_slice(&(number as u16).to_be_bytes());
         let handover = Handover::sign(&SigningKey::from_bytes(&seed), &last);
-        host.hear(NOW, Input::Handover { from: name(3), handover });
+        host.hear(
+            NOW,
+            Input::Handover {
+                from: name(3),
+                handover,
+            },
+        );
     }
     assert!(host.core.crowding_warning().is_some());
     let effects = rotate(&mut host, 3, 4);
-    assert!(matches!(&effects[0], Effect::Store(TrustRecord::Handovers(_, none)) if none.is_empty()));
+    assert!(
+        matches!(&effects[0], Effect::Store(TrustRecord::Handovers(_, none)) if none.is_empty())
+    );
     assert_eq!(host.hear(NOW, relayed(1, 5, 6)), []);
-    assert_eq!((host.trusted(), host.state().handovers.len()), (vec![1, 2, 4], MAX_REPLACED));
+    assert_eq!(
+        (host.trusted(), host.state().handovers.len()),
+        (vec![1, 2, 4], MAX_REPLACED)
+    );
 }
 
 proptest! {

@@ -27,7 +27,9 @@ pub(super) fn name(n: u8) -> Fingerprint {
 
 pub(super) fn says(n: u8, serial: u64, issued: u64, approvals: &[u8]) -> SignedStatement {
     let approvals = approvals.iter().map(|n| name(*n));
-    Statement::new(secret(n).verifying_key(), serial, issued, approvals).sign(&secret(n)).unwrap()
+    Statement::new(secret(n).verifying_key(), serial, issued, approvals)
+        .sign(&secret(n))
+        .unwrap()
 }
 
 /// The core of key 0, with a disk that never fails.
@@ -70,7 +72,13 @@ impl Host {
     }
 
     pub(super) fn statement(&mut self, now: u64, statement: SignedStatement) -> Vec<Effect> {
-        self.hear(now, Input::Statement { from: None, statement })
+        self.hear(
+            now,
+            Input::Statement {
+                from: None,
+                statement,
+            },
+        )
     }
 
     pub(super) fn hear(&mut self, now: u64, input: Input) -> Vec<Effect> {
@@ -89,7 +97,9 @@ impl Host {
                 Effect::Store(TrustRecord::Approval(key)) => {
                     self.approvals.insert(Fingerprint::of(&key), key);
                 }
-                Effect::Store(TrustRecord::NoApproval(key)) => assert!(self.approvals.remove(&key).is_some()),
+                Effect::Store(TrustRecord::NoApproval(key)) => {
+                    assert!(self.approvals.remove(&key).is_some())
+                }
                 Effect::Store(TrustRecord::Bar(key)) => assert!(self.barred.insert(key)),
                 Effect::Store(TrustRecord::NoBar(key)) => assert!(self.barred.remove(&key)),
                 Effect::Store(TrustRecord::Handovers(old, handovers)) => {
@@ -105,14 +115,19 @@ impl Host {
                     self.live.remove(&key);
                 }
                 Effect::Push { to, .. } => assert!(to.iter().all(|key| self.live.contains(key))),
-                Effect::Fetch { .. } | Effect::Spread(_) | Effect::TrustedBy(_) | Effect::Refused(_) => {}
+                Effect::Fetch { .. }
+                | Effect::Spread(_)
+                | Effect::TrustedBy(_)
+                | Effect::Refused(_) => {}
             }
         }
         effects
     }
 
     fn store(&mut self, statement: SignedStatement) {
-        let before = self.statements.insert(statement.issuer(), statement.clone());
+        let before = self
+            .statements
+            .insert(statement.issuer(), statement.clone());
         assert!(before.is_none_or(|before| before.content().serial < statement.content().serial));
     }
 
@@ -135,7 +150,13 @@ impl Host {
 pub(super) fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
     effects
         .iter()
-        .filter_map(|effect| if let Effect::Refused(refusal) = effect { Some(refusal) } else { None })
+        .filter_map(|effect| {
+            if let Effect::Refused(refusal) = effect {
+                Some(refusal)
+            } else {
+                None
+            }
+        })
         .collect()
 }
 
@@ -143,7 +164,10 @@ pub(super) fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
 fn trust_spreads_along_a_chain_and_is_shown_with_it() {
     let host = Host::with_chain();
     assert_eq!(host.trusted(), [1, 2, 3]);
-    assert_eq!(host.core.chain(&name(3)), Some(vec![name(1), name(2), name(3)]));
+    assert_eq!(
+        host.core.chain(&name(3)),
+        Some(vec![name(1), name(2), name(3)])
+    );
 }
 
 #[test]
@@ -177,7 +201,10 @@ fn a_withdrawal_takes_back_all_that_hung_on_it_and_closes_its_links() {
     let effects = host.statement(NOW + 1, says(1, 2, NOW + 1, &[]));
     assert_eq!(host.trusted(), [1]);
     for n in [2, 3] {
-        assert!(effects.contains(&Effect::Close { key: name(n), reason: Obstacle::NotApproved }));
+        assert!(effects.contains(&Effect::Close {
+            key: name(n),
+            reason: Obstacle::NotApproved
+        }));
     }
     assert_eq!(host.live, BTreeSet::from([name(1)]));
 }
@@ -186,14 +213,26 @@ fn a_withdrawal_takes_back_all_that_hung_on_it_and_closes_its_links() {
 fn a_revoked_key_is_barred_however_it_is_reached_until_it_is_approved_again() {
     let mut host = Host::with_chain();
     let effects = host.hear(NOW, Input::Revoke(name(2)));
-    assert!(matches!(effects[0], Effect::Store(TrustRecord::Bar(_))), "the bar comes first: {effects:?}");
+    assert!(
+        matches!(effects[0], Effect::Store(TrustRecord::Bar(_))),
+        "the bar comes first: {effects:?}"
+    );
     assert_eq!(host.trusted(), [1]);
     let effects = host.statement(NOW, says(1, 2, NOW, &[2, 3]));
     assert!(refusals(&effects).is_empty());
     assert_eq!(host.trusted(), [1, 3]);
-    assert_eq!(refusals(&host.statement(NOW, says(2, 2, NOW, &[4]))), [&Refusal::Barred(name(2))]);
+    assert_eq!(
+        refusals(&host.statement(NOW, says(2, 2, NOW, &[4]))),
+        [&Refusal::Barred(name(2))]
+    );
     let effects = host.hear(NOW, Input::LinkUp(name(2)));
-    assert_eq!(effects, [Effect::Close { key: name(2), reason: Obstacle::Barred }]);
+    assert_eq!(
+        effects,
+        [Effect::Close {
+            key: name(2),
+            reason: Obstacle::Barred
+        }]
+    );
     host.hear(NOW, Input::Approve(secret(2).verifying_key()));
     assert_eq!(host.trusted(), [1, 2, 3]);
     assert_eq!(host.core.chain(&name(2)), Some(vec![name(2)]));
@@ -205,7 +244,11 @@ fn each_change_of_ones_own_approvals_is_published_with_a_higher_serial() {
     let first = host.core.issued().unwrap().serial;
     host.hear(NOW, Input::Approve(secret(1).verifying_key()));
     assert_eq!(host.core.issued().unwrap().approvals, [name(1)]);
-    assert!(host.hear(NOW, Input::Approve(secret(1).verifying_key())).is_empty(), "nothing new");
+    assert!(
+        host.hear(NOW, Input::Approve(secret(1).verifying_key()))
+            .is_empty(),
+        "nothing new"
+    );
     host.hear(NOW, Input::Revoke(name(1)));
     assert_eq!(host.core.issued().unwrap().approvals, []);
     assert_eq!(host.core.issued().unwrap().serial, first + 2);
@@ -218,10 +261,26 @@ fn a_lower_serial_is_refused_and_a_reused_one_is_reported() {
     let mut host = Host::with_chain();
     host.statement(NOW, says(1, 5, NOW, &[2, 4]));
     let old = host.statement(NOW, says(1, 4, NOW, &[2, 7]));
-    assert_eq!(refusals(&old), [&Refusal::Older { issuer: name(1), serial: 4, held: 5 }]);
+    assert_eq!(
+        refusals(&old),
+        [&Refusal::Older {
+            issuer: name(1),
+            serial: 4,
+            held: 5
+        }]
+    );
     let other = host.statement(NOW, says(1, 5, NOW, &[2, 7]));
-    assert_eq!(refusals(&other), [&Refusal::TwoWithOneSerial { issuer: name(1), serial: 5 }]);
-    assert!(host.statement(NOW, says(1, 5, NOW, &[2, 4])).is_empty(), "the same again");
+    assert_eq!(
+        refusals(&other),
+        [&Refusal::TwoWithOneSerial {
+            issuer: name(1),
+            serial: 5
+        }]
+    );
+    assert!(
+        host.statement(NOW, says(1, 5, NOW, &[2, 4])).is_empty(),
+        "the same again"
+    );
     assert_eq!(host.trusted(), [1, 2, 3, 4]);
 }
 
@@ -232,12 +291,22 @@ fn a_key_that_lost_trust_cannot_come_back_by_an_old_statement() {
     host.hear(NOW, Input::Revoke(name(1)));
     assert_eq!(host.trusted(), Vec::<u8>::new());
     host.hear(NOW, Input::Approve(secret(1).verifying_key()));
-    assert_eq!(refusals(&host.statement(NOW, says(2, 1, NOW, &[3]))).len(), 1);
+    assert_eq!(
+        refusals(&host.statement(NOW, says(2, 1, NOW, &[3]))).len(),
+        1
+    );
     assert_eq!(host.trusted(), [1, 2]);
     // Nor can it after a restart.
     let mut again = TrustCore::new(secret(0).verifying_key(), host.policy, host.state());
     let mut effects = Vec::new();
-    again.handle(NOW, Input::Statement { from: None, statement: says(2, 1, NOW, &[3]) }, &mut effects);
+    again.handle(
+        NOW,
+        Input::Statement {
+            from: None,
+            statement: says(2, 1, NOW, &[3]),
+        },
+        &mut effects,
+    );
     assert!(!again.trusts(&name(3)));
 }
 
@@ -251,11 +320,18 @@ fn trust_ends_with_the_statement_it_rests_on() {
     let effects = host.hear(NOW + LIFETIME, Input::Tick);
     assert_eq!(host.trusted(), [1, 2]);
     assert!(
-        effects.contains(&Effect::Close { key: name(3), reason: Obstacle::Stale(name(2)) }),
+        effects.contains(&Effect::Close {
+            key: name(3),
+            reason: Obstacle::Stale(name(2))
+        }),
         "{effects:?}"
     );
     host.hear(NOW + HOUR + LIFETIME, Input::Tick);
-    assert_eq!(host.trusted(), [1], "an approval of one's own does not expire");
+    assert_eq!(
+        host.trusted(),
+        [1],
+        "an approval of one's own does not expire"
+    );
 }
 
 #[test]
@@ -275,19 +351,42 @@ fn cyclic_approvals_are_handled() {
     host.hear(NOW, Input::Approve(secret(1).verifying_key()));
     host.statement(NOW, says(1, 1, NOW, &[1, 2]));
     let effects = host.statement(NOW, says(2, 1, NOW, &[0, 1, 2]));
-    assert!(refusals(&effects).is_empty(), "odd, but theirs to say: {effects:?}");
+    assert!(
+        refusals(&effects).is_empty(),
+        "odd, but theirs to say: {effects:?}"
+    );
     assert_eq!(host.trusted(), [1, 2]);
-    assert_eq!(host.core.chain(&name(1)), Some(vec![name(1)]), "not by way of 2");
-    assert_eq!(host.core.chain(&name(2)), Some(vec![name(1), name(2)]), "not by itself");
-    let own = host.core.standings(NOW).into_iter().find(|standing| standing.key == name(0));
+    assert_eq!(
+        host.core.chain(&name(1)),
+        Some(vec![name(1)]),
+        "not by way of 2"
+    );
+    assert_eq!(
+        host.core.chain(&name(2)),
+        Some(vec![name(1), name(2)]),
+        "not by itself"
+    );
+    let own = host
+        .core
+        .standings(NOW)
+        .into_iter()
+        .find(|standing| standing.key == name(0));
     assert_eq!(own, None, "the own key is no peer, whoever approves it");
     host.statement(NOW, says(5, 1, NOW, &[0, 5]));
-    assert_eq!(host.trusted(), [1, 2], "a stranger's word for itself counts for nothing");
+    assert_eq!(
+        host.trusted(),
+        [1, 2],
+        "a stranger's word for itself counts for nothing"
+    );
     host.statement(NOW, says(1, 2, NOW, &[1]));
     assert_eq!(host.trusted(), [1], "2 is approved by itself alone now");
     host.statement(NOW, says(1, 3, NOW, &[1, 2]));
     host.hear(NOW, Input::Revoke(name(1)));
-    assert_eq!(host.trusted(), [] as [u8; 0], "2 and itself still say that 1 and 2 are good");
+    assert_eq!(
+        host.trusted(),
+        [] as [u8; 0],
+        "2 and itself still say that 1 and 2 are good"
+    );
 }
 
 #[test]
@@ -295,10 +394,17 @@ fn an_expired_statement_is_refused_whatever_its_serial() {
     let mut host = Host::with_chain();
     let late = host.statement(NOW, says(1, 9, NOW - LIFETIME, &[2, 4]));
     assert!(
-        matches!(refusals(&late)[..], [Refusal::Time(StatementError::Expired { expires: NOW, .. })]),
+        matches!(
+            refusals(&late)[..],
+            [Refusal::Time(StatementError::Expired { expires: NOW, .. })]
+        ),
         "{late:?}"
     );
-    assert_eq!(late.len(), 1, "nothing is stored and nothing sent on: {late:?}");
+    assert_eq!(
+        late.len(),
+        1,
+        "nothing is stored and nothing sent on: {late:?}"
+    );
     assert_eq!(host.trusted(), [1, 2, 3]);
     assert!(
         refusals(&host.statement(NOW, says(1, 2, NOW, &[2]))).is_empty(),
@@ -311,10 +417,17 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
     let mut host = Host::with_chain();
     let mut with = |transitive, depth| {
         host.hear(NOW, Input::Policy(Policy { transitive, depth }));
-        let standing = host.core.standings(NOW).into_iter().find(|standing| standing.key == name(3));
+        let standing = host
+            .core
+            .standings(NOW)
+            .into_iter()
+            .find(|standing| standing.key == name(3));
         (host.trusted(), standing.unwrap().trust.err())
     };
-    assert_eq!(with(true, 2), (vec![1, 2], Some(Obstacle::TooDeep { keys: 3, limit: 2 })));
+    assert_eq!(
+        with(true, 2),
+        (vec![1, 2], Some(Obstacle::TooDeep { keys: 3, limit: 2 }))
+    );
     assert_eq!(with(false, 9), (vec![1], Some(Obstacle::ChainsOff)));
     assert_eq!(with(true, 3), (vec![1, 2, 3], None));
 }
@@ -322,12 +435,24 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
 #[test]
 fn strangers_can_only_say_that_they_trust_this_machine() {
     let mut host = Host::with_chain();
-    assert_eq!(refusals(&host.statement(NOW, says(5, 1, NOW, &[6]))), [&Refusal::Stranger(name(5))]);
+    assert_eq!(
+        refusals(&host.statement(NOW, says(5, 1, NOW, &[6]))),
+        [&Refusal::Stranger(name(5))]
+    );
     let effects = host.statement(NOW, says(5, 1, NOW, &[0, 6]));
-    assert_eq!(effects, [Effect::TrustedBy(name(5))], "and nothing is stored");
+    assert_eq!(
+        effects,
+        [Effect::TrustedBy(name(5))],
+        "and nothing is stored"
+    );
     assert_eq!(host.trusted(), [1, 2, 3]);
     let standings = host.core.standings(NOW);
-    let of = |n| standings.iter().find(|standing| standing.key == name(n)).unwrap();
+    let of = |n| {
+        standings
+            .iter()
+            .find(|standing| standing.key == name(n))
+            .unwrap()
+    };
     assert_eq!(of(5).trust, Err(Obstacle::NotApproved));
     assert_eq!(of(5).trusts_me, Some(vec![name(0)]));
     assert_eq!(of(2).trusts_me, None);
@@ -350,7 +475,14 @@ fn who_trusts_us_is_shown_with_the_chain() {
     let mut host = Host::with_chain();
     host.statement(NOW, says(2, 2, NOW, &[0, 3]));
     let standings = host.core.standings(NOW);
-    let of = |n| standings.iter().find(|standing| standing.key == name(n)).unwrap().trusts_me.clone();
+    let of = |n| {
+        standings
+            .iter()
+            .find(|standing| standing.key == name(n))
+            .unwrap()
+            .trusts_me
+            .clone()
+    };
     assert_eq!(of(2), Some(vec![name(0)]));
     assert_eq!(of(1), Some(vec![name(2), name(0)]));
     assert_eq!(of(3), None);
@@ -360,18 +492,54 @@ fn who_trusts_us_is_shown_with_the_chain() {
 fn new_statements_are_forwarded_and_newer_ones_requested() {
     let mut host = Host::with_chain();
     for n in 1..=3 {
-        assert_eq!(host.hear(NOW, Input::LinkUp(name(n))), [Effect::Introduce(name(n))]);
+        assert_eq!(
+            host.hear(NOW, Input::LinkUp(name(n))),
+            [Effect::Introduce(name(n))]
+        );
     }
     let statement = says(1, 2, NOW, &[2]);
-    let effects = host.hear(NOW, Input::Statement { from: Some(name(2)), statement: statement.clone() });
-    assert!(effects.contains(&Effect::Push { to: vec![name(3)], statement }), "{effects:?}");
-    let announced = |issuer, serial| Input::Announced { issuer: name(issuer), serial };
-    assert_eq!(host.hear(NOW, announced(1, 3)), [Effect::Fetch { issuer: name(1), from: None }]);
+    let effects = host.hear(
+        NOW,
+        Input::Statement {
+            from: Some(name(2)),
+            statement: statement.clone(),
+        },
+    );
+    assert!(
+        effects.contains(&Effect::Push {
+            to: vec![name(3)],
+            statement
+        }),
+        "{effects:?}"
+    );
+    let announced = |issuer, serial| Input::Announced {
+        issuer: name(issuer),
+        serial,
+    };
+    assert_eq!(
+        host.hear(NOW, announced(1, 3)),
+        [Effect::Fetch {
+            issuer: name(1),
+            from: None
+        }]
+    );
     assert_eq!(host.hear(NOW, announced(1, 2)), []);
     assert_eq!(host.hear(NOW, announced(6, 9)), [], "of no interest");
     let serials = vec![(name(1), 2), (name(2), 8), (name(2), 8), (name(6), 1)];
-    let effects = host.hear(NOW, Input::Listed { from: name(3), serials });
-    assert_eq!(effects, [Effect::Fetch { issuer: name(2), from: Some(name(3)) }]);
+    let effects = host.hear(
+        NOW,
+        Input::Listed {
+            from: name(3),
+            serials,
+        },
+    );
+    assert_eq!(
+        effects,
+        [Effect::Fetch {
+            issuer: name(2),
+            from: Some(name(3))
+        }]
+    );
 }
 
 #[test]
@@ -379,22 +547,35 @@ fn a_statement_of_ones_own_key_made_elsewhere_is_outbid_but_not_all_day() {
     let mut host = Host::with_chain();
     let foreign = NOW + 10 * HOUR;
     let effects = host.statement(NOW + 2 * HOUR, says(0, foreign, NOW, &[6]));
-    assert_eq!(refusals(&effects), [&Refusal::OwnKeyElsewhere { serial: foreign }]);
+    assert_eq!(
+        refusals(&effects),
+        [&Refusal::OwnKeyElsewhere { serial: foreign }]
+    );
     assert_eq!(host.core.issued().unwrap().serial, foreign + 1);
     assert_eq!(host.trusted(), [1, 2, 3], "it approves nobody");
     let effects = host.statement(NOW + 2 * HOUR, says(0, foreign + 5, NOW, &[6]));
     assert!(matches!(&effects[..], [Effect::Refused(_)]), "{effects:?}");
-    assert!(host.statement(NOW, says(0, 1, NOW, &[6])).is_empty(), "long gone");
+    assert!(
+        host.statement(NOW, says(0, 1, NOW, &[6])).is_empty(),
+        "long gone"
+    );
     host.statement(NOW + 4 * HOUR, says(0, u64::MAX, NOW, &[]));
     host.hear(NOW + 4 * HOUR, Input::Revoke(name(1)));
-    assert_eq!(host.trusted(), [] as [u8; 0], "even if it cannot be published any more");
+    assert_eq!(
+        host.trusted(),
+        [] as [u8; 0],
+        "even if it cannot be published any more"
+    );
 }
 
 #[test]
 fn ones_own_key_is_neither_approved_nor_revoked() {
     let mut host = Host::new(Policy::default());
     let own = Refusal::OwnKey(name(0));
-    assert_eq!(refusals(&host.hear(NOW, Input::Approve(secret(0).verifying_key()))), [&own]);
+    assert_eq!(
+        refusals(&host.hear(NOW, Input::Approve(secret(0).verifying_key()))),
+        [&own]
+    );
     assert_eq!(refusals(&host.hear(NOW, Input::Revoke(name(0)))), [&own]);
 }
 
@@ -427,7 +608,12 @@ enum Step {
     Wait(u64),
     Approve(u8),
     Revoke(u8),
-    Says { issuer: u8, serial: u64, ago: u64, approvals: Vec<u8> },
+    Says {
+        issuer: u8,
+        serial: u64,
+        ago: u64,
+        approvals: Vec<u8>,
+    },
     Up(u8),
     Down(u8),
     Policy(bool, u32),
@@ -436,8 +622,18 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let key = || 1..6u8;
-    let statement = (key(), 0..6u64, 0..3 * RENEWAL, proptest::collection::vec(0..6u8, 0..4))
-        .prop_map(|(issuer, serial, ago, approvals)| Step::Says { issuer, serial, ago, approvals });
+    let statement = (
+        key(),
+        0..6u64,
+        0..3 * RENEWAL,
+        proptest::collection::vec(0..6u8, 0..4),
+    )
+        .prop_map(|(issuer, serial, ago, approvals)| Step::Says {
+            issuer,
+            serial,
+            ago,
+            approvals,
+        });
     let step = prop_oneof![
         2 => (0..3 * RENEWAL).prop_map(Step::Wait),
         3 => key().prop_map(Step::Approve),
@@ -455,11 +651,22 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 fn model(host: &Host, now: u64) -> BTreeSet<Fingerprint> {
     let allowed = |key: &Fingerprint| *key != name(0) && !host.barred.contains(key);
     let mut trusted: BTreeSet<_> = host.approvals.keys().copied().filter(allowed).collect();
-    let rounds = if host.policy.transitive { host.policy.depth.max(1) } else { 1 };
+    let rounds = if host.policy.transitive {
+        host.policy.depth.max(1)
+    } else {
+        1
+    };
     for _ in 1..rounds {
-        let said = host.statements.values().filter(|said| trusted.contains(&said.issuer()));
-        let valid = said.filter(|said| now < said.content().expires && said.content().issued <= now + SKEW);
-        let more: Vec<_> = valid.flat_map(|said| said.content().approvals.clone()).filter(allowed).collect();
+        let said = host
+            .statements
+            .values()
+            .filter(|said| trusted.contains(&said.issuer()));
+        let valid =
+            said.filter(|said| now < said.content().expires && said.content().issued <= now + SKEW);
+        let more: Vec<_> = valid
+            .flat_map(|said| said.content().approvals.clone())
+            .filter(allowed)
+            .collect();
         trusted.extend(more);
     }
     trusted

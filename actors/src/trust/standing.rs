@@ -42,16 +42,29 @@ impl TrustCore {
     /// Returns the standing of every known key except this machine's own, in order of fingerprint.
     pub fn standings(&self, now: u64) -> Vec<Standing> {
         let mut keys: BTreeSet<Fingerprint> = self.approvals.keys().copied().collect();
-        keys.extend(self.barred.iter().chain(self.statements.keys()).chain(self.strangers.keys()));
+        keys.extend(
+            self.barred
+                .iter()
+                .chain(self.statements.keys())
+                .chain(self.strangers.keys()),
+        );
         let whole = self.whole(now);
         keys.extend(whole.reached.keys());
-        keys.extend(self.replaced.keys().chain(self.suspects.keys()).chain(self.revoked.keys()));
+        keys.extend(
+            self.replaced
+                .keys()
+                .chain(self.suspects.keys())
+                .chain(self.revoked.keys()),
+        );
         keys.remove(&self.own_fingerprint);
         let backwards = self.backwards(now);
         keys.into_iter()
             .map(|key| Standing {
                 key,
-                trust: self.trusted.chain(&key).ok_or_else(|| self.obstacle(&whole, &key)),
+                trust: self
+                    .trusted
+                    .chain(&key)
+                    .ok_or_else(|| self.obstacle(&whole, &key)),
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
                 revoked: self.revoked.get(&key).copied(),
@@ -62,9 +75,15 @@ impl TrustCore {
 
     /// Computes which keys only the policy or the time excludes.
     pub(super) fn whole(&self, now: u64) -> WholeGraph {
-        let is_stale = |key: &Fingerprint| self.held(key).is_some_and(|held| held.check_time(now).is_err());
+        let is_stale = |key: &Fingerprint| {
+            self.held(key)
+                .is_some_and(|held| held.check_time(now).is_err())
+        };
         let stale = self.trusted.keys().copied().filter(is_stale).collect();
-        WholeGraph { reached: self.closure(now, u32::MAX), stale }
+        WholeGraph {
+            reached: self.closure(now, u32::MAX),
+            stale,
+        }
     }
 
     /// Returns why this key is not trusted, given that it is not.
@@ -89,8 +108,10 @@ impl TrustCore {
                 Obstacle::ChainsOff
             };
         }
-        let stale =
-            whole.stale.iter().find(|issuer| self.held(issuer).is_some_and(|held| held.approves(key)));
+        let stale = whole
+            .stale
+            .iter()
+            .find(|issuer| self.held(issuer).is_some_and(|held| held.approves(key)));
         stale.map_or(Obstacle::NotApproved, |issuer| Obstacle::Stale(*issuer))
     }
 
@@ -100,13 +121,18 @@ impl TrustCore {
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
             if statement.check_time(now).is_ok() && !self.successors.is_replaced(issuer) {
                 let approvals = statement.content().approvals.iter();
-                for approved in approvals.filter_map(|key| self.successors.current(*key, |_| false)) {
+                for approved in approvals.filter_map(|key| self.successors.current(*key, |_| false))
+                {
                     approvers.entry(approved).or_default().push(*issuer);
                 }
             }
         }
         Closure::reach(
-            approvers.get(&self.own_fingerprint).into_iter().flatten().copied(),
+            approvers
+                .get(&self.own_fingerprint)
+                .into_iter()
+                .flatten()
+                .copied(),
             |key| approvers.get(key).map(Vec::as_slice),
             |key| (*key != self.own_fingerprint).then_some(*key),
             self.policy.limit(),
@@ -117,6 +143,12 @@ impl TrustCore {
     fn trusts_me(&self, backwards: &Closure, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
         let mut chain = backwards.chain(key)?;
         chain.reverse();
-        Some(chain.into_iter().skip(1).chain([self.own_fingerprint]).collect())
+        Some(
+            chain
+                .into_iter()
+                .skip(1)
+                .chain([self.own_fingerprint])
+                .collect(),
+        )
     }
 }

@@ -240,7 +240,9 @@ impl TrustStore {
                         log::info!(target: "trust", "now trusted: {key}, through {}", joined(through));
                     }
                     _ => match self.ledger.core().inherits(key) {
-                        Some(old) => log::info!(target: "trust", "now trusted: {key}, in place of {old}"),
+                        Some(old) => {
+                            log::info!(target: "trust", "now trusted: {key}, in place of {old}")
+                        }
                         None => log::info!(target: "trust", "now trusted: {key}, approved here"),
                     },
                 }
@@ -279,7 +281,11 @@ impl TrustStore {
     fn spread(&self, new: Vec<u8>) {
         let all = Handover::join(self.ledger.core().handovers()).into();
         let replaced = self.ledger.core().handovers().map(Handover::old).collect();
-        self.orders.do_send(TrustOrder::Handovers { all, new: new.into(), replaced });
+        self.orders.do_send(TrustOrder::Handovers {
+            all,
+            new: new.into(),
+            replaced,
+        });
     }
 
     /// Handles those of the handovers that the core wants, up to the first bad one.
@@ -290,11 +296,24 @@ impl TrustStore {
         context: &mut Context<Self>,
     ) -> Result<(), BadHandover> {
         for bytes in bytes.chunks(HANDOVER_SIZE) {
-            if self.ledger.core().wants_handover(from, Handover::claimed(bytes)?) {
+            if self
+                .ledger
+                .core()
+                .wants_handover(from, Handover::claimed(bytes)?)
+            {
                 let before = self.ledger.core().takeover_warning();
-                self.input(Input::Handover { from, handover: Handover::open(bytes)? }, context);
-                if let Some(warning) =
-                    self.ledger.core().takeover_warning().filter(|now| before.as_ref() != Some(now))
+                self.input(
+                    Input::Handover {
+                        from,
+                        handover: Handover::open(bytes)?,
+                    },
+                    context,
+                );
+                if let Some(warning) = self
+                    .ledger
+                    .core()
+                    .takeover_warning()
+                    .filter(|now| before.as_ref() != Some(now))
                 {
                     log::warn!(target: "trust", "{warning}");
                 }
@@ -307,7 +326,8 @@ impl TrustStore {
         let serial = statement.content().serial;
         let approvals = statement.content().approvals.len();
         log::info!(target: "trust", "published statement {serial}, approved keys: {approvals}");
-        self.orders.do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
+        self.orders
+            .do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
         self.decide(Decision::Issued(serial));
     }
 
@@ -325,9 +345,13 @@ impl TrustStore {
     }
 
     fn refused(&mut self, from: Option<Fingerprint>, why: &dyn std::fmt::Display) {
-        let Some(left_out) = self.log.pass(Instant::now(), from) else { return };
+        let Some(left_out) = self.log.pass(Instant::now(), from) else {
+            return;
+        };
         match from {
-            Some(from) => log::warn!(target: "trust", "rejected a message from {from}: {why}{left_out}"),
+            Some(from) => {
+                log::warn!(target: "trust", "rejected a message from {from}: {why}{left_out}")
+            }
             None => log::warn!(target: "trust", "rejected: {why}{left_out}"),
         }
     }
@@ -337,7 +361,10 @@ impl TrustStore {
         if self.pace.len() >= MAX_TRUSTED && !self.pace.contains_key(&issuer) {
             self.pace.clear();
         }
-        let pace = self.pace.entry(issuer).or_insert_with(|| RateLimit::in_a_row(STATEMENT_BURST));
+        let pace = self
+            .pace
+            .entry(issuer)
+            .or_insert_with(|| RateLimit::in_a_row(STATEMENT_BURST));
         pace.pass(Instant::now()).is_some()
     }
 
@@ -346,11 +373,16 @@ impl TrustStore {
         if !self.asking.insert(issuer) {
             return;
         }
-        let why = format!("{issuer} publishes statements too fast; its latest one will be requested later");
+        let why = format!(
+            "{issuer} publishes statements too fast; its latest one will be requested later"
+        );
         self.refused(Some(from), &why);
         run_later(context, REQUEST_DELAY, move |this, _| {
             this.asking.remove(&issuer);
-            this.orders.do_send(TrustOrder::Ask { issuer, from: Some(from) });
+            this.orders.do_send(TrustOrder::Ask {
+                issuer,
+                from: Some(from),
+            });
         });
     }
 
@@ -381,9 +413,17 @@ impl Timed for TrustStore {
     fn due(&self) -> Option<Instant> {
         let now = unix_seconds();
         let due = self.ledger.core().deadline(now);
-        let wait =
-            due.map_or(CLOCK_CHECK, |due| Duration::from_secs(due.saturating_sub(now)).min(CLOCK_CHECK));
-        Some(reactor_now() + if self.ledger.has_unsaved() { wait.min(SAVE_RETRY) } else { wait })
+        let wait = due.map_or(CLOCK_CHECK, |due| {
+            Duration::from_secs(due.saturating_sub(now)).min(CLOCK_CHECK)
+        });
+        Some(
+            reactor_now()
+                + if self.ledger.has_unsaved() {
+                    wait.min(SAVE_RETRY)
+                } else {
+                    wait
+                },
+        )
     }
 
     fn on_time(&mut self, context: &mut Context<Self>) {
@@ -397,7 +437,9 @@ impl Actor for TrustStore {
     fn started(&mut self, context: &mut Self::Context) {
         let handovers = Handover::join(self.ledger.core().handovers());
         if !handovers.is_empty() {
-            self.orders.do_send(TrustOrder::Lineage(Handover::join(self.ledger.core().lineage()).into()));
+            self.orders.do_send(TrustOrder::Lineage(
+                Handover::join(self.ledger.core().lineage()).into(),
+            ));
             self.spread(handovers);
         }
         // Sends the statement on disk first, because the tick may replace it with a new one.
@@ -419,7 +461,11 @@ impl Handler<Command> for TrustStore {
             }
             Command::Revoke(name) => (name, Input::Revoke(name)),
         };
-        let what = if matches!(input, Input::Revoke(_)) { "revoked" } else { "approved" };
+        let what = if matches!(input, Input::Revoke(_)) {
+            "revoked"
+        } else {
+            "approved"
+        };
         let (handled, refusal) = self.input(input, context);
         if let Some(refusal) = refusal {
             return Err(refusal.into());
@@ -430,19 +476,29 @@ impl Handler<Command> for TrustStore {
         if let Some(error) = handled.unsaved {
             return Err(CommandError::Unsaved(error.to_string()));
         }
-        Ok(CommandOutcome { changed: handled.changed, key, follows: follows(&handled.effects, &key) })
+        Ok(CommandOutcome {
+            changed: handled.changed,
+            key,
+            follows: follows(&handled.effects, &key),
+        })
     }
 }
 
 /// Returns what these effects mean for keys other than `but`.
 pub fn follows(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
     let of = |effect: &Effect| match effect {
-        Effect::Trust { key, .. } if key != but => {
-            Some(Consequence { key: *key, lost: None, suspect: false })
-        }
+        Effect::Trust { key, .. } if key != but => Some(Consequence {
+            key: *key,
+            lost: None,
+            suspect: false,
+        }),
         Effect::Distrust { key, reason } if key != but => {
             let suspect = matches!(reason, Obstacle::SucceedsBarred(_) | Obstacle::RevokedBy(_));
-            Some(Consequence { key: *key, lost: Some(reason.to_string()), suspect })
+            Some(Consequence {
+                key: *key,
+                lost: Some(reason.to_string()),
+                suspect,
+            })
         }
         _ => None,
     };
@@ -464,19 +520,34 @@ impl Handler<TrustInput> for TrustStore {
                 Ok(statement) if !self.in_pace(statement.issuer()) => {
                     return self.ask_later(from, statement.issuer(), context);
                 }
-                Ok(statement) => (Some(from), Input::Statement { from: Some(from), statement }),
+                Ok(statement) => (
+                    Some(from),
+                    Input::Statement {
+                        from: Some(from),
+                        statement,
+                    },
+                ),
                 Err(error) => return self.refused(Some(from), &error),
             },
-            TrustInput::Handovers { from, handovers, statement } => {
+            TrustInput::Handovers {
+                from,
+                handovers,
+                statement,
+            } => {
                 match (self.handovers(from, &handovers, context), statement) {
                     (Err(error), _) => self.refused(Some(from), &error),
-                    (Ok(()), Some(bytes)) => self.handle(TrustInput::Statement { from, bytes }, context),
+                    (Ok(()), Some(bytes)) => {
+                        self.handle(TrustInput::Statement { from, bytes }, context)
+                    }
                     (Ok(()), None) => {}
                 }
                 return;
             }
             TrustInput::Listed { from, serials } => {
-                let serials = serials.into_iter().map(|Serial { issuer, serial }| (issuer, serial)).collect();
+                let serials = serials
+                    .into_iter()
+                    .map(|Serial { issuer, serial }| (issuer, serial))
+                    .collect();
                 (Some(from), Input::Listed { from, serials })
             }
             TrustInput::Announced { issuer, serial } => (None, Input::Announced { issuer, serial }),
@@ -493,16 +564,30 @@ impl Handler<TrustInput> for TrustStore {
 impl Handler<GetStatements> for TrustStore {
     type Result = MessageResult<GetStatements>;
 
-    fn handle(&mut self, GetStatements(issuers): GetStatements, _: &mut Self::Context) -> Self::Result {
-        let held = issuers.iter().take(MAX_ISSUERS).filter_map(|issuer| self.ledger.statement(issuer));
-        MessageResult(held.map(|statement| ByteBuf::from(statement.bytes())).collect())
+    fn handle(
+        &mut self,
+        GetStatements(issuers): GetStatements,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        let held = issuers
+            .iter()
+            .take(MAX_ISSUERS)
+            .filter_map(|issuer| self.ledger.statement(issuer));
+        MessageResult(
+            held.map(|statement| ByteBuf::from(statement.bytes()))
+                .collect(),
+        )
     }
 }
 
 impl Handler<GetUnconfirmed> for TrustStore {
     type Result = Vec<(u32, Fingerprint)>;
 
-    fn handle(&mut self, GetUnconfirmed(peers): GetUnconfirmed, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        GetUnconfirmed(peers): GetUnconfirmed,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         self.ledger.core().unconfirmed(unix_seconds(), &peers)
     }
 }
@@ -515,9 +600,16 @@ impl Handler<GetStandings> for TrustStore {
         MessageResult(Standings {
             keys: core.standings(unix_seconds()),
             trusted: core.trusted().count(),
-            statement: self.ledger.published().map(|own| (own.content().serial, own.content().expires)),
+            statement: self
+                .ledger
+                .published()
+                .map(|own| (own.content().serial, own.content().expires)),
             unsaved_reason: self.unsaved_reason.clone(),
-            warnings: core.takeover_warning().into_iter().chain(core.crowding_warning()).collect(),
+            warnings: core
+                .takeover_warning()
+                .into_iter()
+                .chain(core.crowding_warning())
+                .collect(),
         })
     }
 }
@@ -531,5 +623,9 @@ impl Handler<StopTrustStore> for TrustStore {
 }
 
 fn joined(names: &[Fingerprint]) -> String {
-    names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    names
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ")
 }

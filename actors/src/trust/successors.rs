@@ -79,7 +79,13 @@ impl Successors {
     }
 
     /// Returns the key that an approval of `key` stands for; `None` if the way there is disputed or has a shut key.
-    pub fn current(&self, key: Fingerprint, is_shut: impl Fn(&Fingerprint) -> bool) -> Option<Fingerprint> {
-        self.line(key).take_while(|key| !is_shut(key)).find(|key| !self.is_replaced(key))
+    pub fn current(
+        &self,
+        key: Fingerprint,
+        is_shut: impl Fn(&Fingerprint) -> bool,
+    ) -> Option<Fingerprint> {
+        self.line(key)
+            .take_while(|key| !is_shut(key))
+            .find(|key| !self.is_replaced(key))
     }
 }

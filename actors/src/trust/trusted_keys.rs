@@ -16,7 +16,10 @@ impl TrustedKeys {
     /// Whether the key is in the set now.
     pub fn contains(&self, key: Fingerprint) -> bool {
         // The set is consistent after each operation, even if a thread has panicked in the meantime.
-        self.0.read().unwrap_or_else(PoisonError::into_inner).contains(&key)
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(&key)
     }
 
     /// Returns the number of keys.
@@ -32,12 +35,18 @@ impl TrustedKeys {
 
     /// Adds a key.
     pub fn insert(&self, key: Fingerprint) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(key);
+        self.0
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(key);
     }
 
     /// Removes a key.
     pub fn remove(&self, key: Fingerprint) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&key);
+        self.0
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .remove(&key);
     }
 }
 

@@ -60,8 +60,10 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         }
     }
     let commands = fs::read_to_string(file.ok_or("no file is named")?)?;
-    let commands =
-        commands.lines().map(|line| line.split_whitespace().map(str::to_owned).collect()).collect();
+    let commands = commands
+        .lines()
+        .map(|line| line.split_whitespace().map(str::to_owned).collect())
+        .collect();
     let options = RunOptions {
         root: env::current_dir()?.into(),
         jobs,
@@ -86,7 +88,11 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         history: None,
         reaper,
         trials: Vec::new(),
-        keys: if panics { TypedKeys::Read } else { TypedKeys::Left },
+        keys: if panics {
+            TypedKeys::Read
+        } else {
+            TypedKeys::Left
+        },
         viewer: None,
         permits: None,
         sandbox: None,
@@ -96,9 +102,21 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         header: RunHeader::default(),
     };
     let ended = Rc::new(Notify::new());
-    let first = Box::new(Printer { begun, started: false, ended: Rc::clone(&ended) });
-    let stop = StopSource::Signals { with_reader: false, caught: Box::new(|| ()) };
-    let run = drive(options, Arc::new(Commands { commands, timeout }), vec![first], stop);
+    let first = Box::new(Printer {
+        begun,
+        started: false,
+        ended: Rc::clone(&ended),
+    });
+    let stop = StopSource::Signals {
+        with_reader: false,
+        caught: Box::new(|| ()),
+    };
+    let run = drive(
+        options,
+        Arc::new(Commands { commands, timeout }),
+        vec![first],
+        stop,
+    );
     let end = actix_rt::System::new().block_on(async {
         tokio::select! {
             end = run => end,
@@ -170,7 +188,9 @@ impl Cases for Commands {
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
         let name = Self::name(id);
-        let words = usize::try_from(id.0).ok().and_then(|index| self.commands.get(index));
+        let words = usize::try_from(id.0)
+            .ok()
+            .and_then(|index| self.commands.get(index));
         let Some((program, args)) = words.and_then(|words| words.split_first()) else {
             let id = name.path();
             let reason = "the line is empty".into();
@@ -178,6 +198,9 @@ impl Cases for Commands {
         };
         let program = Program::Shell(Arg::Text(program.clone()));
         let args = args.iter().cloned().map(Arg::Text).collect();
-        Ok(TestCase { args, ..TestCase::new(name, program, self.timeout) })
+        Ok(TestCase {
+            args,
+            ..TestCase::new(name, program, self.timeout)
+        })
     }
 }

@@ -88,15 +88,28 @@ pub struct TurnedAway {
 impl Cluster {
     /// Puts the answers of a daemon together.
     pub fn new(now: u64, own: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
-        let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
-            peers.into_iter().filter(|peer| !peer.replaced).partition(|peer| peer.chain.is_empty());
+        let (mut strangers, mut trusted): (Vec<_>, Vec<_>) = peers
+            .into_iter()
+            .filter(|peer| !peer.replaced)
+            .partition(|peer| peer.chain.is_empty());
         let names = distinct_names(&own, &trusted);
         let reporting: BTreeSet<_> = activities.neighbours.iter().map(|(key, _)| key).collect();
         trusted.sort_by_cached_key(|peer| {
-            (!reporting.contains(&peer.fingerprint), !peer.present, names.get(&peer.fingerprint))
+            (
+                !reporting.contains(&peer.fingerprint),
+                !peer.present,
+                names.get(&peer.fingerprint),
+            )
         });
         strangers.sort_by_key(|peer| (!peer.present, !peer.barred));
-        Self { now, own, activities, trusted, strangers, names }
+        Self {
+            now,
+            own,
+            activities,
+            trusted,
+            strangers,
+            names,
+        }
     }
 
     /// The name of a trusted key; of any other, the first digits: a stranger can call itself anything.
@@ -110,20 +123,42 @@ impl Cluster {
 
     /// This machine, then the first trusted peers.
     pub fn members(&self) -> Vec<Member<'_>> {
-        let Overview { fingerprint, jobs, load, confinement, .. } = self.own;
+        let Overview {
+            fingerprint,
+            jobs,
+            load,
+            confinement,
+            ..
+        } = self.own;
         let activity = Some(&self.activities.own);
-        let trouble = confinement.is_none().then(|| "refuses tests from other machines".to_owned());
+        let trouble = confinement
+            .is_none()
+            .then(|| "refuses tests from other machines".to_owned());
         let state = MemberState::of(Some(load), activity, trouble.is_some());
         let place = "this machine".to_owned();
-        let own =
-            Member { key: fingerprint, place, slots: Some(jobs), load: Some(load), activity, state, trouble };
-        [own].into_iter().chain(self.shown().map(|peer| self.member(peer))).collect()
+        let own = Member {
+            key: fingerprint,
+            place,
+            slots: Some(jobs),
+            load: Some(load),
+            activity,
+            state,
+            trouble,
+        };
+        [own]
+            .into_iter()
+            .chain(self.shown().map(|peer| self.member(peer)))
+            .collect()
     }
 
     /// One of the trusted peers.
     pub fn member(&self, peer: &PeerView) -> Member<'_> {
         let key = peer.fingerprint;
-        let activity = self.activities.neighbours.iter().find_map(|(of, told)| (*of == key).then_some(told));
+        let activity = self
+            .activities
+            .neighbours
+            .iter()
+            .find_map(|(of, told)| (*of == key).then_some(told));
         let trouble = peers::trouble(peer);
         let state = match &trouble {
             Some(_) if !peer.present => MemberState::Away,
@@ -144,14 +179,25 @@ impl Cluster {
 
     /// The chains to the [members](Self::members).
     pub fn trust(&self) -> TrustNode {
-        let leaf = |key| TrustNode { key, returned: String::new(), approves: Vec::new() };
-        let mut root = TrustNode { returned: "this machine".to_owned(), ..leaf(self.own.fingerprint) };
+        let leaf = |key| TrustNode {
+            key,
+            returned: String::new(),
+            approves: Vec::new(),
+        };
+        let mut root = TrustNode {
+            returned: "this machine".to_owned(),
+            ..leaf(self.own.fingerprint)
+        };
         for peer in self.shown() {
             let end = peer.chain.iter().fold(&mut root, |node, key| {
-                let at = node.approves.iter().position(|next| next.key == *key).unwrap_or_else(|| {
-                    node.approves.push(leaf(*key));
-                    node.approves.len() - 1
-                });
+                let at = node
+                    .approves
+                    .iter()
+                    .position(|next| next.key == *key)
+                    .unwrap_or_else(|| {
+                        node.approves.push(leaf(*key));
+                        node.approves.len() - 1
+                    });
                 &mut node.approves[at]
             });
             end.returned = peers::returned_trust(peer, |key| self.name(*key));
@@ -161,22 +207,39 @@ impl Cluster {
 
     /// The first strangers, then the latest refused connections.
     pub fn turned_away(&self) -> Vec<TurnedAway> {
-        let listed = |parts: [Option<String>; 2]| parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let listed =
+            |parts: [Option<String>; 2]| parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
         let stranger = |peer: &PeerView| TurnedAway {
             who: peer.name.clone().unwrap_or_else(|| "no name".to_owned()),
             details: listed([Some(peer.fingerprint.short()), peers::address(peer)]),
             why: peers::trouble(peer).unwrap_or_default(),
         };
         let ports = self.own.ports.iter();
-        let mut refusals: Vec<_> =
-            ports.flat_map(|port| port.refusals.iter().map(|one| (&port.name, one))).collect();
+        let mut refusals: Vec<_> = ports
+            .flat_map(|port| port.refusals.iter().map(|one| (&port.name, one)))
+            .collect();
         refusals.sort_by_key(|(_, refusal)| Reverse(refusal.time));
-        let refusals = refusals.into_iter().take(MAX_REFUSALS).map(|(port, refusal)| {
-            let when = format!("{port} port, {} ago", span(self.now.saturating_sub(refusal.time)));
-            let details = listed([refusal.key.map(|key| self.name(key)), Some(when)]);
-            TurnedAway { who: refusal.address.clone(), details, why: refusal.reason.clone() }
-        });
-        self.strangers.iter().take(peers::MAX_STRANGERS).map(stranger).chain(refusals).collect()
+        let refusals = refusals
+            .into_iter()
+            .take(MAX_REFUSALS)
+            .map(|(port, refusal)| {
+                let when = format!(
+                    "{port} port, {} ago",
+                    span(self.now.saturating_sub(refusal.time))
+                );
+                let details = listed([refusal.key.map(|key| self.name(key)), Some(when)]);
+                TurnedAway {
+                    who: refusal.address.clone(),
+                    details,
+                    why: refusal.reason.clone(),
+                }
+            });
+        self.strangers
+            .iter()
+            .take(peers::MAX_STRANGERS)
+            .map(stranger)
+            .chain(refusals)
+            .collect()
     }
 
     /// A sentence about the machines that the lists leave out, if there are any.
@@ -189,11 +252,17 @@ impl Cluster {
 
 /// Names the machines that have a name. Those that share one also get digits of their keys.
 fn distinct_names(own: &Overview, trusted: &[PeerView]) -> BTreeMap<Fingerprint, String> {
-    let all = trusted.iter().map(|peer| (peer.fingerprint, &peer.name)).chain([(own.fingerprint, &own.name)]);
+    let all = trusted
+        .iter()
+        .map(|peer| (peer.fingerprint, &peer.name))
+        .chain([(own.fingerprint, &own.name)]);
     let named = all.filter_map(|(key, name)| Some((key, name.as_deref()?)));
     let mut seen = BTreeSet::new();
-    let shared: BTreeSet<_> =
-        named.clone().map(|(_, name)| name).filter(|name| !seen.insert(*name)).collect();
+    let shared: BTreeSet<_> = named
+        .clone()
+        .map(|(_, name)| name)
+        .filter(|name| !seen.insert(*name))
+        .collect();
     let distinct = |(key, name): (Fingerprint, &str)| match shared.contains(name) {
         true => (key, format!("{name} ({:.6})", key.short())),
         false => (key, name.to_owned()),
@@ -215,8 +284,14 @@ impl Member<'_> {
 
 impl MemberState {
     /// All states.
-    pub const ALL: [Self; 6] =
-        [Self::Busy, Self::Ready, Self::Spare, Self::Draining, Self::Unusable, Self::Away];
+    pub const ALL: [Self; 6] = [
+        Self::Busy,
+        Self::Ready,
+        Self::Spare,
+        Self::Draining,
+        Self::Unusable,
+        Self::Away,
+    ];
 
     fn of(load: Option<Load>, activity: Option<&Activity>, has_trouble: bool) -> Self {
         match activity {

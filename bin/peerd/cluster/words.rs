@@ -45,7 +45,10 @@ fn recent(cluster: &Cluster) -> &[Option<Sample>] {
 
 /// The time that charts show: `last 5 min`.
 pub fn period(cluster: &Cluster) -> String {
-    format!("last {} min", recent(cluster).len() as u64 * SAMPLE_SECONDS / 60)
+    format!(
+        "last {} min",
+        recent(cluster).len() as u64 * SAMPLE_SECONDS / 60
+    )
 }
 
 /// The sums over the machines that report.
@@ -54,22 +57,40 @@ pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
         title,
         now: value(cluster.activities.sample()),
         of,
-        hour: recent(cluster).iter().map(|sample| sample.map(value)).collect(),
+        hour: recent(cluster)
+            .iter()
+            .map(|sample| sample.map(value))
+            .collect(),
     };
-    let slots: u32 = members.iter().filter_map(|one| one.activity.and(one.slots)).map(u32::from).sum();
+    let slots: u32 = members
+        .iter()
+        .filter_map(|one| one.activity.and(one.slots))
+        .map(u32::from)
+        .sum();
     [
         chart("Tests per second", String::new(), |sample| sample.rate),
-        chart("Running", format!("in {slots} slot{}", if slots == 1 { "" } else { "s" }), |sample| {
-            sample.running
-        }),
+        chart(
+            "Running",
+            format!("in {slots} slot{}", if slots == 1 { "" } else { "s" }),
+            |sample| sample.running,
+        ),
         chart("Queued", String::new(), |sample| sample.queued),
-        chart("Machines reporting", format!("of {}", cluster.trusted.len() + 1), |sample| sample.machines),
+        chart(
+            "Machines reporting",
+            format!("of {}", cluster.trusted.len() + 1),
+            |sample| sample.machines,
+        ),
     ]
 }
 
 /// `0`, `0.4`, `7`, `128`.
 pub fn rounded(value: f32) -> String {
-    if value < 10.0 { (value * 10.0).round() / 10.0 } else { value.round() }.to_string()
+    if value < 10.0 {
+        (value * 10.0).round() / 10.0
+    } else {
+        value.round()
+    }
+    .to_string()
 }
 
 /// `0 MiB`, `50 MiB`, `10 GiB`: binary units, like `work.store-limit`.
@@ -82,18 +103,34 @@ pub fn store_size(bytes: u64) -> String {
 
 /// The daemon's version and age.
 pub fn daemon(cluster: &Cluster) -> String {
-    format!("peerd {}, up {}", cluster.own.software, span(cluster.now.saturating_sub(cluster.own.since)))
+    format!(
+        "peerd {}, up {}",
+        cluster.own.software,
+        span(cluster.now.saturating_sub(cluster.own.since))
+    )
 }
 
 /// The numbers of a machine, in the order of [`COLUMNS`].
-pub fn numbers(Member { activity, slots, load, .. }: &Member<'_>) -> [Option<String>; 5] {
-    let running = activity.map_or(UNKNOWN.to_owned(), |activity| activity.tests.running.to_string());
+pub fn numbers(
+    Member {
+        activity,
+        slots,
+        load,
+        ..
+    }: &Member<'_>,
+) -> [Option<String>; 5] {
+    let running = activity.map_or(UNKNOWN.to_owned(), |activity| {
+        activity.tests.running.to_string()
+    });
     [
         slots.map(|slots| format!("{running} / {slots}")),
         activity.map(|activity| rounded(activity.rate())),
         activity.map(|activity| activity.tests.queued.to_string()),
-        load.and_then(|load| load.average).map(|hundredths| format!("{:.1}", hundredths as f32 / 100.0)),
-        activity.and_then(|activity| activity.store).map(|store| store_size(store.used)),
+        load.and_then(|load| load.average)
+            .map(|hundredths| format!("{:.1}", hundredths as f32 / 100.0)),
+        activity
+            .and_then(|activity| activity.store)
+            .map(|store| store_size(store.used)),
     ]
 }
 
@@ -105,19 +142,31 @@ pub fn work(cluster: &Cluster, member: &Member<'_>) -> Vec<(String, String)> {
             format!("{} running, {} done", run.here.running, run.here.ran),
         )
     });
-    let jobs = member
-        .jobs()
-        .iter()
-        .map(|job| (format!("{} for {}", subject(&job.subject), cluster.name(job.client)), stage(job)));
-    own.chain(jobs).chain(member.activity.into_iter().flat_map(others)).collect()
+    let jobs = member.jobs().iter().map(|job| {
+        (
+            format!("{} for {}", subject(&job.subject), cluster.name(job.client)),
+            stage(job),
+        )
+    });
+    own.chain(jobs)
+        .chain(member.activity.into_iter().flat_map(others))
+        .collect()
 }
 
 fn others(activity: &Activity) -> impl Iterator<Item = (String, String)> {
     let all = usize::from(activity.served) + usize::from(activity.own_runs);
     let unlisted = all.saturating_sub(activity.jobs.len() + activity.runs.len());
-    let counts = [(unlisted, "not listed"), (activity.waiting.into(), "waiting for a turn")];
+    let counts = [
+        (unlisted, "not listed"),
+        (activity.waiting.into(), "waiting for a turn"),
+    ];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    counts.map(|(count, what)| (format!("{count} run{}", if count == 1 { "" } else { "s" }), what.to_owned()))
+    counts.map(|(count, what)| {
+        (
+            format!("{count} run{}", if count == 1 { "" } else { "s" }),
+            what.to_owned(),
+        )
+    })
 }
 
 fn stage(job: &JobActivity) -> String {
@@ -142,7 +191,11 @@ pub fn subject(Subject { tree, suite }: &Subject) -> String {
 pub fn progress(run: &RunProgress) -> String {
     match run.total {
         Some(total) => format!("{} of {total} tests in {}", run.finished, span(run.seconds)),
-        None => format!("{} tests in {}, still listing", run.finished, span(run.seconds)),
+        None => format!(
+            "{} tests in {}, still listing",
+            run.finished,
+            span(run.seconds)
+        ),
     }
 }
 

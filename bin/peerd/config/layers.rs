@@ -14,8 +14,11 @@ use crate::options::{ConfigError, SettingKey, all, environment, lay, read};
 pub const NAME: &str = "peerd.toml";
 
 /// Variables that are not settings: the home, the log level, the marker of a run's processes.
-const OTHER_VARIABLES: [&str; 3] =
-    ["FLOTILLA_HOME", "FLOTILLA_LOG", flotilla_actors::execution::marker::VARIABLE];
+const OTHER_VARIABLES: [&str; 3] = [
+    "FLOTILLA_HOME",
+    "FLOTILLA_LOG",
+    flotilla_actors::execution::marker::VARIABLE,
+];
 /// The prefix of the runner's variables.
 const RUNNER_PREFIX: &str = "FLOTILLA_RUNNER__";
 
@@ -51,15 +54,21 @@ pub fn load(
     layers.extend(variables);
     for Set { key, value } in options {
         let table = key.table(value, check);
-        layers
-            .push(table.map_err(|detail| ConfigError::Option { option: format!("{key}={value}"), detail })?);
+        layers.push(table.map_err(|detail| ConfigError::Option {
+            option: format!("{key}={value}"),
+            detail,
+        })?);
     }
-    Ok(PeerdConfig { settings: lay(SECTIONS, layers)?, warnings })
+    Ok(PeerdConfig {
+        settings: lay(SECTIONS, layers)?,
+        warnings,
+    })
 }
 
 /// The list of all settings with their help, for `--help`.
 pub fn help() -> String {
-    let mut text = "Settings for --set, peerd.toml and the environment (FLOTILLA_WORK__JOBS=4):".to_owned();
+    let mut text =
+        "Settings for --set, peerd.toml and the environment (FLOTILLA_WORK__JOBS=4):".to_owned();
     for section in SECTIONS {
         for option in all(section.options) {
             let name = format!("{}.{}", section.name, option.key());
@@ -84,7 +93,10 @@ impl FromStr for Set {
     /// `SECTION.KEY=VALUE`.
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, value) = text.split_once('=').ok_or("not SECTION.KEY=VALUE")?;
-        Ok(Self { key: SettingKey::named(SECTIONS, name)?, value: value.trim().to_owned() })
+        Ok(Self {
+            key: SettingKey::named(SECTIONS, name)?,
+            value: value.trim().to_owned(),
+        })
     }
 }
 
@@ -101,16 +113,31 @@ mod tests {
     use super::*;
     use crate::peerd::config::settings::Level;
 
-    fn loaded(file: &str, environment: &[(&str, &str)], options: &[&str]) -> Result<PeerdConfig, String> {
+    fn loaded(
+        file: &str,
+        environment: &[(&str, &str)],
+        options: &[&str],
+    ) -> Result<PeerdConfig, String> {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(NAME), file).unwrap();
-        let environment = environment.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-        let options: Vec<Set> = options.iter().map(|option| option.parse()).collect::<Result<_, _>>()?;
+        let environment = environment
+            .iter()
+            .map(|(name, value)| ((*name).into(), (*value).into()));
+        let options: Vec<Set> = options
+            .iter()
+            .map(|option| option.parse())
+            .collect::<Result<_, _>>()?;
         load(&Home::at(dir.path()), environment, &options).map_err(|error| error.to_string())
     }
 
     fn jobs(file: &str, environment: &[(&str, &str)], options: &[&str]) -> u16 {
-        loaded(file, environment, options).unwrap().settings.work.jobs.unwrap().get()
+        loaded(file, environment, options)
+            .unwrap()
+            .settings
+            .work
+            .jobs
+            .unwrap()
+            .get()
     }
 
     #[test]
@@ -119,7 +146,10 @@ mod tests {
         let loaded = loaded(file, &[("FLOTILLA_WORK__ENV__A", "4")], &["work.env.B=x y"]).unwrap();
         let env: Vec<_> = loaded.settings.work.env.into_iter().collect();
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        assert_eq!(env, [pair("A", "4"), pair("B", "x y"), pair("Mixed_Case", "file")]);
+        assert_eq!(
+            env,
+            [pair("A", "4"), pair("B", "x y"), pair("Mixed_Case", "file")]
+        );
     }
 
     #[test]
@@ -129,7 +159,11 @@ mod tests {
         assert_eq!(jobs(file, &[], &[]), 1);
         assert_eq!(jobs(file, &variable, &[]), 2);
         assert_eq!(jobs(file, &variable, &["work.jobs=3", "work.jobs=4"]), 4);
-        assert_eq!(jobs(file, &[("FLOTILLA_WORK__JOBS", "")], &[]), 1, "an empty variable says nothing");
+        assert_eq!(
+            jobs(file, &[("FLOTILLA_WORK__JOBS", "")], &[]),
+            1,
+            "an empty variable says nothing"
+        );
         let none = load(&Home::at("/no/such/home"), [], &[]).unwrap();
         assert_eq!(none.settings, Settings::default());
     }
@@ -137,14 +171,28 @@ mod tests {
     #[test]
     fn layers_leave_what_they_do_not_name() {
         let file = "[work]\naddress = \"[::1]:7\"\n[log]\nlevels = { trust = \"debug\", rustls = \"off\" }\n";
-        let variables =
-            [("FLOTILLA_LOG__LEVELS__TRUST", "trace"), ("FLOTILLA_DISCOVERY__GROUP_V4", "239.1.2.3")];
-        let settings = loaded(file, &variables, &["work.jobs=2", "log.levels.link=warn"]).unwrap().settings;
+        let variables = [
+            ("FLOTILLA_LOG__LEVELS__TRUST", "trace"),
+            ("FLOTILLA_DISCOVERY__GROUP_V4", "239.1.2.3"),
+        ];
+        let settings = loaded(file, &variables, &["work.jobs=2", "log.levels.link=warn"])
+            .unwrap()
+            .settings;
         assert_eq!(settings.work.address, "[::1]:7".parse().unwrap());
-        assert_eq!(settings.discovery.group_v4, std::net::Ipv4Addr::new(239, 1, 2, 3));
+        assert_eq!(
+            settings.discovery.group_v4,
+            std::net::Ipv4Addr::new(239, 1, 2, 3)
+        );
         let levels: Vec<_> = settings.log.levels.into_iter().collect();
-        let expected = [("link", Level::Warn), ("rustls", Level::Off), ("trust", Level::Trace)];
-        assert_eq!(levels, expected.map(|(name, level)| (name.to_owned(), level)));
+        let expected = [
+            ("link", Level::Warn),
+            ("rustls", Level::Off),
+            ("trust", Level::Trace),
+        ];
+        assert_eq!(
+            levels,
+            expected.map(|(name, level)| (name.to_owned(), level))
+        );
     }
 
     #[test]
@@ -172,18 +220,36 @@ mod tests {
     fn errors_name_their_place() {
         let file = |text| loaded(text, &[], &[]).unwrap_err();
         for (text, parts) in [
-            ("[work]\njobz = 1\n", ["peerd.toml", "line 2, column 1", "jobz"]),
-            ("[work]\njobs = \"many\"\n", ["peerd.toml", "line 2, column 8", "many"]),
-            ("[wrok]\njobs = 1\n", ["peerd.toml", "line 1, column 2", "wrok"]),
+            (
+                "[work]\njobz = 1\n",
+                ["peerd.toml", "line 2, column 1", "jobz"],
+            ),
+            (
+                "[work]\njobs = \"many\"\n",
+                ["peerd.toml", "line 2, column 8", "many"],
+            ),
+            (
+                "[wrok]\njobs = 1\n",
+                ["peerd.toml", "line 1, column 2", "wrok"],
+            ),
             ("[work\n", ["peerd.toml", "line 1", "[work"]),
         ] {
             let error = file(text);
-            assert!(parts.iter().all(|part| error.contains(part)), "{text}: {error}");
+            assert!(
+                parts.iter().all(|part| error.contains(part)),
+                "{text}: {error}"
+            );
         }
         let variable = loaded("", &[("FLOTILLA_WORK__JOBS", "many")], &[]).unwrap_err();
-        assert!(variable.contains("FLOTILLA_WORK__JOBS='many'"), "{variable}");
+        assert!(
+            variable.contains("FLOTILLA_WORK__JOBS='many'"),
+            "{variable}"
+        );
         let option = loaded("", &[], &["log.level=loud"]).unwrap_err();
-        assert!(option.contains("--set log.level=loud") && option.contains("trace"), "{option}");
+        assert!(
+            option.contains("--set log.level=loud") && option.contains("trace"),
+            "{option}"
+        );
         let unknown = loaded("", &[], &["work.job=1"]).unwrap_err();
         assert!(unknown.contains("did you mean 'work.jobs'"), "{unknown}");
         assert!(loaded("", &[], &["work.jobs.x=1"]).is_err());

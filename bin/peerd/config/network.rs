@@ -20,8 +20,18 @@ pub fn udp(settings: &Discovery) -> Network {
         [] => Interfaces::All,
         names => Interfaces::Only(names.to_vec()),
     };
-    let Discovery { port, group_v4, group_v6, .. } = *settings;
-    Network { port: port.get(), group_v4, group_v6, interfaces }
+    let Discovery {
+        port,
+        group_v4,
+        group_v6,
+        ..
+    } = *settings;
+    Network {
+        port: port.get(),
+        group_v4,
+        group_v6,
+        interfaces,
+    }
 }
 
 /// All addresses of these peers, given as `host:port`, and one warning for each that has none.
@@ -58,7 +68,10 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
         }
     }
     let silent = |name: &String| {
-        format!("cannot find the peer {name}: no answer within {} s", LOOKUP_TIMEOUT.as_secs())
+        format!(
+            "cannot find the peer {name}: no answer within {} s",
+            LOOKUP_TIMEOUT.as_secs()
+        )
     };
     warnings.extend(open.iter().map(silent));
     addresses.sort_unstable();
@@ -71,14 +84,17 @@ mod tests {
     use super::*;
 
     fn resolved(names: &[&str]) -> (Vec<SocketAddr>, Vec<String>) {
-        actix::System::new().block_on(async { resolve(names.iter().map(|name| (*name).to_owned())).await })
+        actix::System::new()
+            .block_on(async { resolve(names.iter().map(|name| (*name).to_owned())).await })
     }
 
     #[test]
     fn addresses_are_taken_as_they_are_and_none_twice() {
-        let (addresses, warnings) = resolved(&["10.0.0.2:1", "10.0.0.1:1", "10.0.0.2:1", "[fe80::1]:2"]);
+        let (addresses, warnings) =
+            resolved(&["10.0.0.2:1", "10.0.0.1:1", "10.0.0.2:1", "[fe80::1]:2"]);
         assert_eq!(warnings, [""; 0]);
-        let expected = ["10.0.0.1:1", "10.0.0.2:1", "[fe80::1]:2"].map(|text| text.parse().unwrap());
+        let expected =
+            ["10.0.0.1:1", "10.0.0.2:1", "[fe80::1]:2"].map(|text| text.parse().unwrap());
         assert_eq!(addresses, expected);
     }
 
@@ -88,7 +104,10 @@ mod tests {
         let long = format!("{}:9993", "x".repeat(64));
         let (addresses, warnings) = resolved(&[&long, "127.0.0.1:5"]);
         assert_eq!(addresses, ["127.0.0.1:5".parse().unwrap()]);
-        assert!(warnings.len() == 1 && warnings[0].contains(&long), "{warnings:?}");
+        assert!(
+            warnings.len() == 1 && warnings[0].contains(&long),
+            "{warnings:?}"
+        );
     }
 
     #[test]
@@ -96,6 +115,9 @@ mod tests {
         let mut settings = Discovery::default();
         assert_eq!(udp(&settings), Network::default());
         settings.interfaces = vec!["eth0".into()];
-        assert_eq!(udp(&settings).interfaces, Interfaces::Only(vec!["eth0".into()]));
+        assert_eq!(
+            udp(&settings).interfaces,
+            Interfaces::Only(vec!["eth0".into()])
+        );
     }
 }

@@ -21,19 +21,45 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[
-    Section { name: "local", options: Local::OPTIONS },
-    Section { name: "work", options: Work::OPTIONS },
-    Section { name: "status", options: Status::OPTIONS },
-    Section { name: "discovery", options: Discovery::OPTIONS },
-    Section { name: "trust", options: Trust::OPTIONS },
-    Section { name: "web", options: Web::OPTIONS },
-    Section { name: "log", options: Log::OPTIONS },
+    Section {
+        name: "local",
+        options: Local::OPTIONS,
+    },
+    Section {
+        name: "work",
+        options: Work::OPTIONS,
+    },
+    Section {
+        name: "status",
+        options: Status::OPTIONS,
+    },
+    Section {
+        name: "discovery",
+        options: Discovery::OPTIONS,
+    },
+    Section {
+        name: "trust",
+        options: Trust::OPTIONS,
+    },
+    Section {
+        name: "web",
+        options: Web::OPTIONS,
+    },
+    Section {
+        name: "log",
+        options: Log::OPTIONS,
+    },
 ];
 
 /// All settings, with their defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
+#[serde(
+    default,
+    deny_unknown_fields,
+    rename_all = "kebab-case",
+    expecting = "a table"
+)]
 pub struct Settings {
     /// The Local port.
     pub local: Local,
@@ -301,13 +327,17 @@ impl Default for Work {
 
 impl Default for Status {
     fn default() -> Self {
-        Self { address: SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9994)) }
+        Self {
+            address: SocketAddr::from((Ipv6Addr::UNSPECIFIED, 9994)),
+        }
     }
 }
 
 impl Default for Discovery {
     fn default() -> Self {
-        let UdpSettings { network, capacity, .. } = UdpSettings::default();
+        let UdpSettings {
+            network, capacity, ..
+        } = UdpSettings::default();
         Self {
             enabled: true,
             port: NonZeroU16::new(network.port).unwrap_or(NonZeroU16::MIN),
@@ -324,7 +354,10 @@ impl Default for Discovery {
 impl Trust {
     /// The policy that the trust core uses.
     pub fn policy(&self) -> Policy {
-        Policy { transitive: self.transitive, depth: self.depth.get() }
+        Policy {
+            transitive: self.transitive,
+            depth: self.depth.get(),
+        }
     }
 }
 
@@ -341,7 +374,11 @@ impl Default for Trust {
 impl Default for Web {
     fn default() -> Self {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9995));
-        Self { enabled: false, address, metrics_token: PathBuf::from("data/metrics.token") }
+        Self {
+            enabled: false,
+            address,
+            metrics_token: PathBuf::from("data/metrics.token"),
+        }
     }
 }
 
@@ -374,7 +411,10 @@ impl Work {
     /// The number of tests at a time.
     pub fn jobs(&self) -> u16 {
         let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        self.jobs.map_or_else(|| u16::try_from(processors()).unwrap_or(u16::MAX), NonZeroU16::get)
+        self.jobs.map_or_else(
+            || u16::try_from(processors()).unwrap_or(u16::MAX),
+            NonZeroU16::get,
+        )
     }
 
     /// The number of clients at a time.
@@ -390,11 +430,18 @@ impl Work {
         let default = JobLimits::for_slots(self.jobs());
         let number = |value: NonZeroU32| u64::from(value.get());
         JobLimits {
-            memory: self.max_memory.map_or(default.memory, |mib| number(mib) << 20),
+            memory: self
+                .max_memory
+                .map_or(default.memory, |mib| number(mib) << 20),
             processes: self.max_processes.map_or(default.processes, number),
             disk: self.max_disk.map_or(default.disk, |mib| number(mib) << 20),
-            free_disk: self.min_free_disk.map_or(default.free_disk, |mib| u64::from(mib) << 20),
-            time: self.max_job_seconds.map(number).map_or(default.time, Duration::from_secs),
+            free_disk: self
+                .min_free_disk
+                .map_or(default.free_disk, |mib| u64::from(mib) << 20),
+            time: self
+                .max_job_seconds
+                .map(number)
+                .map_or(default.time, Duration::from_secs),
             ..default
         }
     }
@@ -431,7 +478,11 @@ impl<'de> Deserialize<'de> for HostPort {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
         let sound = matches!(host::split(&text), Ok((_, Some(1..))));
-        if sound { Ok(Self(text)) } else { Err(D::Error::custom(format!("'{text}' is not host:port"))) }
+        if sound {
+            Ok(Self(text))
+        } else {
+            Err(D::Error::custom(format!("'{text}' is not host:port")))
+        }
     }
 }
 
@@ -451,9 +502,9 @@ fn localhost<'de, D: Deserializer<'de>>(from: D) -> Result<SocketAddr, D::Error>
     let address = SocketAddr::deserialize(from)?;
     match address.ip() {
         IpAddr::V4(Ipv4Addr::LOCALHOST) | IpAddr::V6(Ipv6Addr::LOCALHOST) => Ok(address),
-        ip => {
-            Err(D::Error::custom(format!("{ip} is neither 127.0.0.1 nor ::1; from elsewhere, use `ssh -L`")))
-        }
+        ip => Err(D::Error::custom(format!(
+            "{ip} is neither 127.0.0.1 nor ::1; from elsewhere, use `ssh -L`"
+        ))),
     }
 }
 
@@ -467,7 +518,11 @@ fn multicast_v6<'de, D: Deserializer<'de>>(from: D) -> Result<Ipv6Addr, D::Error
 
 fn multicast<A: Copy + Into<IpAddr>, E: serde::de::Error>(address: A) -> Result<A, E> {
     let ip: IpAddr = address.into();
-    if ip.is_multicast() { Ok(address) } else { Err(E::custom(format!("{ip} is not a multicast address"))) }
+    if ip.is_multicast() {
+        Ok(address)
+    } else {
+        Err(E::custom(format!("{ip} is not a multicast address")))
+    }
 }
 
 #[cfg(test)]
@@ -478,9 +533,15 @@ mod tests {
     fn keys(table: &toml::Table) -> Vec<(String, Vec<String>)> {
         let mut keys: Vec<_> = table
             .iter()
-            .map(|(section, keys)| (section.clone(), keys.as_table().unwrap().keys().cloned().collect()))
+            .map(|(section, keys)| {
+                (
+                    section.clone(),
+                    keys.as_table().unwrap().keys().cloned().collect(),
+                )
+            })
             .collect();
-        keys.iter_mut().for_each(|(_, keys): &mut (_, Vec<_>)| keys.sort());
+        keys.iter_mut()
+            .for_each(|(_, keys): &mut (_, Vec<_>)| keys.sort());
         keys.sort();
         keys
     }
@@ -488,7 +549,9 @@ mod tests {
     fn known() -> Vec<(String, Vec<String>)> {
         let mut table = toml::Table::new();
         for Section { name, options } in SECTIONS {
-            let keys = crate::options::all(options).into_iter().map(|option| (option.key(), true.into()));
+            let keys = crate::options::all(options)
+                .into_iter()
+                .map(|option| (option.key(), true.into()));
             table.insert((*name).to_owned(), toml::Value::Table(keys.collect()));
         }
         keys(&table)
@@ -511,8 +574,11 @@ mod tests {
     /// `conf/peerd.toml` with every key.
     fn example() -> String {
         let lines = include_str!("../../../conf/peerd.toml").lines();
-        let lines =
-            lines.map(|line| line.strip_prefix("# ").filter(|rest| rest.contains(" = ")).unwrap_or(line));
+        let lines = lines.map(|line| {
+            line.strip_prefix("# ")
+                .filter(|rest| rest.contains(" = "))
+                .unwrap_or(line)
+        });
         lines.map(|line| format!("{line}\n")).collect()
     }
 
@@ -526,32 +592,65 @@ mod tests {
     fn the_example_file_holds_every_key_with_its_default() {
         assert_eq!(keys(&example().parse().unwrap()), known());
         let mut settings: Settings = toml::from_str(&example()).unwrap();
-        assert_eq!(settings.log.levels.remove("link"), Some(Level::Info), "an example");
-        assert_eq!(settings.work.env.remove("FLEET").as_deref(), Some("yes"), "an example");
+        assert_eq!(
+            settings.log.levels.remove("link"),
+            Some(Level::Info),
+            "an example"
+        );
+        assert_eq!(
+            settings.work.env.remove("FLEET").as_deref(),
+            Some("yes"),
+            "an example"
+        );
         assert_eq!(settings, complete(Settings::default()));
         let commented = include_str!("../../../conf/peerd.toml");
-        assert_eq!(toml::from_str::<Settings>(commented).unwrap(), Settings::default());
+        assert_eq!(
+            toml::from_str::<Settings>(commented).unwrap(),
+            Settings::default()
+        );
     }
 
     #[test]
     fn invalid_values_are_refused_with_their_place() {
         for (text, part) in [
-            ("[local]\naddress = \"0.0.0.0:9991\"\n", "not a loopback address"),
+            (
+                "[local]\naddress = \"0.0.0.0:9991\"\n",
+                "not a loopback address",
+            ),
             ("[web]\naddress = \"0.0.0.0:9995\"\n", "use `ssh -L`"),
             ("[work]\njobs = 0\n", "nonzero"),
             ("[work]\njobs = 70000\n", "70000"),
             ("[discovery]\nport = 0\n", "nonzero"),
-            ("[discovery]\ngroup-v4 = \"10.0.0.1\"\n", "not a multicast address"),
-            ("[discovery]\ngroup-v6 = \"fe80::1\"\n", "not a multicast address"),
-            ("[discovery]\npeers = [\"host\"]\n", "'host' is not host:port"),
+            (
+                "[discovery]\ngroup-v4 = \"10.0.0.1\"\n",
+                "not a multicast address",
+            ),
+            (
+                "[discovery]\ngroup-v6 = \"fe80::1\"\n",
+                "not a multicast address",
+            ),
+            (
+                "[discovery]\npeers = [\"host\"]\n",
+                "'host' is not host:port",
+            ),
             ("[discovery]\npeers = [\"::1:9993\"]\n", "is not host:port"),
             ("[trust]\ndepth = 0\n", "nonzero"),
             ("[log]\nlevel = \"loud\"\n", "loud"),
         ] {
             let error = toml::from_str::<Settings>(text).unwrap_err().to_string();
-            assert!(error.contains("line 2, column") && error.contains(part), "{text}: {error}");
+            assert!(
+                error.contains("line 2, column") && error.contains(part),
+                "{text}: {error}"
+            );
         }
         let peers = "[discovery]\npeers = [\"host:1\", \"10.0.0.1:2\", \"[fe80::1%eth0]:3\"]\n";
-        assert_eq!(toml::from_str::<Settings>(peers).unwrap().discovery.peers.len(), 3);
+        assert_eq!(
+            toml::from_str::<Settings>(peers)
+                .unwrap()
+                .discovery
+                .peers
+                .len(),
+            3
+        );
     }
 }

@@ -77,7 +77,10 @@ async fn show(
                 TopNews::Cluster(latest) => (cluster, is_stale) = (Some(latest), false),
                 TopNews::Stale => is_stale = true,
                 TopNews::Terminal(event) => {
-                    match event?.as_key_press_event().map(|key| (key.code, key.modifiers)) {
+                    match event?
+                        .as_key_press_event()
+                        .map(|key| (key.code, key.modifiers))
+                    {
                         Some(
                             (KeyCode::Char('q') | KeyCode::Esc, _)
                             | (KeyCode::Char('c'), KeyModifiers::CONTROL),
@@ -125,5 +128,10 @@ async fn ask(client: &mut Client, news: UnboundedSender<TopNews>) -> Result<(), 
 async fn cluster(client: &mut Client) -> Result<Cluster, AskError> {
     let own = client.overview().await?;
     let peers = client.peers().await?;
-    Ok(Cluster::new(unix_seconds(), own, peers, client.activities().await?))
+    Ok(Cluster::new(
+        unix_seconds(),
+        own,
+        peers,
+        client.activities().await?,
+    ))
 }

@@ -50,9 +50,18 @@ impl TopScreen {
     pub fn draw(&mut self, frame: &mut Frame<'_>, cluster: &Cluster) {
         let [title, charts, body, foot] =
             Layout::vertical([Length(2), Length(5), Fill(1), Length(1)]).areas(frame.area());
-        let name = format!("Cluster seen from {}  ", cluster.name(cluster.own.fingerprint));
+        let name = format!(
+            "Cluster seen from {}  ",
+            cluster.name(cluster.own.fingerprint)
+        );
         frame.render_widget(
-            name.bold() + format!("{}; charts: {}", words::daemon(cluster), words::period(cluster)).dim(),
+            name.bold()
+                + format!(
+                    "{}; charts: {}",
+                    words::daemon(cluster),
+                    words::period(cluster)
+                )
+                .dim(),
             title,
         );
         let members = cluster.members();
@@ -62,8 +71,12 @@ impl TopScreen {
         }
         let width = body.width.into();
         let mut lines = match self.view {
-            0 => [warnings(cluster, width), runs(cluster, &members), machines(cluster, &members, width)]
-                .concat(),
+            0 => [
+                warnings(cluster, width),
+                runs(cluster, &members),
+                machines(cluster, &members, width),
+            ]
+            .concat(),
             1 => chains(cluster, &cluster.trust(), "", ""),
             _ => refused(cluster, width),
         };
@@ -79,7 +92,12 @@ impl TopScreen {
         };
         let [tabs, keys] = Layout::horizontal([Length(28), Fill(1)]).areas(foot);
         frame.render_widget(Tabs::new(VIEWS).select(self.view), tabs);
-        frame.render_widget(Line::from(format!("{more}Tab: view  q: quit")).dim().right_aligned(), keys);
+        frame.render_widget(
+            Line::from(format!("{more}Tab: view  q: quit"))
+                .dim()
+                .right_aligned(),
+            keys,
+        );
     }
 }
 
@@ -88,7 +106,13 @@ pub fn mark_stale(frame: &mut Frame<'_>) {
     let area = frame.area();
     frame.buffer_mut().set_style(area, Style::reset().dim());
     if let Some(line) = area.rows().nth(1) {
-        frame.render_widget("Out of date: peerd is not responding".red().bold().not_dim(), line);
+        frame.render_widget(
+            "Out of date: peerd is not responding"
+                .red()
+                .bold()
+                .not_dim(),
+            line,
+        );
     }
 }
 
@@ -101,14 +125,29 @@ fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
     let peak = chart.peak().max(1.0);
     // Two lines have 16 steps. Zero gets the first one, so that it differs from a gap.
     let column = |at: usize| {
-        let part = chart.hour.get(at * samples / width..((at + 1) * samples).div_ceil(width))?;
-        part.iter().flatten().map(|value| 1 + (15.0 * value / peak).round() as u64).max()
+        let part = chart
+            .hour
+            .get(at * samples / width..((at + 1) * samples).div_ceil(width))?;
+        part.iter()
+            .flatten()
+            .map(|value| 1 + (15.0 * value / peak).round() as u64)
+            .max()
     };
-    frame.render_widget(Sparkline::default().data((0..width).map(column)).max(16).cyan(), bars);
+    frame.render_widget(
+        Sparkline::default()
+            .data((0..width).map(column))
+            .max(16)
+            .cyan(),
+        bars,
+    );
 }
 
 fn warnings(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
-    let lines = cluster.own.warnings.iter().flat_map(|warning| wrapped("warning: ", warning, width));
+    let lines = cluster
+        .own
+        .warnings
+        .iter()
+        .flat_map(|warning| wrapped("warning: ", warning, width));
     lines.map(Stylize::yellow).collect()
 }
 
@@ -116,14 +155,18 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for member in members {
         for run in member.runs() {
-            let done =
-                run.total.map_or(0, |total| (words::fraction(run.finished, total) * BAR as f32) as usize);
+            let done = run.total.map_or(0, |total| {
+                (words::fraction(run.finished, total) * BAR as f32) as usize
+            });
             let mut bar = "━".repeat(done).cyan()
                 + "─".repeat(BAR - done).dim()
                 + Span::from(format!(" {}", words::progress(run)));
-            bar.extend((run.unexpected > 0).then(|| format!(", {} unexpected", run.unexpected).red()));
+            bar.extend(
+                (run.unexpected > 0).then(|| format!(", {} unexpected", run.unexpected).red()),
+            );
             lines.extend([
-                words::subject(&run.subject).bold() + format!(" from {}", cluster.name(member.key)).dim(),
+                words::subject(&run.subject).bold()
+                    + format!(" from {}", cluster.name(member.key)).dim(),
                 bar,
             ]);
         }
@@ -136,19 +179,30 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
 }
 
 fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line<'static>> {
-    let names = members.iter().map(|member| cluster.name(member.key).width()).fold(12, usize::max);
+    let names = members
+        .iter()
+        .map(|member| cluster.name(member.key).width())
+        .fold(12, usize::max);
     let row = |name: &str, state: Span<'static>, numbers: [&str; 5], place: &str| {
         let gap = |used: usize, of: usize| Span::from(" ".repeat(of.saturating_sub(used)));
-        let mut line =
-            name.to_owned().bold() + gap(name.width(), names + 2) + state.clone() + gap(state.width(), 8);
+        let mut line = name.to_owned().bold()
+            + gap(name.width(), names + 2)
+            + state.clone()
+            + gap(state.width(), 8);
         line.extend(
-            numbers.iter().zip(WIDTHS).map(|(number, width)| Span::from(format!(" {number:>width$}"))),
+            numbers
+                .iter()
+                .zip(WIDTHS)
+                .map(|(number, width)| Span::from(format!(" {number:>width$}"))),
         );
         // A cut address would look like another one.
-        line.extend((line.width() + 2 + place.width() <= width).then(|| format!("  {place}").dim()));
+        line.extend(
+            (line.width() + 2 + place.width() <= width).then(|| format!("  {place}").dim()),
+        );
         line
     };
-    let mut lines = vec![row("Machine", "State".into(), words::COLUMNS, "").style(Style::new().reversed())];
+    let mut lines =
+        vec![row("Machine", "State".into(), words::COLUMNS, "").style(Style::new().reversed())];
     for member in members {
         let color = match member.state {
             MemberState::Busy => Color::Cyan,
@@ -158,9 +212,21 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
             MemberState::Spare | MemberState::Away => Color::Reset,
         };
         let numbers = words::numbers(member);
-        let numbers = numbers.each_ref().map(|number| number.as_deref().unwrap_or(words::UNKNOWN));
-        lines.push(row(&cluster.name(member.key), member.state.word().fg(color), numbers, &member.place));
-        lines.extend(member.trouble.iter().flat_map(|trouble| wrapped("  ", trouble, width)));
+        let numbers = numbers
+            .each_ref()
+            .map(|number| number.as_deref().unwrap_or(words::UNKNOWN));
+        lines.push(row(
+            &cluster.name(member.key),
+            member.state.word().fg(color),
+            numbers,
+            &member.place,
+        ));
+        lines.extend(
+            member
+                .trouble
+                .iter()
+                .flat_map(|trouble| wrapped("  ", trouble, width)),
+        );
         lines.extend(
             words::work(cluster, member)
                 .into_iter()
@@ -172,12 +238,23 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
 
 /// The lines of a node, after `edge`, and of all below it, after `trunk`.
 fn chains(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<Line<'static>> {
-    let mut lines =
-        vec![edge.to_owned().dim() + cluster.name(node.key).bold() + format!("  {}", node.returned).dim()];
+    let mut lines = vec![
+        edge.to_owned().dim()
+            + cluster.name(node.key).bold()
+            + format!("  {}", node.returned).dim(),
+    ];
     for (at, next) in node.approves.iter().enumerate() {
-        let (edge, below) =
-            if at + 1 == node.approves.len() { ("└─ ", "   ") } else { ("├─ ", "│  ") };
-        lines.extend(chains(cluster, next, &format!("{trunk}{edge}"), &format!("{trunk}{below}")));
+        let (edge, below) = if at + 1 == node.approves.len() {
+            ("└─ ", "   ")
+        } else {
+            ("├─ ", "│  ")
+        };
+        lines.extend(chains(
+            cluster,
+            next,
+            &format!("{trunk}{edge}"),
+            &format!("{trunk}{below}"),
+        ));
     }
     lines
 }
@@ -220,7 +297,9 @@ mod tests {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
         let mut screen = TopScreen::default();
         keys.iter().for_each(|key| screen.press(*key));
-        terminal.draw(|frame| screen.draw(frame, &cluster("v8"))).unwrap();
+        terminal
+            .draw(|frame| screen.draw(frame, &cluster("v8")))
+            .unwrap();
         terminal.backend().to_string()
     }
 

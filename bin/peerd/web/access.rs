@@ -43,21 +43,31 @@ impl Access {
         let file = self.logins.join(login_file(&format!("{place}/?{query}")));
         let is_valid = !has_expired(&file) && fs::remove_file(&file).is_ok();
         // Without `Path`, it is valid for the place as the browser sees it, also below the prefix of a proxy.
-        is_valid.then(|| format!("{COOKIE}{}; HttpOnly; SameSite=Strict", self.signature(place)))
+        is_valid.then(|| {
+            format!(
+                "{COOKIE}{}; HttpOnly; SameSite=Strict",
+                self.signature(place)
+            )
+        })
     }
 
     /// Whether a `Cookie` header has the cookie of this place. Servers on other ports can add some of the same name.
     pub fn admits_reader(&self, place: &str, cookies: &str) -> bool {
         let signature = self.signature(place);
-        let mut values = cookies.split(';').filter_map(|cookie| cookie.trim().strip_prefix(COOKIE));
+        let mut values = cookies
+            .split(';')
+            .filter_map(|cookie| cookie.trim().strip_prefix(COOKIE));
         values.any(|value| Hash::from_hex(value).is_ok_and(|value| value == signature))
     }
 
     /// Whether an `Authorization` header has the token of `/metrics`.
     pub fn admits_scraper(&self, authorization: &str) -> bool {
-        authorization.split_once(' ').is_some_and(|(scheme, token)| {
-            scheme.eq_ignore_ascii_case("bearer") && blake3::hash(token.trim().as_bytes()) == self.metrics
-        })
+        authorization
+            .split_once(' ')
+            .is_some_and(|(scheme, token)| {
+                scheme.eq_ignore_ascii_case("bearer")
+                    && blake3::hash(token.trim().as_bytes()) == self.metrics
+            })
     }
 
     /// The secret by which an open page recognizes this server. Unlike the cookie, the browser never sends it, so
@@ -76,9 +86,14 @@ impl Access {
 pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     let path = home.path().join(file);
     // Tests run as the daemon's user, so the file's mode does not stop them. They never see the home.
-    if let Some(real) = path.ancestors().find_map(|existing| existing.canonicalize().ok())
+    if let Some(real) = path
+        .ancestors()
+        .find_map(|existing| existing.canonicalize().ok())
         && is_installed(&real)
-        && !home.path().canonicalize().is_ok_and(|home| real.starts_with(home))
+        && !home
+            .path()
+            .canonicalize()
+            .is_ok_and(|home| real.starts_with(home))
     {
         return Err(ServeError::TokenExposed(path).into());
     }
@@ -97,8 +112,14 @@ pub fn new_login(
     origin: &str,
     content: fn(&str) -> String,
 ) -> Result<(String, PathBuf), HomeError> {
-    let files = fs::read_dir(home.path().join(LOGINS)).into_iter().flatten().flatten();
-    for file in files.map(|file| file.path()).filter(|file| has_expired(file)) {
+    let files = fs::read_dir(home.path().join(LOGINS))
+        .into_iter()
+        .flatten()
+        .flatten();
+    for file in files
+        .map(|file| file.path())
+        .filter(|file| has_expired(file))
+    {
         // One that stays is still not accepted.
         let _ = fs::remove_file(file);
     }
@@ -116,13 +137,18 @@ fn login_file(login: &str) -> String {
 fn has_expired(file: &Path) -> bool {
     // The clock of a file server may be a little ahead.
     let age = |made: std::time::SystemTime| made.elapsed().unwrap_or_else(|ahead| ahead.duration());
-    !file.metadata().and_then(|file| file.modified()).is_ok_and(|made| age(made) < LOGIN_TIME)
+    !file
+        .metadata()
+        .and_then(|file| file.modified())
+        .is_ok_and(|made| age(made) < LOGIN_TIME)
 }
 
 /// Whether a `Host` header names loopback. Any port will do, for `ssh -L`.
 pub fn is_local_host(header: &str) -> bool {
     host::split(header).is_ok_and(|(host, _)| {
-        ["127.0.0.1", "localhost", "::1"].iter().any(|own| host.eq_ignore_ascii_case(own))
+        ["127.0.0.1", "localhost", "::1"]
+            .iter()
+            .any(|own| host.eq_ignore_ascii_case(own))
     })
 }
 

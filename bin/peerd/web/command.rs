@@ -30,10 +30,14 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let (url, file) = new_login(home, &format!("http://{server}"), page::opener)?;
     print(&format!("{url}\n"))?;
     if is_capable() {
-        print(&format!("This URL works once and expires in {}.\n", span(LOGIN_TIME.as_secs())))?;
+        print(&format!(
+            "This URL works once and expires in {}.\n",
+            span(LOGIN_TIME.as_secs())
+        ))?;
     }
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    let opens = !args.no_open && args.port.is_none() && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"));
+    let opens =
+        !args.no_open && args.port.is_none() && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"));
     if opens && let Err(error) = browse(&file) {
         notice!("peerd: warning: cannot run xdg-open: {error}; open the URL yourself");
     }
@@ -45,5 +49,10 @@ fn browse(file: &Path) -> io::Result<()> {
     let mut command = Command::new("xdg-open");
     command.arg(std::path::absolute(file)?).process_group(0);
     // It may last as long as the browser.
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(drop)
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .map(drop)
 }

@@ -29,13 +29,22 @@ pub struct Feed {
 impl Feed {
     /// Creates a feed without readers.
     pub fn new(observer: Observer) -> Self {
-        Self { observer, parts: watch::Sender::default(), first_reader: Notify::new() }
+        Self {
+            observer,
+            parts: watch::Sender::default(),
+            first_reader: Notify::new(),
+        }
     }
 
     /// Returns the cluster at this moment; `None` once the daemon shuts down.
     pub async fn cluster(&self) -> Option<Cluster> {
         let (own, peers) = self.observer.status().await?;
-        Some(Cluster::new(unix_seconds(), own, peers, self.observer.activities().await?))
+        Some(Cluster::new(
+            unix_seconds(),
+            own,
+            peers,
+            self.observer.activities().await?,
+        ))
     }
 
     /// Updates the readers and the last hour until the daemon shuts down.
@@ -51,13 +60,20 @@ impl Feed {
             return self.observer.activities().await.map(|_| UNWATCHED);
         }
         let start = Instant::now();
-        self.parts.send_replace(page::parts(&self.cluster().await?).map(|part| event(&part.0)).into());
+        self.parts.send_replace(
+            page::parts(&self.cluster().await?)
+                .map(|part| event(&part.0))
+                .into(),
+        );
         // Among thousands of machines, updates become rarer rather than a burden.
         Some((start.elapsed() * 20).clamp(WATCHED, UNWATCHED))
     }
 
     /// Returns the events of one reader: `proof`, all parts, then those that change. `None` if there are too many readers.
-    pub fn events(&self, proof: &str) -> Option<impl Stream<Item = Result<Bytes, Infallible>> + use<>> {
+    pub fn events(
+        &self,
+        proof: &str,
+    ) -> Option<impl Stream<Item = Result<Bytes, Infallible>> + use<>> {
         if self.parts.receiver_count() >= STREAMS {
             return None;
         }
@@ -68,7 +84,11 @@ impl Feed {
         let updates = stream::unfold((parts, Vec::new()), |(mut parts, sent)| async move {
             parts.changed().await.ok()?;
             let latest = parts.borrow_and_update().clone();
-            let changed: Vec<_> = latest.iter().filter(|part| !sent.contains(*part)).cloned().collect();
+            let changed: Vec<_> = latest
+                .iter()
+                .filter(|part| !sent.contains(*part))
+                .cloned()
+                .collect();
             Some((Ok(changed.concat().into()), (parts, latest)))
         });
         Some(stream::iter([Ok(event(proof))]).chain(updates))

@@ -29,37 +29,70 @@ pub fn text(cluster: &Cluster) -> String {
 }
 
 fn of_daemon(all: &mut Registry, own: &Overview) {
-    all.register("build", "The version of the daemon", Info::new([("version", own.software.clone())]));
+    all.register(
+        "build",
+        "The version of the daemon",
+        Info::new([("version", own.software.clone())]),
+    );
     all.register_with_unit(
         "start_time",
         "When the daemon started, in Unix time",
         Unit::Seconds,
         gauge(own.since),
     );
-    all.register("warnings", "Warnings that `peerd status` shows", gauge(own.warnings.len()));
+    all.register(
+        "warnings",
+        "Warnings that `peerd status` shows",
+        gauge(own.warnings.len()),
+    );
     all.register(
         "draining",
         "1 if the daemon is draining: it starts no new tests for clients",
         gauge(own.load.draining),
     );
     all.register("slots", "Job slots of this machine", gauge(own.jobs));
-    all.register("reserved_slots", "Job slots reserved by local runs", gauge(own.load.claimed));
+    all.register(
+        "reserved_slots",
+        "Job slots reserved by local runs",
+        gauge(own.load.claimed),
+    );
 }
 
 fn of_work(all: &mut Registry, own: &Activity) {
     let tests = own.tests;
-    let outcomes =
-        [("expected", tests.ran.saturating_sub(tests.unexpected)), ("unexpected", tests.unexpected)];
+    let outcomes = [
+        ("expected", tests.ran.saturating_sub(tests.unexpected)),
+        ("unexpected", tests.unexpected),
+    ];
     all.register(
         "tests",
         "Tests that ran on this machine, for clients and local runs",
         counters("outcome", &outcomes),
     );
-    all.register("running_tests", "Tests that are running on this machine", gauge(tests.running));
-    all.register("queued_tests", "Client tests waiting for a job slot", gauge(tests.queued));
-    let clients = [("served", own.served.into()), ("waiting", own.waiting.into())];
-    all.register("clients", "Runs from other machines that are using this one", gauges("state", &clients));
-    all.register("runs", "Active runs started on this machine", gauge(own.own_runs));
+    all.register(
+        "running_tests",
+        "Tests that are running on this machine",
+        gauge(tests.running),
+    );
+    all.register(
+        "queued_tests",
+        "Client tests waiting for a job slot",
+        gauge(tests.queued),
+    );
+    let clients = [
+        ("served", own.served.into()),
+        ("waiting", own.waiting.into()),
+    ];
+    all.register(
+        "clients",
+        "Runs from other machines that are using this one",
+        gauges("state", &clients),
+    );
+    all.register(
+        "runs",
+        "Active runs started on this machine",
+        gauge(own.own_runs),
+    );
     if let Some(store) = own.store {
         all.register_with_unit(
             "store_used",
@@ -77,13 +110,34 @@ fn of_work(all: &mut Registry, own: &Activity) {
 }
 
 fn of_network(all: &mut Registry, cluster: &Cluster) {
-    let states: Vec<_> = cluster.trusted.iter().map(|peer| cluster.member(peer).state).collect();
-    let peers =
-        MemberState::ALL.map(|state| (state.word(), states.iter().filter(|one| **one == state).count()));
+    let states: Vec<_> = cluster
+        .trusted
+        .iter()
+        .map(|peer| cluster.member(peer).state)
+        .collect();
+    let peers = MemberState::ALL.map(|state| {
+        (
+            state.word(),
+            states.iter().filter(|one| **one == state).count(),
+        )
+    });
     all.register("peers", "Trusted peers", gauges("state", &peers));
-    all.register("strangers", "Known machines that are not trusted", gauge(cluster.strangers.len()));
-    let refused: Vec<_> = cluster.own.ports.iter().map(|port| (port.name.as_str(), port.refused)).collect();
-    all.register("refused_connections", "Connections that were refused", counters("port", &refused));
+    all.register(
+        "strangers",
+        "Known machines that are not trusted",
+        gauge(cluster.strangers.len()),
+    );
+    let refused: Vec<_> = cluster
+        .own
+        .ports
+        .iter()
+        .map(|port| (port.name.as_str(), port.refused))
+        .collect();
+    all.register(
+        "refused_connections",
+        "Connections that were refused",
+        counters("port", &refused),
+    );
     if let Some(heard) = cluster.own.discovery {
         let results = [
             ("good", heard.good),
@@ -92,7 +146,11 @@ fn of_network(all: &mut Registry, cluster: &Cluster) {
             ("replayed", heard.replayed),
             ("dropped", heard.dropped),
         ];
-        all.register("datagrams", "Datagrams that discovery received", counters("result", &results));
+        all.register(
+            "datagrams",
+            "Datagrams that discovery received",
+            counters("result", &results),
+        );
     }
 }
 
@@ -103,7 +161,9 @@ fn gauge(value: impl TryInto<i64>) -> ConstGauge {
 fn gauges(label: &'static str, values: &[(&str, usize)]) -> ByLabel<Gauge> {
     let family = ByLabel::<Gauge>::default();
     for &(name, value) in values {
-        family.get_or_create(&[(label, name.to_owned())]).set(value.try_into().unwrap_or(i64::MAX));
+        family
+            .get_or_create(&[(label, name.to_owned())])
+            .set(value.try_into().unwrap_or(i64::MAX));
     }
     family
 }
@@ -111,7 +171,9 @@ fn gauges(label: &'static str, values: &[(&str, usize)]) -> ByLabel<Gauge> {
 fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
     let family = ByLabel::<Counter>::default();
     for &(name, value) in values {
-        family.get_or_create(&[(label, name.to_lowercase())]).inc_by(value);
+        family
+            .get_or_create(&[(label, name.to_lowercase())])
+            .inc_by(value);
     }
     family
 }
@@ -130,7 +192,10 @@ pub fn table_of_metrics() -> String {
             .map(|line| line.split(['{', '=', '"', ' ']).collect())
             .collect();
         samples.sort();
-        let values: Vec<_> = samples.iter().filter_map(|sample| sample.get(3).copied()).collect();
+        let values: Vec<_> = samples
+            .iter()
+            .filter_map(|sample| sample.get(3).copied())
+            .collect();
         let label = match values.len() {
             0 => String::new(),
             1 => format!("`{}`", samples[0][1]),

@@ -25,7 +25,11 @@ pub fn whole(cluster: &Cluster, proof: &str) -> String {
         }
         main.wrap { (warnings) (hour) (runs) (machines) div.pair { (trust) (refused) } }
     };
-    document(&name, &html! { script type="module" src="../page.js" {} }, &body)
+    document(
+        &name,
+        &html! { script type="module" src="../page.js" {} },
+        &body,
+    )
 }
 
 /// The parts that change. Each is one element, and replaces the one with its id.
@@ -70,7 +74,11 @@ pub fn locked() -> String {
 
 /// Leads from a login to the page.
 pub fn entering() -> String {
-    document("Logged in", &refresh("./"), &html! { main.alone { a href="./" { "Continue" } } })
+    document(
+        "Logged in",
+        &refresh("./"),
+        &html! { main.alone { a href="./" { "Continue" } } },
+    )
 }
 
 /// A file that leads a browser to this URL.
@@ -126,7 +134,11 @@ fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
         if let [Some(first), ..] = stretch {
             let mut path = format!("M{left} {}", height(first));
             path.extend(
-                stretch.iter().flatten().zip(left + 1..).map(|(value, x)| format!("L{x} {}", height(value))),
+                stretch
+                    .iter()
+                    .flatten()
+                    .zip(left + 1..)
+                    .map(|(value, x)| format!("L{x} {}", height(value))),
             );
             line += &path;
             area += &format!("{path}V100H{left}Z");
@@ -280,8 +292,14 @@ mod tests {
     #[test]
     fn the_page_without_its_script() {
         let page = whole(&cluster("v8"), "proof");
-        let blocks = ["<section", "<div", "<tr", "<td", "<li", "<p>", "<p ", "<path"];
-        insta::assert_snapshot!(blocks.iter().fold(page, |page, tag| page.replace(tag, &format!("\n{tag}"))));
+        let blocks = [
+            "<section", "<div", "<tr", "<td", "<li", "<p>", "<p ", "<path",
+        ];
+        insta::assert_snapshot!(
+            blocks
+                .iter()
+                .fold(page, |page, tag| page.replace(tag, &format!("\n{tag}")))
+        );
     }
 
     #[test]
@@ -290,15 +308,29 @@ mod tests {
         cluster.strangers[0].name = Some("<i>".into());
         cluster.own.ports[1].refusals[0].reason = "`<i>`<i>".into();
         let page = whole(&cluster, "");
-        assert!(page.contains(r"&lt;i&gt;&quot;\x1b[2J\n\u{202e}") && !page.contains("<i>"), "{page}");
+        assert!(
+            page.contains(r"&lt;i&gt;&quot;\x1b[2J\n\u{202e}") && !page.contains("<i>"),
+            "{page}"
+        );
     }
 
     #[test]
     fn a_crowd_is_counted_and_hides_no_machine_that_reports() {
-        let Cluster { now, own, activities, mut trusted, .. } = cluster("v8");
+        let Cluster {
+            now,
+            own,
+            activities,
+            mut trusted,
+            ..
+        } = cluster("v8");
         for number in 6..=255 {
             let key = Fingerprint([number; 32]);
-            trusted.push(PeerView { fingerprint: key, chain: vec![key], name: None, ..trusted[0].clone() });
+            trusted.push(PeerView {
+                fingerprint: key,
+                chain: vec![key],
+                name: None,
+                ..trusted[0].clone()
+            });
         }
         let page = whole(&Cluster::new(now, own, trusted, activities), "");
         assert!(page.contains("not shown: 52.") && page.contains("v8/mjsunit for alpha"));
@@ -306,7 +338,12 @@ mod tests {
 
     #[test]
     fn the_peak_is_never_below_the_current_value() {
-        let rising = HourChart { title: "", now: 8.0, of: String::new(), hour: vec![Some(2.0)] };
+        let rising = HourChart {
+            title: "",
+            now: 8.0,
+            of: String::new(),
+            hour: vec![Some(2.0)],
+        };
         assert!(chart(&rising, "").0.contains("peak 8"));
     }
 

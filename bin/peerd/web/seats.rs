@@ -32,9 +32,15 @@ impl Seats {
             has_asked: false.into(),
         });
         let mut seats = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut taken: Vec<_> = seats.iter().filter_map(Weak::upgrade).chain([Arc::clone(&seat)]).collect();
+        let mut taken: Vec<_> = seats
+            .iter()
+            .filter_map(Weak::upgrade)
+            .chain([Arc::clone(&seat)])
+            .collect();
         if taken.len() > SEATS
-            && let Some(at) = taken.iter().position(|seat| !seat.is_kept.load(Ordering::Relaxed))
+            && let Some(at) = taken
+                .iter()
+                .position(|seat| !seat.is_kept.load(Ordering::Relaxed))
         {
             taken.remove(at).close();
         }

@@ -22,7 +22,10 @@ use crate::peerd::error::{CommandError, ServeError};
 
 const HTML: &str = "text/html; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
-const STYLE: &str = concat!(include_str!("../../assets/base.css"), include_str!("page.css"));
+const STYLE: &str = concat!(
+    include_str!("../../assets/base.css"),
+    include_str!("page.css")
+);
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 const NO_TOKEN: &str = "Bearer token missing or wrong. It is in data/metrics.token in peerd's home, \
@@ -50,9 +53,17 @@ impl WebServer {
             return Ok(None);
         }
         let access = Access::new(home, &settings.metrics_token)?;
-        let failed = |source| ServeError::Listen { section: "web", address: settings.address, source };
+        let failed = |source| ServeError::Listen {
+            section: "web",
+            address: settings.address,
+            source,
+        };
         let listener = TcpListener::bind(settings.address).map_err(failed)?;
-        Ok(Some(Self { address: listener.local_addr().map_err(failed)?, listener, access }))
+        Ok(Some(Self {
+            address: listener.local_addr().map_err(failed)?,
+            listener,
+            access,
+        }))
     }
 
     /// Returns the address, with the port that the system chose.
@@ -62,32 +73,49 @@ impl WebServer {
 
     /// Begins to answer, on threads of its own. Must be called in an actix `System`.
     pub fn start(self, observer: Observer) -> Result<ServerHandle, ServeError> {
-        let Self { listener, address, access } = self;
-        let site = Data::new(Site { access, feed: Feed::new(observer) });
+        let Self {
+            listener,
+            address,
+            access,
+        } = self;
+        let site = Data::new(Site {
+            access,
+            feed: Feed::new(observer),
+        });
         let shared = site.clone();
         let seats = Seats::default();
-        let server =
-            HttpServer::new(move || App::new().app_data(shared.clone()).default_service(web::to(route)))
-                .workers(1)
-                .disable_signals()
-                // A connection must be accepted before another one can give way to it.
-                .max_connections(SEATS + 1)
-                // Neither idle connections nor readers that have left keep their seats.
-                .keep_alive(KeepAlive::Disabled)
-                .h1_allow_half_closed(false)
-                .on_connect(move |socket, data| {
-                    if let Some(Ok(seat)) =
-                        socket.downcast_ref::<TcpStream>().map(|socket| seats.take(socket.as_fd()))
-                    {
-                        data.insert(seat);
-                    }
-                })
-                .listen(listener)
-                .map_err(|source| ServeError::Listen { section: "web", address, source })?
-                .run();
+        let server = HttpServer::new(move || {
+            App::new()
+                .app_data(shared.clone())
+                .default_service(web::to(route))
+        })
+        .workers(1)
+        .disable_signals()
+        // A connection must be accepted before another one can give way to it.
+        .max_connections(SEATS + 1)
+        // Neither idle connections nor readers that have left keep their seats.
+        .keep_alive(KeepAlive::Disabled)
+        .h1_allow_half_closed(false)
+        .on_connect(move |socket, data| {
+            if let Some(Ok(seat)) = socket
+                .downcast_ref::<TcpStream>()
+                .map(|socket| seats.take(socket.as_fd()))
+            {
+                data.insert(seat);
+            }
+        })
+        .listen(listener)
+        .map_err(|source| ServeError::Listen {
+            section: "web",
+            address,
+            source,
+        })?
+        .run();
         let handle = server.handle();
         actix_rt::spawn(async {
-            server.await.inspect_err(|error| log::error!("the web server failed: {error}"))
+            server
+                .await
+                .inspect_err(|error| log::error!("the web server failed: {error}"))
         });
         actix_rt::spawn(async move { site.feed.run().await });
         log::info!("cluster page and metrics: {address}");
@@ -97,7 +125,8 @@ impl WebServer {
 
 async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
     let Some(seat) = request.conn_data::<Arc<Seat>>() else {
-        return answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body("peerd has too many open files.\n");
+        return answer(StatusCode::SERVICE_UNAVAILABLE, TEXT)
+            .body("peerd has too many open files.\n");
     };
     seat.ask();
     if !is_local_host(&value(&request, header::HOST)) {
@@ -109,7 +138,10 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
             .insert_header((header::ALLOW, "GET"))
             .body("This server is read-only.\n");
     }
-    let is_reader = |place| site.access.admits_reader(place, &value(&request, header::COOKIE));
+    let is_reader = |place| {
+        site.access
+            .admits_reader(place, &value(&request, header::COOKIE))
+    };
     let ok = |kind| answer(StatusCode::OK, kind);
     let ending = || answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body("peerd is shutting down.\n");
     let locked = || answer(StatusCode::FORBIDDEN, HTML).body(page::locked());
@@ -117,12 +149,15 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
         ["page.css"] => ok("text/css; charset=utf-8").body(STYLE),
         ["page.js"] => ok("text/javascript; charset=utf-8").body(include_str!("page.js")),
         ["icon.svg"] => ok("image/svg+xml").body(include_str!("icon.svg")),
-        ["metrics"] if site.access.admits_scraper(&value(&request, header::AUTHORIZATION)) => {
+        ["metrics"]
+            if site
+                .access
+                .admits_scraper(&value(&request, header::AUTHORIZATION)) =>
+        {
             seat.keep();
-            site.feed
-                .cluster()
-                .await
-                .map_or_else(ending, |cluster| ok(metrics::CONTENT_TYPE).body(metrics::text(&cluster)))
+            site.feed.cluster().await.map_or_else(ending, |cluster| {
+                ok(metrics::CONTENT_TYPE).body(metrics::text(&cluster))
+            })
         }
         ["metrics"] => answer(StatusCode::UNAUTHORIZED, TEXT)
             .insert_header((header::WWW_AUTHENTICATE, "Bearer"))
@@ -133,7 +168,9 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
                 return ok("text/event-stream").body(FULL);
             };
             // The header keeps nginx from holding events back.
-            ok("text/event-stream").insert_header(("x-accel-buffering", "no")).streaming(events)
+            ok("text/event-stream")
+                .insert_header(("x-accel-buffering", "no"))
+                .streaming(events)
         }
         [place, ""] if is_reader(place) => {
             seat.keep();
@@ -142,9 +179,14 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
             })
         }
         // No redirect: after one that began on another site or in a file, browsers withhold a strict cookie.
-        [place, ""] => site.access.log_in(place, request.query_string()).map_or_else(locked, |cookie| {
-            ok(HTML).insert_header((header::SET_COOKIE, cookie)).body(page::entering())
-        }),
+        [place, ""] => site
+            .access
+            .log_in(place, request.query_string())
+            .map_or_else(locked, |cookie| {
+                ok(HTML)
+                    .insert_header((header::SET_COOKIE, cookie))
+                    .body(page::entering())
+            }),
         [""] | [_, "events"] => locked(),
         _ => answer(StatusCode::NOT_FOUND, TEXT).body("Page not found.\n"),
     }
@@ -152,7 +194,11 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
 
 /// The value of a header; empty if it is missing.
 fn value(request: &HttpRequest, name: header::HeaderName) -> Cow<'_, str> {
-    request.headers().get(name).map(|value| String::from_utf8_lossy(value.as_bytes())).unwrap_or_default()
+    request
+        .headers()
+        .get(name)
+        .map(|value| String::from_utf8_lossy(value.as_bytes()))
+        .unwrap_or_default()
 }
 
 fn answer(status: StatusCode, content_type: &'static str) -> HttpResponseBuilder {

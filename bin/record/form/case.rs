@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
-use flotilla_messages::{Arg, Expectation, Judge, MarkedFlaky, Part, Program, Recipe, TestCase, TestName};
+use flotilla_messages::{
+    Arg, Expectation, Judge, MarkedFlaky, Part, Program, Recipe, TestCase, TestName,
+};
 
 use super::values::{Word, nanos, outcome_of, outcome_word};
 
@@ -89,7 +91,11 @@ impl From<TestCase> for CaseForm {
             variant_flags,
             random_seed,
         } = case;
-        let Expectation { outcomes, reason: rule, doubt } = expectation;
+        let Expectation {
+            outcomes,
+            reason: rule,
+            doubt,
+        } = expectation;
         let mut form = Self {
             prefix_words: prefix.len(),
             argv: prefix,
@@ -98,10 +104,17 @@ impl From<TestCase> for CaseForm {
             timeout_ns: nanos(timeout),
             serial,
             marked_flaky: marked_flaky.is_some(),
-            excused: marked_flaky.into_iter().flat_map(|flaky| flaky.excused).map(outcome_word).collect(),
+            excused: marked_flaky
+                .into_iter()
+                .flat_map(|flaky| flaky.excused)
+                .map(outcome_word)
+                .collect(),
             builtin: program == Program::Builtin,
             compiled_from: recipe.map(|recipe| recipe.test_file().unwrap_or_default().to_owned()),
-            env: env.into_iter().map(|(name, value)| name + "=" + &value).collect(),
+            env: env
+                .into_iter()
+                .map(|(name, value)| name + "=" + &value)
+                .collect(),
             unset_env,
             rule,
             doubt,
@@ -129,7 +142,8 @@ impl CaseForm {
         match &arg {
             Arg::Path(_) => self.paths.push(index),
             Arg::Embedded { before, path, .. } => {
-                self.embedded_paths.push((index, before.len(), before.len() + path.len()));
+                self.embedded_paths
+                    .push((index, before.len(), before.len() + path.len()));
             }
             Arg::Text(_) | Arg::Compiled | Arg::Harness => {}
         }
@@ -142,12 +156,19 @@ impl CaseForm {
     /// The reverse of [`Self::push`].
     fn arg(&self, index: usize, word: String) -> Arg {
         let embedded = || {
-            let found = self.embedded_paths.binary_search_by_key(&index, |(index, ..)| *index).ok()?;
+            let found = self
+                .embedded_paths
+                .binary_search_by_key(&index, |(index, ..)| *index)
+                .ok()?;
             let (_, start, end) = self.embedded_paths[found];
             let before = word.get(..start)?;
             let path = word.get(start..end)?;
             let after = word.get(end..)?;
-            Some(Arg::Embedded { before: before.into(), path: path.into(), after: after.into() })
+            Some(Arg::Embedded {
+                before: before.into(),
+                path: path.into(),
+                after: after.into(),
+            })
         };
         match word.as_str() {
             _ if self.paths.binary_search(&index).is_ok() => Arg::Path(word),
@@ -160,7 +181,11 @@ impl CaseForm {
     /// Returns a case that reports show as they show the original.
     pub fn into_case(mut self, name: TestName, id: String) -> TestCase {
         let mut words = std::mem::take(&mut self.argv).into_iter().enumerate();
-        let prefix = words.by_ref().take(self.prefix_words).map(|(_, word)| word).collect();
+        let prefix = words
+            .by_ref()
+            .take(self.prefix_words)
+            .map(|(_, word)| word)
+            .collect();
         let mut args = words.map(|(index, word)| self.arg(index, word));
         let program = if self.builtin {
             args.nth(BUILTIN.len() - 1);
@@ -170,10 +195,20 @@ impl CaseForm {
         };
         let args = args.collect();
         let recipe = self.compiled_from.map(|file| {
-            let parts = if file.is_empty() { Vec::new() } else { vec![Part::File(file)] };
-            Box::new(Recipe { parts, ..Recipe::default() })
+            let parts = if file.is_empty() {
+                Vec::new()
+            } else {
+                vec![Part::File(file)]
+            };
+            Box::new(Recipe {
+                parts,
+                ..Recipe::default()
+            })
         });
-        let env = self.env.iter().filter_map(|variable| variable.split_once('='));
+        let env = self
+            .env
+            .iter()
+            .filter_map(|variable| variable.split_once('='));
         let outcomes = self.outcomes.iter().map(|word| outcome_of(word)).collect();
         let excused = self.excused.iter().map(|word| outcome_of(word)).collect();
         TestCase {
@@ -184,10 +219,16 @@ impl CaseForm {
             args,
             relative_paths: self.relative_paths,
             recipe,
-            env: env.map(|(name, value)| (name.into(), value.into())).collect(),
+            env: env
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
             unset_env: self.unset_env,
             timeout: Duration::from_nanos(self.timeout_ns),
-            expectation: Expectation { outcomes, reason: self.rule, doubt: self.doubt },
+            expectation: Expectation {
+                outcomes,
+                reason: self.rule,
+                doubt: self.doubt,
+            },
             slow: self.slow,
             heavy: self.heavy,
             group: self.group,

@@ -107,14 +107,29 @@ pub struct RunBrief {
 }
 
 fn used_peers(peers: &BTreeMap<String, PeerShare>) -> BTreeSet<String> {
-    peers.iter().filter(|(_, share)| share.tests > 0).map(|(name, _)| name.clone()).collect()
+    peers
+        .iter()
+        .filter(|(_, share)| share.tests > 0)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 impl EndForm {
     /// Converts the end of a run, without what follows from earlier lines.
     pub fn new(end: RunEnd) -> Self {
-        let RunEnd { summary, infra_errors, cause, peers, omissions, not_run: _, flaky: _ } = end;
-        let error = |InfraError { test, reason }| InfraErrorForm { key: test.into(), reason };
+        let RunEnd {
+            summary,
+            infra_errors,
+            cause,
+            peers,
+            omissions,
+            not_run: _,
+            flaky: _,
+        } = end;
+        let error = |InfraError { test, reason }| InfraErrorForm {
+            key: test.into(),
+            reason,
+        };
         let omission = |Omission { reason, exit_code }| OmissionForm { reason, exit_code };
         let mut form = Self {
             duration_ns: nanos(summary.elapsed),
@@ -136,7 +151,12 @@ impl EndForm {
 
     /// Fills in the conclusion, which follows from the other fields and the counts of the line.
     pub fn conclude(&mut self, counts: Counts) {
-        let Conclusion { status, exit_code, failures, gaps } = self.concluded(counts);
+        let Conclusion {
+            status,
+            exit_code,
+            failures,
+            gaps,
+        } = self.concluded(counts);
         self.conclusion = status.as_str().into();
         self.exit_code = exit_code;
         self.failures = failures;
@@ -144,20 +164,34 @@ impl EndForm {
     }
 
     fn concluded(&self, counts: Counts) -> Conclusion {
-        Conclusion::new(&self.summary(counts), self.reason.as_deref(), &each(self.omissions.clone()))
+        Conclusion::new(
+            &self.summary(counts),
+            self.reason.as_deref(),
+            &each(self.omissions.clone()),
+        )
     }
 
     /// Returns the end in brief, with the counts of its line.
     pub fn brief(&self, counts: Counts) -> RunBrief {
         // A newer runner may have ended for a reason that this one does not know.
-        let conclusion = Conclusion { exit_code: self.exit_code, ..self.concluded(counts) };
-        RunBrief { summary: self.summary(counts), conclusion, peers: Vec::from_iter(self.peers.clone()) }
+        let conclusion = Conclusion {
+            exit_code: self.exit_code,
+            ..self.concluded(counts)
+        };
+        RunBrief {
+            summary: self.summary(counts),
+            conclusion,
+            peers: Vec::from_iter(self.peers.clone()),
+        }
     }
 
     /// Returns the summary, with the counts of its line.
     pub fn summary(&self, counts: Counts) -> Summary {
         Summary {
-            counts: Counts { infra_errors: self.infrastructure_errors.len() as u64, ..counts },
+            counts: Counts {
+                infra_errors: self.infrastructure_errors.len() as u64,
+                ..counts
+            },
             skipped: bounded(self.skipped),
             not_run: bounded(self.not_run),
             listing_complete: self.all_listed,
@@ -177,21 +211,60 @@ impl From<OmissionForm> for Omission {
 
 impl From<InfraErrorForm> for InfraError {
     fn from(InfraErrorForm { key, reason }: InfraErrorForm) -> Self {
-        Self { test: key.into(), reason }
+        Self {
+            test: key.into(),
+            reason,
+        }
     }
 }
 
 impl From<SkippedTest> for SkippedForm {
     fn from(SkippedTest { name, id, skip }: SkippedTest) -> Self {
-        let Skip { rule, condition, variant, place, reason } = skip;
+        let Skip {
+            rule,
+            condition,
+            variant,
+            place,
+            reason,
+        } = skip;
         let (file, line) = place.map_or((None, 0), |(file, line)| (Some(text_of(file)), line));
-        Self { test: name.into(), id, rule, condition, variant, file, line, reason }
+        Self {
+            test: name.into(),
+            id,
+            rule,
+            condition,
+            variant,
+            file,
+            line,
+            reason,
+        }
     }
 }
 
 impl From<SkippedForm> for SkippedTest {
-    fn from(SkippedForm { test, id, rule, condition, variant, file, line, reason }: SkippedForm) -> Self {
+    fn from(
+        SkippedForm {
+            test,
+            id,
+            rule,
+            condition,
+            variant,
+            file,
+            line,
+            reason,
+        }: SkippedForm,
+    ) -> Self {
         let place = file.map(|file| (os_string(&file).into(), line));
-        Self { name: test.into(), id, skip: Skip { rule, condition, variant, place, reason } }
+        Self {
+            name: test.into(),
+            id,
+            skip: Skip {
+                rule,
+                condition,
+                variant,
+                place,
+                reason,
+            },
+        }
     }
 }

@@ -7,7 +7,9 @@ use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
 use super::end::{EndForm, NotRunForm, SkippedForm};
-use super::progress::{EmptyForm, NoticeForm, PeerForm, PlacedForm, SendingForm, SlowForm, StartedForm};
+use super::progress::{
+    EmptyForm, NoticeForm, PeerForm, PlacedForm, SendingForm, SlowForm, StartedForm,
+};
 use super::result::ResultForm;
 use super::start::{FORMAT, FormatVersion, StartForm};
 use super::values::{StopForm, bounded};
@@ -157,10 +159,22 @@ impl EventLine {
     /// Reads a line; `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
         if line.len() > MAX_VALUES && separators(line) >= MAX_VALUES {
-            return Err(serde_json::Error::custom(format!("it has more than {MAX_VALUES} values")));
+            return Err(serde_json::Error::custom(format!(
+                "it has more than {MAX_VALUES} values"
+            )));
         }
-        let CommonFields { r#type, counts, time_us, elapsed_ns } = serde_json::from_slice(line)?;
-        Ok(LineBody::parse(&r#type, line)?.map(|body| Self { body, counts, time_us, elapsed_ns }))
+        let CommonFields {
+            r#type,
+            counts,
+            time_us,
+            elapsed_ns,
+        } = serde_json::from_slice(line)?;
+        Ok(LineBody::parse(&r#type, line)?.map(|body| Self {
+            body,
+            counts,
+            time_us,
+            elapsed_ns,
+        }))
     }
 
     /// Fails unless this is the first line of a log that this version can read.
@@ -171,8 +185,13 @@ impl EventLine {
         }
         let fault = match serde_json::from_slice(line) {
             Ok(Versioned { format }) if format.major == FORMAT.major => return Ok(()),
-            Ok(Versioned { format: FormatVersion { major, minor } }) => {
-                format!("its format is {major}.{minor}, and this runner reads only {}.x", FORMAT.major)
+            Ok(Versioned {
+                format: FormatVersion { major, minor },
+            }) => {
+                format!(
+                    "its format is {major}.{minor}, and this runner reads only {}.x",
+                    FORMAT.major
+                )
             }
             Err(_) => "it is not an event log".to_owned(),
         };
@@ -209,7 +228,14 @@ impl LineEnd {
 }
 
 impl From<RunStats> for CountsForm {
-    fn from(RunStats { listed, listing_complete, running, counts }: RunStats) -> Self {
+    fn from(
+        RunStats {
+            listed,
+            listing_complete,
+            running,
+            counts,
+        }: RunStats,
+    ) -> Self {
         let Counts {
             expected,
             flaky,

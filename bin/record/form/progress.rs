@@ -94,23 +94,53 @@ forms! {
 
 impl PlacedForm {
     /// Converts the placement of the test with this name.
-    pub fn new(Placement { test, position, place, attempt, why }: Placement, name: TestName) -> Self {
+    pub fn new(
+        Placement {
+            test,
+            position,
+            place,
+            attempt,
+            why,
+        }: Placement,
+        name: TestName,
+    ) -> Self {
         let key = test.into();
         let test = name.into();
         let peer = peer_of(place);
-        let form = Self { key, test, position, attempt, cause: why.word().into(), peer, ..Self::default() };
+        let form = Self {
+            key,
+            test,
+            position,
+            attempt,
+            cause: why.word().into(),
+            peer,
+            ..Self::default()
+        };
         match why {
-            Why::Next { expected } | Why::Share { expected } => {
-                Self { estimate_ns: expected.map(nanos), ..form }
-            }
+            Why::Next { expected } | Why::Share { expected } => Self {
+                estimate_ns: expected.map(nanos),
+                ..form
+            },
             Why::Heavy | Why::Group | Why::Serial | Why::Rerun | Why::Alone => form,
-            Why::TakenOver { from } => Self { from_peer: peer_of(from), ..form },
-            Why::Late { at, since } => Self { from_peer: peer_of(at), late_ns: nanos(since), ..form },
-            Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => {
-                Self { from_peer: peer_of(from), reasons: vec![reason], ..form }
-            }
+            Why::TakenOver { from } => Self {
+                from_peer: peer_of(from),
+                ..form
+            },
+            Why::Late { at, since } => Self {
+                from_peer: peer_of(at),
+                late_ns: nanos(since),
+                ..form
+            },
+            Why::Lost { at: from, reason } | Why::TakenBack { from, reason } => Self {
+                from_peer: peer_of(from),
+                reasons: vec![reason],
+                ..form
+            },
             Why::Unable { reasons } => Self { reasons, ..form },
-            Why::Confirmation { peer } => Self { from_peer: Some(peer), ..form },
+            Why::Confirmation { peer } => Self {
+                from_peer: Some(peer),
+                ..form
+            },
         }
     }
 
@@ -126,12 +156,25 @@ impl PlacedForm {
             "serial" => Why::Serial,
             "alone" => Why::Alone,
             "taken_over" => Why::TakenOver { from },
-            "late" => Why::Late { at: from, since: Duration::from_nanos(self.late_ns) },
-            "lost" => Why::Lost { at: from, reason: self.reasons.join("; ") },
-            "taken_back" => Why::TakenBack { from, reason: self.reasons.join("; ") },
-            "unable" => Why::Unable { reasons: self.reasons },
+            "late" => Why::Late {
+                at: from,
+                since: Duration::from_nanos(self.late_ns),
+            },
+            "lost" => Why::Lost {
+                at: from,
+                reason: self.reasons.join("; "),
+            },
+            "taken_back" => Why::TakenBack {
+                from,
+                reason: self.reasons.join("; "),
+            },
+            "unable" => Why::Unable {
+                reasons: self.reasons,
+            },
             "rerun" => Why::Rerun,
-            "confirmation" => Why::Confirmation { peer: from.to_string() },
+            "confirmation" => Why::Confirmation {
+                peer: from.to_string(),
+            },
             _ => return None,
         };
         Some(Placement {
@@ -145,26 +188,63 @@ impl PlacedForm {
 }
 
 impl From<RunningTest> for SlowForm {
-    fn from(RunningTest { name, place, since, timeout }: RunningTest) -> Self {
-        Self { test: name.into(), since_ns: nanos(since), timeout_ns: nanos(timeout), peer: peer_of(place) }
+    fn from(
+        RunningTest {
+            name,
+            place,
+            since,
+            timeout,
+        }: RunningTest,
+    ) -> Self {
+        Self {
+            test: name.into(),
+            since_ns: nanos(since),
+            timeout_ns: nanos(timeout),
+            peer: peer_of(place),
+        }
     }
 }
 
 impl From<SlowForm> for RunningTest {
-    fn from(SlowForm { test, since_ns, timeout_ns, peer }: SlowForm) -> Self {
+    fn from(
+        SlowForm {
+            test,
+            since_ns,
+            timeout_ns,
+            peer,
+        }: SlowForm,
+    ) -> Self {
         let [since, timeout] = [since_ns, timeout_ns].map(Duration::from_nanos);
-        Self { name: test.into(), place: place_of(peer), since, timeout }
+        Self {
+            name: test.into(),
+            place: place_of(peer),
+            since,
+            timeout,
+        }
     }
 }
 
 impl From<PeerNews> for PeerForm {
     fn from(PeerNews { peer, part }: PeerNews) -> Self {
-        let of = |part: &'static str| Self { peer, part: part.into(), ..Self::default() };
+        let of = |part: &'static str| Self {
+            peer,
+            part: part.into(),
+            ..Self::default()
+        };
         match part {
             PeerPart::Asked => of("asked"),
-            PeerPart::Joined { sent } => Self { sent_bytes: sent, ..of("joined") },
-            PeerPart::Idle { reason } => Self { reason, ..of("idle") },
-            PeerPart::Out { reason } => Self { reason, ..of("out") },
+            PeerPart::Joined { sent } => Self {
+                sent_bytes: sent,
+                ..of("joined")
+            },
+            PeerPart::Idle { reason } => Self {
+                reason,
+                ..of("idle")
+            },
+            PeerPart::Out { reason } => Self {
+                reason,
+                ..of("out")
+            },
         }
     }
 }
@@ -174,11 +254,20 @@ impl PeerForm {
     pub fn into_news(self) -> Option<PeerNews> {
         let part = match &*self.part {
             "asked" => PeerPart::Asked,
-            "joined" => PeerPart::Joined { sent: bounded(self.sent_bytes) },
-            "idle" => PeerPart::Idle { reason: self.reason },
-            "out" => PeerPart::Out { reason: self.reason },
+            "joined" => PeerPart::Joined {
+                sent: bounded(self.sent_bytes),
+            },
+            "idle" => PeerPart::Idle {
+                reason: self.reason,
+            },
+            "out" => PeerPart::Out {
+                reason: self.reason,
+            },
             _ => return None,
         };
-        Some(PeerNews { peer: self.peer, part })
+        Some(PeerNews {
+            peer: self.peer,
+            part,
+        })
     }
 }

@@ -11,8 +11,8 @@ use flotilla_suites::Labels;
 
 use super::case::CaseForm;
 use super::values::{
-    TestForm, TestKey, Word, each, micros, nanos, os_string, outcome_of, outcome_word, peer_of, place_of,
-    text_of, time_of,
+    TestForm, TestKey, Word, each, micros, nanos, os_string, outcome_of, outcome_word, peer_of,
+    place_of, text_of, time_of,
 };
 
 forms! {
@@ -148,7 +148,11 @@ impl From<TestReport> for ResultForm {
             earlier,
         } = report;
         let Times { queued, transfer } = times;
-        let ChangedInputs { files: changed_files, source: changed_source, failed_with } = changed;
+        let ChangedInputs {
+            files: changed_files,
+            source: changed_source,
+            failed_with,
+        } = changed;
         Self {
             key: test.into(),
             test: name.into(),
@@ -179,7 +183,9 @@ impl From<ResultForm> for TestReport {
         let name = TestName::from(form.test);
         let [queued, transfer] = [form.queued_ns, form.transfer_ns].map(Duration::from_nanos);
         Self {
-            case: form.case.map(|case| case.into_case(name.clone(), form.id.clone())),
+            case: form
+                .case
+                .map(|case| case.into_case(name.clone(), form.id.clone())),
             test: form.key.into(),
             name,
             id: form.id,
@@ -243,15 +249,23 @@ impl From<ProcessForm> for Output {
     fn from(form: ProcessForm) -> Self {
         let left = |LeftBehindForm { name, pid }| LeftBehind { name, pid };
         Self {
-            exit: form.exit_code.map_or(Exit::Signal(form.signal.unwrap_or(0).max(0)), Exit::Code),
+            exit: form
+                .exit_code
+                .map_or(Exit::Signal(form.signal.unwrap_or(0).max(0)), Exit::Code),
             timed_out: form.timed_out,
             stdout: form.stdout.into(),
             stderr: form.stderr.into(),
             duration: Duration::from_nanos(form.duration_ns),
-            memory: Memory { max_rss: form.max_rss_bytes, max_vms: form.max_vms_bytes },
+            memory: Memory {
+                max_rss: form.max_rss_bytes,
+                max_vms: form.max_vms_bytes,
+            },
             left_behind: form.left_behind.into_iter().map(left).collect(),
             cached: form.cached,
-            warmth: form.warm.then_some(Warmth::Warm).or(form.passed_warm.then_some(Warmth::Refuted)),
+            warmth: form
+                .warm
+                .then_some(Warmth::Warm)
+                .or(form.passed_warm.then_some(Warmth::Refuted)),
             started: form.started_us.map(time_of),
         }
     }
@@ -261,26 +275,68 @@ impl From<Captured> for StreamForm {
     fn from(captured: Captured) -> Self {
         let (head, tail) = captured.parts();
         let [text, tail] = [head, tail].map(|part| text_of(OsStr::from_bytes(part)));
-        Self { text, cut_bytes: captured.cut(), tail }
+        Self {
+            text,
+            cut_bytes: captured.cut(),
+            tail,
+        }
     }
 }
 
 impl From<StreamForm> for Captured {
-    fn from(StreamForm { text, cut_bytes, tail }: StreamForm) -> Self {
+    fn from(
+        StreamForm {
+            text,
+            cut_bytes,
+            tail,
+        }: StreamForm,
+    ) -> Self {
         let [mut bytes, tail] = [text, tail].map(|part| os_string(&part).into_vec());
         bytes.extend_from_slice(&tail);
-        Self { total: cut_bytes.saturating_add(bytes.len() as u64), bytes, tail: tail.len() }
+        Self {
+            total: cut_bytes.saturating_add(bytes.len() as u64),
+            bytes,
+            tail: tail.len(),
+        }
     }
 }
 
 impl From<Labels> for LabelsForm {
-    fn from(Labels { area, features, esid, es5id, es6id }: Labels) -> Self {
-        Self { area, features, esid, es5id, es6id }
+    fn from(
+        Labels {
+            area,
+            features,
+            esid,
+            es5id,
+            es6id,
+        }: Labels,
+    ) -> Self {
+        Self {
+            area,
+            features,
+            esid,
+            es5id,
+            es6id,
+        }
     }
 }
 
 impl From<LabelsForm> for Labels {
-    fn from(LabelsForm { area, features, esid, es5id, es6id }: LabelsForm) -> Self {
-        Self { area, features, esid, es5id, es6id }
+    fn from(
+        LabelsForm {
+            area,
+            features,
+            esid,
+            es5id,
+            es6id,
+        }: LabelsForm,
+    ) -> Self {
+        Self {
+            area,
+            features,
+            esid,
+            es5id,
+            es6id,
+        }
     }
 }

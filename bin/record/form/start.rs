@@ -155,12 +155,37 @@ forms! {
 impl StartForm {
     /// Converts the header of a run.
     pub fn new(run: RunInfo, header: RunHeader) -> Self {
-        let RunHeader { builds, rounds, shuffle, forecast, unused_rules, local_only, flaky_fails } = header;
+        let RunHeader {
+            builds,
+            rounds,
+            shuffle,
+            forecast,
+            unused_rules,
+            local_only,
+            flaky_fails,
+        } = header;
         let rounds = rounds.map(|Rounds { count, seeds }| RoundsForm { seeds, count });
-        let forecast =
-            forecast.map(|Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }| {
-                ForecastForm { total, skipped, unrunnable, pass, fail, may_crash, either }
-            });
+        let forecast = forecast.map(
+            |Forecast {
+                 total,
+                 skipped,
+                 unrunnable,
+                 pass,
+                 fail,
+                 may_crash,
+                 either,
+             }| {
+                ForecastForm {
+                    total,
+                    skipped,
+                    unrunnable,
+                    pass,
+                    fail,
+                    may_crash,
+                    either,
+                }
+            },
+        );
         Self {
             format: FORMAT,
             run,
@@ -189,22 +214,79 @@ impl From<StartForm> for RunHeader {
             flaky_fails,
         } = form;
         let rounds = rounds.map(|RoundsForm { count, seeds }| Rounds { count, seeds });
-        let forecast =
-            forecast.map(|ForecastForm { total, skipped, unrunnable, pass, fail, may_crash, either }| {
-                Forecast { total, skipped, unrunnable, pass, fail, may_crash, either }
-            });
-        Self { builds: each(builds), rounds, shuffle, forecast, unused_rules, local_only, flaky_fails }
+        let forecast = forecast.map(
+            |ForecastForm {
+                 total,
+                 skipped,
+                 unrunnable,
+                 pass,
+                 fail,
+                 may_crash,
+                 either,
+             }| {
+                Forecast {
+                    total,
+                    skipped,
+                    unrunnable,
+                    pass,
+                    fail,
+                    may_crash,
+                    either,
+                }
+            },
+        );
+        Self {
+            builds: each(builds),
+            rounds,
+            shuffle,
+            forecast,
+            unused_rules,
+            local_only,
+            flaky_fails,
+        }
     }
 }
 
 impl From<BuildHeader> for BuildForm {
-    fn from(BuildHeader { build_dir, detected, product, engine, variants, rules }: BuildHeader) -> Self {
-        Self { engine, variants, dir: build_dir.map(text_of), detected, product, rules }
+    fn from(
+        BuildHeader {
+            build_dir,
+            detected,
+            product,
+            engine,
+            variants,
+            rules,
+        }: BuildHeader,
+    ) -> Self {
+        Self {
+            engine,
+            variants,
+            dir: build_dir.map(text_of),
+            detected,
+            product,
+            rules,
+        }
     }
 }
 
 impl From<BuildForm> for BuildHeader {
-    fn from(BuildForm { engine, variants, dir, detected, product, rules }: BuildForm) -> Self {
-        Self { build_dir: dir.map(|dir| os_string(&dir).into()), detected, product, engine, variants, rules }
+    fn from(
+        BuildForm {
+            engine,
+            variants,
+            dir,
+            detected,
+            product,
+            rules,
+        }: BuildForm,
+    ) -> Self {
+        Self {
+            build_dir: dir.map(|dir| os_string(&dir).into()),
+            detected,
+            product,
+            engine,
+            variants,
+            rules,
+        }
     }
 }

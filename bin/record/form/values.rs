@@ -38,12 +38,28 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub type Word = Cow<'static, str>;
 
 /// The fields that hold words of the format, and nothing from outside.
-pub const OWN_WORDS: [&str; 8] =
-    ["type", "conclusion", "key", "outcome", "outcomes", "cause", "part", "framework"];
+pub const OWN_WORDS: [&str; 8] = [
+    "type",
+    "conclusion",
+    "key",
+    "outcome",
+    "outcomes",
+    "cause",
+    "part",
+    "framework",
+];
 
 /// The fields by which tests and runs are matched with those of other runs. `configuration` is redacted where it is made.
-pub const IDENTITIES: [&str; 8] =
-    ["test", "id", "variant", "variants", "labels", "product", "commit", "configuration"];
+pub const IDENTITIES: [&str; 8] = [
+    "test",
+    "id",
+    "variant",
+    "variants",
+    "labels",
+    "product",
+    "commit",
+    "configuration",
+];
 
 /// Tells a test from the others of this log, and means nothing elsewhere: up to 16 hexadecimal digits.
 // As a number, it would be rounded by readers that have only floating point.
@@ -62,7 +78,9 @@ impl TryFrom<String> for TestKey {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        u64::from_str_radix(&text, 16).map(Self).map_err(|_| "the key of a test is not hexadecimal")
+        u64::from_str_radix(&text, 16)
+            .map(Self)
+            .map_err(|_| "the key of a test is not hexadecimal")
     }
 }
 
@@ -82,14 +100,38 @@ forms! {
 }
 
 impl From<TestName> for TestForm {
-    fn from(TestName { suite, name, variant, detail }: TestName) -> Self {
-        Self { suite, name, variant, detail }
+    fn from(
+        TestName {
+            suite,
+            name,
+            variant,
+            detail,
+        }: TestName,
+    ) -> Self {
+        Self {
+            suite,
+            name,
+            variant,
+            detail,
+        }
     }
 }
 
 impl From<TestForm> for TestName {
-    fn from(TestForm { suite, name, variant, detail }: TestForm) -> Self {
-        Self { suite, name, variant, detail }
+    fn from(
+        TestForm {
+            suite,
+            name,
+            variant,
+            detail,
+        }: TestForm,
+    ) -> Self {
+        Self {
+            suite,
+            name,
+            variant,
+            detail,
+        }
     }
 }
 
@@ -130,7 +172,10 @@ pub fn nanos(duration: Duration) -> u64 {
 
 /// Returns a time in microseconds since 1970.
 pub fn micros(time: SystemTime) -> u64 {
-    nanos(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()) / 1000
+    nanos(
+        time.duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default(),
+    ) / 1000
 }
 
 /// The reverse of [`micros`]. Any number gives a time that calendars reach.
@@ -156,7 +201,10 @@ pub fn outcome_word(outcome: Outcome) -> Word {
 
 /// The reverse of [`outcome_word`]. An unknown outcome is a kind of failure.
 pub fn outcome_of(word: &str) -> Outcome {
-    Outcome::ALL.into_iter().find(|outcome| outcome_word(*outcome) == word).unwrap_or(Outcome::Fail)
+    Outcome::ALL
+        .into_iter()
+        .find(|outcome| outcome_word(*outcome) == word)
+        .unwrap_or(Outcome::Fail)
 }
 
 forms! {
@@ -175,15 +223,24 @@ forms! {
 
 impl From<StopReason> for StopForm {
     fn from(reason: StopReason) -> Self {
-        let of = |cause: &'static str| Self { cause: cause.into(), ..Self::default() };
+        let of = |cause: &'static str| Self {
+            cause: cause.into(),
+            ..Self::default()
+        };
         match reason {
             StopReason::Interrupted => of("interrupted"),
             StopReason::Terminated => of("terminated"),
-            StopReason::TooManyFailures(failures) => Self { failures, ..of("too_many_failures") },
+            StopReason::TooManyFailures(failures) => Self {
+                failures,
+                ..of("too_many_failures")
+            },
             StopReason::TotalTimeout => of("total_timeout"),
             StopReason::Infrastructure => of("infrastructure"),
             StopReason::EngineChanged => of("engine_changed"),
-            StopReason::CouldNotStart { exit_code } => Self { exit_code, ..of("could_not_start") },
+            StopReason::CouldNotStart { exit_code } => Self {
+                exit_code,
+                ..of("could_not_start")
+            },
             StopReason::Broken => of("broken"),
         }
     }
@@ -198,7 +255,9 @@ impl From<StopForm> for StopReason {
             "total_timeout" => Self::TotalTimeout,
             "infrastructure" => Self::Infrastructure,
             "engine_changed" => Self::EngineChanged,
-            "could_not_start" if form.exit_code != 0 => Self::CouldNotStart { exit_code: form.exit_code },
+            "could_not_start" if form.exit_code != 0 => Self::CouldNotStart {
+                exit_code: form.exit_code,
+            },
             _ => Self::Broken,
         }
     }
@@ -209,7 +268,9 @@ const RAW_BYTES: u32 = 0xef00;
 
 /// Returns the byte that a character stands for, if it does.
 fn raw_byte(char: char) -> Option<u8> {
-    u8::try_from(u32::from(char).checked_sub(RAW_BYTES)?).ok().filter(|byte| !byte.is_ascii())
+    u8::try_from(u32::from(char).checked_sub(RAW_BYTES)?)
+        .ok()
+        .filter(|byte| !byte.is_ascii())
 }
 
 /// Returns a path, an argument or an output as text, from which [`os_string`] restores it exactly.
@@ -223,7 +284,12 @@ pub fn text_of(bytes: impl AsRef<OsStr>) -> String {
         } else {
             for char in chunk.valid().chars() {
                 match raw_byte(char) {
-                    Some(_) => text.extend(char.encode_utf8(&mut [0; 4]).as_bytes().iter().filter_map(raw)),
+                    Some(_) => text.extend(
+                        char.encode_utf8(&mut [0; 4])
+                            .as_bytes()
+                            .iter()
+                            .filter_map(raw),
+                    ),
                     None => text.push(char),
                 }
             }

@@ -18,7 +18,11 @@ pub struct Commands {
 impl Commands {
     /// Creates a reporter that writes to `console` and gets the started tests from `cases`.
     pub fn new(console: Console, context: Context, cases: Arc<dyn Cases>) -> Self {
-        Self { console, context, cases }
+        Self {
+            console,
+            context,
+            cases,
+        }
     }
 }
 

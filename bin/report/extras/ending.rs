@@ -51,20 +51,49 @@ impl Rerun {
     /// Returns the command that runs this many failed tests again: one that would not end before it has run them and the
     /// tests that did not run, if all of them fail again.
     fn command_for(&self, failed: usize) -> &str {
-        let reaches = |limit: NonZeroU64| u64::try_from(failed).is_ok_and(|failed| failed >= limit.get());
-        if self.limit.is_some_and(reaches) { &self.unlimited } else { &self.command }
+        let reaches =
+            |limit: NonZeroU64| u64::try_from(failed).is_ok_and(|failed| failed >= limit.get());
+        if self.limit.is_some_and(reaches) {
+            &self.unlimited
+        } else {
+            &self.command
+        }
     }
 }
 
 impl From<Rerun> for RerunForm {
-    fn from(Rerun { command, is_exact, limit, unlimited }: Rerun) -> Self {
-        Self { command, unlimited, is_exact, limit }
+    fn from(
+        Rerun {
+            command,
+            is_exact,
+            limit,
+            unlimited,
+        }: Rerun,
+    ) -> Self {
+        Self {
+            command,
+            unlimited,
+            is_exact,
+            limit,
+        }
     }
 }
 
 impl From<RerunForm> for Rerun {
-    fn from(RerunForm { command, unlimited, is_exact, limit }: RerunForm) -> Self {
-        Self { command, is_exact, limit, unlimited }
+    fn from(
+        RerunForm {
+            command,
+            unlimited,
+            is_exact,
+            limit,
+        }: RerunForm,
+    ) -> Self {
+        Self {
+            command,
+            is_exact,
+            limit,
+            unlimited,
+        }
     }
 }
 
@@ -72,7 +101,12 @@ impl Ending {
     /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. `lists_failures` is false
     /// if another reporter sums failures up, because tests run several times. `rerun` tells how to run the failed
     /// tests again.
-    pub fn new(console: Console, cases: Arc<dyn Cases>, lists_failures: bool, rerun: Option<Rerun>) -> Self {
+    pub fn new(
+        console: Console,
+        cases: Arc<dyn Cases>,
+        lists_failures: bool,
+        rerun: Option<Rerun>,
+    ) -> Self {
         let failed = lists_failures.then(FailedTests::default);
         Self {
             console,
@@ -87,7 +121,11 @@ impl Ending {
     }
 
     fn end(&mut self, end: &RunEnd) {
-        let mut lines = self.failed.as_ref().map(FailedTests::lines).unwrap_or_default();
+        let mut lines = self
+            .failed
+            .as_ref()
+            .map(FailedTests::lines)
+            .unwrap_or_default();
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().map(flaky_line));
@@ -104,7 +142,9 @@ impl Ending {
         lines.extend(places::places(end));
         lines.extend(self.refuted.take());
         lines.extend(
-            end.omissions.iter().map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
+            end.omissions
+                .iter()
+                .map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
         );
         lines.extend(notes(&end.summary));
         lines.extend(self.again(end));
@@ -128,10 +168,16 @@ impl Ending {
 
     /// Returns how to list all failed tests, if some were not named, and how to run them again.
     fn again(&self, end: &RunEnd) -> Vec<String> {
-        let Some(failed) = &self.failed else { return Vec::new() };
+        let Some(failed) = &self.failed else {
+            return Vec::new();
+        };
         let Some(rerun) = &self.rerun else {
             let all = "Use --json-test-results=FILE or --junitout=FILE to get all failures.";
-            return failed.is_grouped().then(|| all.to_owned()).into_iter().collect();
+            return failed
+                .is_grouped()
+                .then(|| all.to_owned())
+                .into_iter()
+                .collect();
         };
         let tests = match (failed.count(), end.flaky.len()) {
             (0, 0) => return Vec::new(),
@@ -144,19 +190,36 @@ impl Ending {
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
         let command = rerun.command_for(failed.count());
-        let list = failed.is_grouped().then(|| format!("List {tests}: {command} --list"));
-        list.into_iter().chain([format!("Rerun {tests}: {command}")]).collect()
+        let list = failed
+            .is_grouped()
+            .then(|| format!("List {tests}: {command} --list"));
+        list.into_iter()
+            .chain([format!("Rerun {tests}: {command}")])
+            .collect()
     }
 
     /// Returns the first tests without a verdict, below a heading with the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
         let reason = end.summary.stopped.filter(|_| !end.not_run.is_empty());
-        let Some(reason) = reason else { return Vec::new() };
-        let tests =
-            if end.not_run.len() == 1 { "1 test has" } else { &format!("{} tests have", end.not_run.len()) };
+        let Some(reason) = reason else {
+            return Vec::new();
+        };
+        let tests = if end.not_run.len() == 1 {
+            "1 test has"
+        } else {
+            &format!("{} tests have", end.not_run.len())
+        };
         let mut lines = vec![format!("{tests} no verdict ({reason}):")];
-        let others = end.not_run.iter().copied().filter(|&id| end.infra_error(id).is_none());
-        let tests = end.infra_errors.iter().map(|error| error.test).chain(others);
+        let others = end
+            .not_run
+            .iter()
+            .copied()
+            .filter(|&id| end.infra_error(id).is_none());
+        let tests = end
+            .infra_errors
+            .iter()
+            .map(|error| error.test)
+            .chain(others);
         lines.extend(tests.take(NAMED).map(|id| match end.infra_error(id) {
             Some(error) => format!("  {}: {error}", self.cases.name(id)),
             None => format!("  {}", self.cases.name(id)),
@@ -172,7 +235,8 @@ impl Reporter for Ending {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
-            if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted)) {
+            if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted))
+            {
                 self.refuted = Some(format!(
                     "Warm running was ended: {} passed warm, but not in a process of its own. Other warm passes may be wrong too.",
                     report.name
@@ -185,7 +249,8 @@ impl Reporter for Ending {
                 (note, (_, more)) => *more += u64::from(note.is_some()),
             }
             if let Some(left) = report.leftovers().filter(|_| self.leaks.len() < NAMED) {
-                self.leaks.push(format!("  {}: LEAK: left behind: {left}", report.name));
+                self.leaks
+                    .push(format!("  {}: LEAK: left behind: {left}", report.name));
             }
         }
         match (&event.kind, &mut self.failed) {
@@ -198,7 +263,13 @@ impl Reporter for Ending {
 
 /// Returns sentences that explain the counts or the exit code.
 fn notes(summary: &Summary) -> Vec<String> {
-    let Summary { counts, flaky_fails, timeout_fails, stopped, .. } = summary;
+    let Summary {
+        counts,
+        flaky_fails,
+        timeout_fails,
+        stopped,
+        ..
+    } = summary;
     let mut notes = Vec::new();
     if *flaky_fails && counts.flaky > 0 && counts.unexpected == 0 {
         notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
@@ -222,7 +293,10 @@ fn notes(summary: &Summary) -> Vec<String> {
 
 /// Formats a flaky test for the list at a run's end: `  mjsunit/a (default): flaky: FAIL, then PASS`.
 fn flaky_line(test: &FlakyTest) -> String {
-    let attempts = test.attempts.iter().map(|(outcome, place)| (outcome, place));
+    let attempts = test
+        .attempts
+        .iter()
+        .map(|(outcome, place)| (outcome, place));
     format!("  {}: flaky: {}", test.name, joined(attempts))
 }
 
@@ -237,7 +311,11 @@ mod tests {
     /// A run of 163 tests, of which 3 failed as expected.
     fn green() -> Summary {
         Summary {
-            counts: Counts { expected: 163, failed_as_expected: 3, ..Counts::default() },
+            counts: Counts {
+                expected: 163,
+                failed_as_expected: 3,
+                ..Counts::default()
+            },
             skipped: 9,
             not_run: 0,
             listing_complete: true,
@@ -257,20 +335,49 @@ mod tests {
             limit: NonZeroU64::new(limit),
             unlimited: "unlimited".into(),
         };
-        for (limit, failed, expected) in
-            [(100, 99, "limited"), (100, 100, "unlimited"), (100, 3000, "unlimited"), (0, 3000, "limited")]
-        {
-            assert_eq!(rerun(limit).command_for(failed), expected, "{limit} {failed}");
+        for (limit, failed, expected) in [
+            (100, 99, "limited"),
+            (100, 100, "unlimited"),
+            (100, 3000, "unlimited"),
+            (0, 3000, "limited"),
+        ] {
+            assert_eq!(
+                rerun(limit).command_for(failed),
+                expected,
+                "{limit} {failed}"
+            );
         }
     }
 
     #[test]
     fn changes_of_the_exit_code_are_explained() {
-        let flaky = Counts { expected: 5, flaky: 2, ..Counts::default() };
-        let summary = Summary { counts: flaky, flaky_fails: true, ..green() };
-        assert_eq!(notes(&summary), ["Flaky tests count as failures (unless --flaky=pass is given)."]);
-        let cut_off = Summary { stopped: Some(StopReason::TotalTimeout), not_run: 2, ..green() };
+        let flaky = Counts {
+            expected: 5,
+            flaky: 2,
+            ..Counts::default()
+        };
+        let summary = Summary {
+            counts: flaky,
+            flaky_fails: true,
+            ..green()
+        };
+        assert_eq!(
+            notes(&summary),
+            ["Flaky tests count as failures (unless --flaky=pass is given)."]
+        );
+        let cut_off = Summary {
+            stopped: Some(StopReason::TotalTimeout),
+            not_run: 2,
+            ..green()
+        };
         assert!(notes(&cut_off).is_empty());
-        assert_eq!(notes(&Summary { timeout_fails: false, ..cut_off }).len(), 1);
+        assert_eq!(
+            notes(&Summary {
+                timeout_fails: false,
+                ..cut_off
+            })
+            .len(),
+            1
+        );
     }
 }

@@ -19,14 +19,39 @@ pub struct Explain {
 impl Explain {
     /// Creates a reporter that writes to `console` and gets the names of tests from `cases`.
     pub fn new(console: Console, cases: Arc<dyn Cases>) -> Self {
-        Self { console, cases, trails: Trails::default() }
+        Self {
+            console,
+            cases,
+            trails: Trails::default(),
+        }
     }
 
-    fn scheduled(&self, Placement { test, place, attempt, .. }: &Placement) -> String {
-        let attempt = if *attempt > 1 { format!(" (attempt {attempt})") } else { String::new() };
-        let place = place.peer().map_or_else(|| "locally".to_owned(), |peer| format!("on {peer}"));
-        let why = self.trails.steps(*test).last().map_or("", |step| &step.reason);
-        format!("scheduled {} {place}{attempt}: {why}", self.cases.name(*test))
+    fn scheduled(
+        &self,
+        Placement {
+            test,
+            place,
+            attempt,
+            ..
+        }: &Placement,
+    ) -> String {
+        let attempt = if *attempt > 1 {
+            format!(" (attempt {attempt})")
+        } else {
+            String::new()
+        };
+        let place = place
+            .peer()
+            .map_or_else(|| "locally".to_owned(), |peer| format!("on {peer}"));
+        let why = self
+            .trails
+            .steps(*test)
+            .last()
+            .map_or("", |step| &step.reason);
+        format!(
+            "scheduled {} {place}{attempt}: {why}",
+            self.cases.name(*test)
+        )
     }
 }
 

@@ -33,9 +33,16 @@ pub struct GithubStep {
 impl GithubStep {
     /// Returns the data of the current step; `None` outside of GitHub Actions.
     pub fn current() -> Option<Self> {
-        let path = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+        let path = |name| {
+            std::env::var_os(name)
+                .filter(|value| !value.is_empty())
+                .map(PathBuf::from)
+        };
         let is_there = std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true");
-        is_there.then(|| Self { summary: path("GITHUB_STEP_SUMMARY"), workspace: path("GITHUB_WORKSPACE") })
+        is_there.then(|| Self {
+            summary: path("GITHUB_STEP_SUMMARY"),
+            workspace: path("GITHUB_WORKSPACE"),
+        })
     }
 }
 
@@ -57,7 +64,14 @@ impl Github {
         let summary = summary.map(|path| files.added_to(&path));
         let failed = FailedTests::default();
         let annotations = Vec::new();
-        Self { console, context, workspace, summary, failed, annotations }
+        Self {
+            console,
+            context,
+            workspace,
+            summary,
+            failed,
+            annotations,
+        }
     }
 
     /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: ended with exit code 1`.
@@ -69,15 +83,26 @@ impl Github {
             properties.extend(line.map(|line| format!("line={line}")));
         }
         properties.push(format!("title={}", property(&report.name.to_string())));
-        format!("::error {}::{}", properties.join(","), data(&failure::summary(report)))
+        format!(
+            "::error {}::{}",
+            properties.join(","),
+            data(&failure::summary(report))
+        )
     }
 
     /// Returns a path relative to the workspace, if it lies there. The root has all links followed, which GitHub's
     /// variable may not have.
     fn in_workspace(&self, path: PathBuf) -> PathBuf {
-        let Some(workspace) = &self.workspace else { return path };
-        let followed = workspace.canonicalize().unwrap_or_else(|_| workspace.clone());
-        match path.strip_prefix(followed).or_else(|_| path.strip_prefix(workspace)) {
+        let Some(workspace) = &self.workspace else {
+            return path;
+        };
+        let followed = workspace
+            .canonicalize()
+            .unwrap_or_else(|_| workspace.clone());
+        match path
+            .strip_prefix(followed)
+            .or_else(|_| path.strip_prefix(workspace))
+        {
             Ok(below) => below.to_owned(),
             Err(_) => path,
         }
@@ -86,19 +111,27 @@ impl Github {
     fn end(&mut self, end: &RunEnd) {
         // Failed tests have annotations of their own. Without this one, a step would fail for no visible reason.
         let conclusion = end.conclusion();
-        let is_explained = conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
+        let is_explained =
+            conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
         if !is_explained {
-            let level = if conclusion.exit_code == 0 { "warning" } else { "error" };
+            let level = if conclusion.exit_code == 0 {
+                "warning"
+            } else {
+                "error"
+            };
             let title = conclusion.headline();
             let text = data(&conclusion.reasons());
-            self.console.command(&format!("::{level} title={title}::{text}"));
+            self.console
+                .command(&format!("::{level} title={title}::{text}"));
         }
         let most = ANNOTATIONS - usize::from(!is_explained);
         if self.failed.count() > most {
             // The last one stands for all others.
             self.annotations.truncate(most - 1);
             let more = self.failed.count() - self.annotations.len();
-            self.annotations.push(format!("::error title=More failures::{more} more tests failed"));
+            self.annotations.push(format!(
+                "::error title=More failures::{more} more tests failed"
+            ));
         }
         for annotation in &self.annotations {
             self.console.command(annotation);
@@ -128,7 +161,9 @@ impl Reporter for Github {
 
 /// Escapes the message of a workflow command.
 fn data(text: &str) -> String {
-    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
+    text.replace('%', "%25")
+        .replace('\r', "%0D")
+        .replace('\n', "%0A")
 }
 
 /// Escapes the value of a property.
@@ -138,16 +173,37 @@ fn property(text: &str) -> String {
 
 /// Returns the summary: the counts, the conclusion, and a table of failures up to a limit.
 fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> String {
-    let shard = if shards > 1 { format!(" (shard {} of {shards})", shard + 1) } else { String::new() };
-    let mut text = format!("### Tests{shard}\n\n{}\n\n", code(&counts::line(&end.summary), false));
+    let shard = if shards > 1 {
+        format!(" (shard {} of {shards})", shard + 1)
+    } else {
+        String::new()
+    };
+    let mut text = format!(
+        "### Tests{shard}\n\n{}\n\n",
+        code(&counts::line(&end.summary), false)
+    );
     let conclusion = end.conclusion();
     if !conclusion.is_passed() {
-        text.push_str(&format!("**{}**\n\n", code(&sentence(&conclusion.to_string()), false)));
+        text.push_str(&format!(
+            "**{}**\n\n",
+            code(&sentence(&conclusion.to_string()), false)
+        ));
     }
     if !end.flaky.is_empty() {
-        let names = end.flaky.iter().take(NAMED_FLAKY).map(|test| code(&test.name.to_string(), true));
-        let more = if end.flaky.len() > NAMED_FLAKY { ", ..." } else { "" };
-        text.push_str(&format!("Flaky: {}{more}\n\n", Vec::from_iter(names).join(", ")));
+        let names = end
+            .flaky
+            .iter()
+            .take(NAMED_FLAKY)
+            .map(|test| code(&test.name.to_string(), true));
+        let more = if end.flaky.len() > NAMED_FLAKY {
+            ", ..."
+        } else {
+            ""
+        };
+        text.push_str(&format!(
+            "Flaky: {}{more}\n\n",
+            Vec::from_iter(names).join(", ")
+        ));
     }
     if failed.count() == 0 {
         return text;
@@ -155,7 +211,11 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     text.push_str("| test | failure |\n|---|---|\n");
     let mut left = failed.count();
     for (name, why) in failed.iter() {
-        let row = format!("| {} | {} |\n", code(&name.to_string(), true), code(why, false));
+        let row = format!(
+            "| {} | {} |\n",
+            code(&name.to_string(), true),
+            code(why, false)
+        );
         if text.len() + row.len() > MAX_SUMMARY {
             break;
         }
@@ -163,7 +223,9 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
         left -= 1;
     }
     if left > 0 {
-        text.push_str(&format!("\n{left} more failures are in the log and in the reports.\n"));
+        text.push_str(&format!(
+            "\n{left} more failures are in the log and in the reports.\n"
+        ));
     }
     text.push('\n');
     text
@@ -175,13 +237,19 @@ fn code(text: &str, monospaced: bool) -> String {
     for char in printable(text.as_bytes(), false).chars() {
         match char {
             char if char.is_control() => escaped.push(' '),
-            char if char.is_ascii_punctuation() && !matches!(char, '.' | ',' | '/' | '(' | ')' | '-') => {
+            char if char.is_ascii_punctuation()
+                && !matches!(char, '.' | ',' | '/' | '(' | ')' | '-') =>
+            {
                 escaped.push_str(&format!("&#{};", u32::from(char)));
             }
             char => escaped.push(char),
         }
     }
-    if monospaced { format!("<code>{escaped}</code>") } else { escaped }
+    if monospaced {
+        format!("<code>{escaped}</code>")
+    } else {
+        escaped
+    }
 }
 
 #[cfg(test)]
@@ -196,8 +264,18 @@ mod tests {
 
     #[test]
     fn markdown_shows_names_as_they_are() {
-        assert_eq!(code("s/a_b (default)", true), "<code>s/a&#95;b (default)</code>");
-        assert_eq!(code("<b>|`x`\n@me", false), "&#60;b&#62;&#124;&#96;x&#96; &#64;me");
-        assert_eq!(code("a\u{202e}b", false), "a&#92;u&#123;202e&#125;b", "it turned the rest of the line");
+        assert_eq!(
+            code("s/a_b (default)", true),
+            "<code>s/a&#95;b (default)</code>"
+        );
+        assert_eq!(
+            code("<b>|`x`\n@me", false),
+            "&#60;b&#62;&#124;&#96;x&#96; &#64;me"
+        );
+        assert_eq!(
+            code("a\u{202e}b", false),
+            "a&#92;u&#123;202e&#125;b",
+            "it turned the rest of the line"
+        );
     }
 }

@@ -21,7 +21,9 @@ impl Header {
 impl Reporter for Header {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunStarted(header) = &event.kind {
-            lines(header, self.quiet).iter().for_each(|line| self.console.line(line));
+            lines(header, self.quiet)
+                .iter()
+                .for_each(|line| self.console.line(line));
         }
     }
 }
@@ -40,7 +42,12 @@ fn lines(header: &RunHeader, quiet: bool) -> Vec<String> {
 /// Formats what `--report` and `--warn-unused` found.
 pub fn overview(header: &RunHeader) -> Vec<String> {
     let mut lines: Vec<String> = header.forecast.iter().flat_map(forecast).collect();
-    lines.extend(header.unused_rules.iter().map(|rule| format!("Unused rule: {rule}")));
+    lines.extend(
+        header
+            .unused_rules
+            .iter()
+            .map(|rule| format!("Unused rule: {rule}")),
+    );
     lines
 }
 
@@ -55,8 +62,16 @@ fn build(build: &BuildHeader) -> Vec<String> {
         };
         lines.push(format!("Build found: {}{detected}", dir.display()));
     }
-    let BuildHeader { product, engine, variants, .. } = build;
-    let of = product.as_ref().map(|product| format!(" for {product}")).unwrap_or_default();
+    let BuildHeader {
+        product,
+        engine,
+        variants,
+        ..
+    } = build;
+    let of = product
+        .as_ref()
+        .map(|product| format!(" for {product}"))
+        .unwrap_or_default();
     let variants = match variants.as_slice() {
         [only] if product.is_none() && only == "default" => String::new(),
         variants => format!("; variants: {}", variants.join(", ")),
@@ -73,7 +88,11 @@ pub fn random_order(seed: u32) -> String {
 
 fn rounds(Rounds { count, seeds }: Rounds) -> String {
     let times = count.map_or_else(|| "repeatedly".to_owned(), |count| format!("{count} times"));
-    let seeds = if seeds { ", with a new seed each time" } else { "" };
+    let seeds = if seeds {
+        ", with a new seed each time"
+    } else {
+        ""
+    };
     format!("Each test runs {times}{seeds}.")
 }
 
@@ -99,10 +118,16 @@ mod tests {
 
     #[test]
     fn a_tree_without_builds_names_none() {
-        let plain =
-            BuildHeader { engine: "sh".into(), variants: vec!["default".into()], ..BuildHeader::default() };
+        let plain = BuildHeader {
+            engine: "sh".into(),
+            variants: vec!["default".into()],
+            ..BuildHeader::default()
+        };
         assert_eq!(build(&plain), ["Running tests with sh"]);
-        let chosen = BuildHeader { variants: vec!["fast".into()], ..plain };
+        let chosen = BuildHeader {
+            variants: vec!["fast".into()],
+            ..plain
+        };
         assert_eq!(build(&chosen), ["Running tests with sh; variants: fast"]);
     }
 }

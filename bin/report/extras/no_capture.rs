@@ -25,20 +25,33 @@ pub struct PassOn {
 impl Default for PassOn {
     fn default() -> Self {
         let github = is_in_github_actions().then(Default::default);
-        Self { in_line: AtomicBool::default(), colored: AtomicBool::default(), github }
+        Self {
+            in_line: AtomicBool::default(),
+            colored: AtomicBool::default(),
+            github,
+        }
     }
 }
 
 impl PassOn {
     fn write(&self, to: PrintedTo, bytes: &[u8]) {
         let broken = self.github.as_ref().map(|[stdout, stderr]| {
-            let stream = if to == PrintedTo::Stdout { stdout } else { stderr };
-            stream.lock().unwrap_or_else(PoisonError::into_inner).pass(bytes)
+            let stream = if to == PrintedTo::Stdout {
+                stdout
+            } else {
+                stderr
+            };
+            stream
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .pass(bytes)
         });
         let bytes = broken.as_deref().unwrap_or(bytes);
         // The reader may be gone. The run continues, as without this option.
         let _ = match to {
-            PrintedTo::Stdout => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
+            PrintedTo::Stdout => io::stdout()
+                .write_all(bytes)
+                .and_then(|()| io::stdout().flush()),
             PrintedTo::Stderr => io::stderr().write_all(bytes),
         };
         if bytes.contains(&b'\x1b') {
@@ -53,7 +66,10 @@ impl PassOn {
 impl OutputViewer for PassOn {
     fn starts(&self, test: &TestName) {
         let heading = format!("=== {test} ===");
-        self.write(PrintedTo::Stdout, format!("{}\n", printable(heading.as_bytes(), false)).as_bytes());
+        self.write(
+            PrintedTo::Stdout,
+            format!("{}\n", printable(heading.as_bytes(), false)).as_bytes(),
+        );
     }
 
     fn prints(&self, to: PrintedTo, bytes: &[u8]) {
@@ -80,7 +96,12 @@ impl Reporter for WithoutOutput {
             EventKind::Rerun(report) => EventKind::Rerun(Box::new(without_output(report))),
             _ => return self.0.event(event),
         };
-        self.0.event(&Event { at: event.at, elapsed: event.elapsed, stats: event.stats, kind });
+        self.0.event(&Event {
+            at: event.at,
+            elapsed: event.elapsed,
+            stats: event.stats,
+            kind,
+        });
     }
 
     fn wants_ticks(&self) -> bool {

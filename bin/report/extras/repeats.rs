@@ -37,7 +37,11 @@ struct Failed {
 impl Repeats {
     /// Creates a reporter that writes to `console`.
     pub fn new(console: Console, repeating: Repeating) -> Self {
-        Self { console, repeating, tests: BTreeMap::new() }
+        Self {
+            console,
+            repeating,
+            tests: BTreeMap::new(),
+        }
     }
 
     fn note(&mut self, report: &TestReport) {
@@ -50,41 +54,72 @@ impl Repeats {
             return;
         }
         let shared = || self.repeating.shared_name(&report.name).to_string();
-        let failed = counted.failed.get_or_insert_with(|| Failed { name: shared(), ..Failed::default() });
+        let failed = counted.failed.get_or_insert_with(|| Failed {
+            name: shared(),
+            ..Failed::default()
+        });
         *failed.outcomes.entry(word(report.outcome)).or_default() += 1;
         let seeded = self.repeating.has_seeds();
-        if let Some(seed) = report.case.as_ref().and_then(|case| case.random_seed).filter(|_| seeded) {
+        if let Some(seed) = report
+            .case
+            .as_ref()
+            .and_then(|case| case.random_seed)
+            .filter(|_| seeded)
+        {
             failed.seeds.push(seed);
         }
     }
 
     /// Returns the lines of the summary, the tests that failed most often first.
     fn lines(&self) -> Vec<String> {
-        let with_failures =
-            self.tests.values().filter_map(|counted| Some((counted.runs, counted.failed.as_ref()?)));
+        let with_failures = self
+            .tests
+            .values()
+            .filter_map(|counted| Some((counted.runs, counted.failed.as_ref()?)));
         let mut lines: Vec<(u64, &str, String)> = with_failures
             .map(|(runs, failed)| {
                 let count = failed.outcomes.values().sum();
-                let kinds: Vec<String> =
-                    failed.outcomes.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
-                let mut text =
-                    format!("  {}: {count} of {runs} unexpected: {}", failed.name, kinds.join(", "));
+                let kinds: Vec<String> = failed
+                    .outcomes
+                    .iter()
+                    .map(|(kind, count)| format!("{count} {kind}"))
+                    .collect();
+                let mut text = format!(
+                    "  {}: {count} of {runs} unexpected: {}",
+                    failed.name,
+                    kinds.join(", ")
+                );
                 if !failed.seeds.is_empty() {
-                    let named: Vec<String> = failed.seeds.iter().take(SEEDS).map(i64::to_string).collect();
+                    let named: Vec<String> = failed
+                        .seeds
+                        .iter()
+                        .take(SEEDS)
+                        .map(i64::to_string)
+                        .collect();
                     let more = failed.seeds.len().saturating_sub(SEEDS);
-                    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+                    let more = if more > 0 {
+                        format!(" and {more} more")
+                    } else {
+                        String::new()
+                    };
                     text.push_str(&format!("; with --random-seed {}{more}", named.join(", ")));
                 }
                 (count, failed.name.as_str(), text)
             })
             .collect();
         lines.sort_by(|one, other| other.0.cmp(&one.0).then_with(|| one.1.cmp(other.1)));
-        let clean = self.tests.values().filter(|counted| counted.failed.is_none()).count();
+        let clean = self
+            .tests
+            .values()
+            .filter(|counted| counted.failed.is_none())
+            .count();
         let mut texts: Vec<String> = lines.into_iter().map(|(_, _, text)| text).collect();
         match (clean, texts.len()) {
             (0, _) => {}
             (1, _) => texts.push("  1 test had the expected outcome in every run.".into()),
-            (clean, _) => texts.push(format!("  {clean} tests had the expected outcome in every run.")),
+            (clean, _) => texts.push(format!(
+                "  {clean} tests had the expected outcome in every run."
+            )),
         }
         texts
     }

@@ -43,8 +43,17 @@ impl SlowRun {
 
     /// Formats `   12.3 s  mjsunit/a (default)`, and the command below it.
     fn text(&self) -> Vec<u8> {
-        let marked = if self.marked_slow { ", marked SLOW" } else { "" };
-        let mut text = format!("{:>9}  {}{marked}\n", format::seconds(self.duration), self.name).into_bytes();
+        let marked = if self.marked_slow {
+            ", marked SLOW"
+        } else {
+            ""
+        };
+        let mut text = format!(
+            "{:>9}  {}{marked}\n",
+            format::seconds(self.duration),
+            self.name
+        )
+        .into_bytes();
         if let Some(command) = &self.command {
             text.extend([&b"           "[..], command, b"\n"].concat());
         }
@@ -55,7 +64,11 @@ impl SlowRun {
 impl Times {
     /// Creates a reporter that writes the `cutoff` slowest runs to `console`.
     pub fn new(console: Console, context: Context, cutoff: usize) -> Self {
-        Self { console, context, slowest: Top::slowest(cutoff, SlowRun::of) }
+        Self {
+            console,
+            context,
+            slowest: Top::slowest(cutoff, SlowRun::of),
+        }
     }
 }
 
@@ -67,7 +80,12 @@ impl Reporter for Times {
                 let slowest = self.slowest.records();
                 if !slowest.is_empty() {
                     self.console.line("Slowest tests:");
-                    self.console.write(&slowest.iter().flat_map(|run| run.text()).collect::<Vec<u8>>());
+                    self.console.write(
+                        &slowest
+                            .iter()
+                            .flat_map(|run| run.text())
+                            .collect::<Vec<u8>>(),
+                    );
                 }
             }
             _ => {}

@@ -23,11 +23,19 @@ impl Completion {
 
 impl Reporter for Completion {
     fn event(&mut self, event: &Event) {
-        let EventKind::Finished(report) = &event.kind else { return };
+        let EventKind::Finished(report) = &event.kind else {
+            return;
+        };
         let line = format!("{}\n", line(report));
-        if let Some(Err(error)) = self.file.as_mut().map(|file| file.write_all(line.as_bytes())) {
+        if let Some(Err(error)) = self
+            .file
+            .as_mut()
+            .map(|file| file.write_all(line.as_bytes()))
+        {
             self.file = None;
-            notice!("runner: cannot write the file of --ci-test-completion: {error}; the run continues");
+            notice!(
+                "runner: cannot write the file of --ci-test-completion: {error}; the run continues"
+            );
         }
     }
 }
@@ -44,8 +52,20 @@ fn line(report: &TestReport) -> String {
     };
     let verdict = match report.earlier.is_empty() {
         true => word(report, "pass").to_owned(),
-        false => report.attempts().map(|attempt| word(attempt, "PASS")).collect::<Vec<_>>().join(" "),
+        false => report
+            .attempts()
+            .map(|attempt| word(attempt, "PASS"))
+            .collect::<Vec<_>>()
+            .join(" "),
     };
-    let place = report.place.peer().map(|peer| format!(" (on {peer})")).unwrap_or_default();
-    format!("{} {}: {verdict}{place}", on_one_line(&report.name.path()), report.name.variant_and_detail())
+    let place = report
+        .place
+        .peer()
+        .map(|peer| format!(" (on {peer})"))
+        .unwrap_or_default();
+    format!(
+        "{} {}: {verdict}{place}",
+        on_one_line(&report.name.path()),
+        report.name.variant_and_detail()
+    )
 }

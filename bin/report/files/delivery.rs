@@ -35,14 +35,21 @@ impl Delivery {
 
     /// Keeps a report until [`Delivery::finish`].
     pub(super) fn add(&self, report: PipeReport) {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner).push(report);
+        self.waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(report);
     }
 
     /// Writes the reports that were kept, all at a time, until `interrupted` ends. Returns whether all reports of the
     /// run were written.
     pub(super) async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
-        let waiting = std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
-        let reports: Vec<_> = waiting.into_iter().map(|report| actix_rt::spawn(report.write())).collect();
+        let waiting =
+            std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+        let reports: Vec<_> = waiting
+            .into_iter()
+            .map(|report| actix_rt::spawn(report.write()))
+            .collect();
         let all = async {
             for report in reports {
                 if !report.await.unwrap_or(false) {
@@ -74,7 +81,11 @@ impl PipeReport {
     /// Opens a pipe for writing without waiting; `None` if it has no reader yet.
     pub(super) fn open(path: &Path) -> io::Result<Option<File>> {
         let flags = OFlags::NONBLOCK.bits().cast_signed();
-        match OpenOptions::new().write(true).custom_flags(flags).open(path) {
+        match OpenOptions::new()
+            .write(true)
+            .custom_flags(flags)
+            .open(path)
+        {
             Ok(pipe) => Ok(Some(pipe)),
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NXIO) => Ok(None),
             Err(error) => Err(error),
@@ -104,7 +115,9 @@ impl PipeReport {
         let mut pipe = pipe::Sender::from_file(pipe)?;
         let mut rest = &self.bytes[..];
         while !rest.is_empty() {
-            actix_rt::time::timeout(STALL, pipe.write_buf(&mut rest)).await.map_err(|_| no_reader())??;
+            actix_rt::time::timeout(STALL, pipe.write_buf(&mut rest))
+                .await
+                .map_err(|_| no_reader())??;
         }
         Ok(())
     }

@@ -50,9 +50,16 @@ impl OldList {
     /// Reads a file that a run with this context replaces.
     pub fn replaced(path: &Path, context: &Context) -> Self {
         // Even to open a pipe would disturb its writer.
-        let bytes = if path.is_file() { flotilla_roots::read(path).unwrap_or_default() } else { Vec::new() };
+        let bytes = if path.is_file() {
+            flotilla_roots::read(path).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
         let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
-        Self::Replaced { text: String::from_utf8_lossy(&bytes).into_owned(), is_narrowed }
+        Self::Replaced {
+            text: String::from_utf8_lossy(&bytes).into_owned(),
+            is_narrowed,
+        }
     }
 }
 
@@ -69,8 +76,20 @@ struct Ended {
 
 impl Expectations {
     /// Creates a reporter that writes to `file` at the run's end. `cases` names the tests that are skipped.
-    pub fn new(file: ReportFile, old: OldList, find: Box<FindListed>, cases: Arc<dyn Cases>) -> Self {
-        Self { file, old, find, cases, skipped: BTreeSet::new(), tests: BTreeMap::new() }
+    pub fn new(
+        file: ReportFile,
+        old: OldList,
+        find: Box<FindListed>,
+        cases: Arc<dyn Cases>,
+    ) -> Self {
+        Self {
+            file,
+            old,
+            find,
+            cases,
+            skipped: BTreeSet::new(),
+            tests: BTreeMap::new(),
+        }
     }
 
     fn add(&mut self, report: &TestReport) {
@@ -78,13 +97,29 @@ impl Expectations {
             self.skipped.insert(key_of(&report.name));
             return;
         }
-        let strict = report.name.detail.as_deref().is_some_and(|detail| detail.starts_with("strict"));
-        let part = TestPart { variant: report.name.variant.clone(), strict };
-        let ended = self.tests.entry(key_of(&report.name)).or_default().entry(part).or_default();
+        let strict = report
+            .name
+            .detail
+            .as_deref()
+            .is_some_and(|detail| detail.starts_with("strict"));
+        let part = TestPart {
+            variant: report.name.variant.clone(),
+            strict,
+        };
+        let ended = self
+            .tests
+            .entry(key_of(&report.name))
+            .or_default()
+            .entry(part)
+            .or_default();
         ended.is_unexpected |= !report.as_expected;
         let all = report.attempts().map(|attempt| attempt.outcome);
         if report.output.is_none() {
-            let why = report.why.as_deref().and_then(|why| why.lines().next()).unwrap_or_default();
+            let why = report
+                .why
+                .as_deref()
+                .and_then(|why| why.lines().next())
+                .unwrap_or_default();
             ended.not_run = Some(why.to_owned());
         } else if report.flaky() {
             ended.outcomes.insert(report.outcome);
@@ -121,32 +156,47 @@ impl Expectations {
 
     /// Returns the lines of an old list that a complete run does not replace.
     fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
-        let Some(mut lines) = ListLines::read(old) else { return Vec::new() };
+        let Some(mut lines) = ListLines::read(old) else {
+            return Vec::new();
+        };
         for (test, parts) in &self.tests {
             for part in parts.keys() {
                 lines.ran(test, &part.variant, part.strict);
             }
         }
-        for test in self.cases.skipped_tests().map(|test| key_of(&test.name)).chain(self.skipped.clone()) {
+        for test in self
+            .cases
+            .skipped_tests()
+            .map(|test| key_of(&test.name))
+            .chain(self.skipped.clone())
+        {
             lines.skipped(&test);
         }
         let remaining = lines.remaining(is_narrowed);
         let numbered = old.lines().zip(1..);
-        numbered.filter(|(_, number)| remaining.contains(number)).map(|(line, _)| line.to_owned()).collect()
+        numbered
+            .filter(|(_, number)| remaining.contains(number))
+            .map(|(line, _)| line.to_owned())
+            .collect()
     }
 
     fn new_list(&self, is_complete: bool) -> Vec<String> {
-        let mut lines = vec!["# Tests that did not pass, written by runner --write-expectations.".to_owned()];
+        let mut lines =
+            vec!["# Tests that did not pass, written by runner --write-expectations.".to_owned()];
         if !is_complete {
-            lines
-                .push("# The run ended early or left suites out, so this list may be incomplete.".to_owned());
+            lines.push(
+                "# The run ended early or left suites out, so this list may be incomplete."
+                    .to_owned(),
+            );
         }
         let is_listed = |parts: &BTreeMap<TestPart, Ended>| parts.values().any(Ended::is_notable);
         let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
         let in_one_mode = |parts: &BTreeMap<TestPart, Ended>| {
             parts.keys().all(|part| part.strict) || parts.keys().all(|part| !part.strict)
         };
-        let halves = listed().filter(|(_, parts)| in_one_mode(parts)).map(|(name, _)| name.clone());
+        let halves = listed()
+            .filter(|(_, parts)| in_one_mode(parts))
+            .map(|(name, _)| name.clone());
         let halves = (self.find)(&halves.collect());
         for (name, parts) in listed() {
             let ran_in = |strict: bool| parts.keys().any(|part| part.strict == strict);
@@ -159,9 +209,15 @@ impl Expectations {
 
     /// Returns the known list with what was unexpected.
     fn updated(&self, known: &[u8]) -> Vec<u8> {
-        let changed = self.tests.iter().filter(|(_, parts)| parts.values().any(|ended| ended.is_unexpected));
+        let changed = self
+            .tests
+            .iter()
+            .filter(|(_, parts)| parts.values().any(|ended| ended.is_unexpected));
         let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
-        let mut lines: Vec<Vec<u8>> = known.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
+        let mut lines: Vec<Vec<u8>> = known
+            .split(|byte| *byte == b'\n')
+            .map(<[u8]>::to_vec)
+            .collect();
         // After the last line's end comes nothing.
         lines.pop_if(|last| last.is_empty());
         let mut added = Vec::new();
@@ -169,37 +225,60 @@ impl Expectations {
             let listed = found.get(name).cloned().unwrap_or_default();
             let mut new = Vec::new();
             for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
-                let covering: Vec<&ListedEntry> =
-                    listed.entries.iter().filter(|entry| entry.parts.contains(part)).collect();
+                let covering: Vec<&ListedEntry> = listed
+                    .entries
+                    .iter()
+                    .filter(|entry| entry.parts.contains(part))
+                    .collect();
                 // --run-skipped has run it. The list goes on to skip it.
                 if covering.iter().any(|entry| entry.skips) {
                     continue;
                 }
-                let own = covering.iter().find(|entry| entry.names_test && entry.names_variant);
+                let own = covering
+                    .iter()
+                    .find(|entry| entry.names_test && entry.names_variant);
                 let only = match covering[..] {
-                    [entry] if entry.names_test && all_ended(parts, &entry.parts, ended) => Some(entry),
+                    [entry] if entry.names_test && all_ended(parts, &entry.parts, ended) => {
+                        Some(entry)
+                    }
                     _ => None,
                 };
-                let line = own.copied().or(only).and_then(|entry| lines.get_mut(entry.line.checked_sub(1)?));
-                let text = line.as_ref().and_then(|line| std::str::from_utf8(line).ok());
-                match (text.and_then(|text| with_new_outcomes(text, &ended.words())), line) {
+                let line = own
+                    .copied()
+                    .or(only)
+                    .and_then(|entry| lines.get_mut(entry.line.checked_sub(1)?));
+                let text = line
+                    .as_ref()
+                    .and_then(|line| std::str::from_utf8(line).ok());
+                match (
+                    text.and_then(|text| with_new_outcomes(text, &ended.words())),
+                    line,
+                ) {
                     (Some(text), Some(line)) => *line = text.into_bytes(),
                     _ => new.push((part, ended)),
                 }
             }
             let name = listed_name(name, &found);
             match new[..] {
-                [(_, first), ..] if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) => {
+                [(_, first), ..]
+                    if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) =>
+                {
                     added.push(format!("{name} {}", first.noted()));
                 }
                 _ => {
-                    added
-                        .extend(new.iter().map(|(part, ended)| format!("{name} ({part}) {}", ended.noted())));
+                    added.extend(
+                        new.iter()
+                            .map(|(part, ended)| format!("{name} ({part}) {}", ended.noted())),
+                    );
                 }
             }
         }
         lines.extend(added.into_iter().map(String::into_bytes));
-        lines.iter().flat_map(|line| [line.as_slice(), b"\n"]).collect::<Vec<_>>().concat()
+        lines
+            .iter()
+            .flat_map(|line| [line.as_slice(), b"\n"])
+            .collect::<Vec<_>>()
+            .concat()
     }
 }
 
@@ -219,7 +298,10 @@ fn key_of(name: &TestName) -> String {
 
 /// Returns whether a test ran in all of these variants and modes, and ended in each as in this one.
 fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: &Ended) -> bool {
-    let is_alike = |part| ran.get(part).is_some_and(|ended: &Ended| ended.words() == like.words());
+    let is_alike = |part| {
+        ran.get(part)
+            .is_some_and(|ended: &Ended| ended.words() == like.words())
+    };
     !parts.is_empty() && parts.iter().all(is_alike)
 }
 
@@ -227,20 +309,32 @@ fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: 
 fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool) -> Vec<String> {
     let of_mode = |strict: Option<bool>| {
         let mut all = Ended::default();
-        for (_, ended) in parts.iter().filter(|(part, _)| strict.is_none_or(|strict| strict == part.strict)) {
+        for (_, ended) in parts
+            .iter()
+            .filter(|(part, _)| strict.is_none_or(|strict| strict == part.strict))
+        {
             all.outcomes.extend(&ended.outcomes);
             all.is_unexpected |= ended.is_unexpected;
             all.not_run = all.not_run.or_else(|| ended.not_run.clone());
         }
         all
     };
-    let modes = [(" default", of_mode(Some(false))), (" strict", of_mode(Some(true)))];
+    let modes = [
+        (" default", of_mode(Some(false))),
+        (" strict", of_mode(Some(true))),
+    ];
     let [(_, sloppy), (_, strict)] = &modes;
     let ran = |ended: &Ended| !ended.outcomes.is_empty() || ended.not_run.is_some();
     let differ = ran(sloppy) && ran(strict) && sloppy.words() != strict.words();
-    let listed = if differ || has_other_mode { Vec::from(modes) } else { vec![("", of_mode(None))] };
+    let listed = if differ || has_other_mode {
+        Vec::from(modes)
+    } else {
+        vec![("", of_mode(None))]
+    };
     let listed = listed.into_iter().filter(|(_, ended)| ended.is_notable());
-    listed.map(|(mode, ended)| format!("{name}{mode} {}", ended.noted())).collect()
+    listed
+        .map(|(mode, ended)| format!("{name}{mode} {}", ended.noted()))
+        .collect()
 }
 
 impl Ended {
@@ -248,7 +342,10 @@ impl Ended {
     fn is_notable(&self) -> bool {
         self.is_unexpected
             || self.not_run.is_some()
-            || self.outcomes.iter().any(|outcome| *outcome != Outcome::Pass)
+            || self
+                .outcomes
+                .iter()
+                .any(|outcome| *outcome != Outcome::Pass)
     }
 
     /// Returns the outcomes as a list has them.
@@ -256,7 +353,11 @@ impl Ended {
         if self.not_run.is_some() {
             return Outcome::Skip.to_string();
         }
-        self.outcomes.iter().map(|outcome| outcome.as_str()).collect::<Vec<_>>().join(" ")
+        self.outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// Returns the outcomes, and why the test is skipped if it could not run.
@@ -270,14 +371,16 @@ impl Reporter for Expectations {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => self.add(report),
-            EventKind::RunFinished(end) => match self.text(end).map(|text| self.file.write(&text)) {
-                Some(Ok(())) => {}
-                Some(Err(error)) => notice!("runner: {error}"),
-                None => notice!(
-                    "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
+            EventKind::RunFinished(end) => {
+                match self.text(end).map(|text| self.file.write(&text)) {
+                    Some(Ok(())) => {}
+                    Some(Err(error)) => notice!("runner: {error}"),
+                    None => notice!(
+                        "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
                      with what has run, name it with --expectations too"
-                ),
-            },
+                    ),
+                }
+            }
             _ => {}
         }
     }

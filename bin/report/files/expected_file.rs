@@ -15,7 +15,11 @@ use super::file::{ReportError, followed, is_protected, replace};
 /// `root` or [protected](is_protected), or if the system refuses.
 pub fn write(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
     check(root, path)?;
-    let create = || match path.parent().filter(|dir| !dir.is_dir()).map(|dir| dir.strip_prefix(root)) {
+    let create = || match path
+        .parent()
+        .filter(|dir| !dir.is_dir())
+        .map(|dir| dir.strip_prefix(root))
+    {
         Some(Ok(dir)) => WriteRoot::open(root)?.create_dirs(dir),
         _ => Ok(()),
     };
@@ -35,14 +39,21 @@ pub fn check(root: &Path, path: &Path) -> Result<(PathBuf, Option<Permissions>),
 fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permissions>)> {
     let target = followed(path);
     let Ok(inside) = target.strip_prefix(fs::canonicalize(root)?) else {
-        return Err(io::Error::other(format!("it leads out of the tree, to {}", target.display())));
+        return Err(io::Error::other(format!(
+            "it leads out of the tree, to {}",
+            target.display()
+        )));
     };
     if is_protected(inside) {
-        return Err(io::Error::other("it belongs to version control, or has the tree's settings"));
+        return Err(io::Error::other(
+            "it belongs to version control, or has the tree's settings",
+        ));
     }
     let permissions = match fs::metadata(&target) {
         Ok(meta) if !meta.is_file() => return Err(io::Error::other("it is not a regular file")),
-        Ok(meta) if meta.permissions().readonly() => return Err(io::Error::other("it is read-only")),
+        Ok(meta) if meta.permissions().readonly() => {
+            return Err(io::Error::other("it is read-only"));
+        }
         Ok(meta) => Some(meta.permissions()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
@@ -69,12 +80,22 @@ mod tests {
         write(&root, &path("link"), b"2").unwrap();
         assert!(path("link").is_symlink());
         assert_eq!(fs::read(path("new/a.out")).unwrap(), b"2");
-        assert_eq!(fs::metadata(path("new/a.out")).unwrap().permissions().mode() & 0o777, 0o640);
+        assert_eq!(
+            fs::metadata(path("new/a.out"))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o640
+        );
         fs::write(&outside, "3").unwrap();
         symlink(&outside, path("out")).unwrap();
         let refused = write(&root, &path("out"), b"4").unwrap_err().to_string();
         assert!(refused.contains("leads out of the tree"), "{refused}");
-        assert!(write(&root, &outside, b"4").is_err() && write(&root, &path("runner.toml"), b"4").is_err());
+        assert!(
+            write(&root, &outside, b"4").is_err()
+                && write(&root, &path("runner.toml"), b"4").is_err()
+        );
         assert_eq!(fs::read(&outside).unwrap(), b"3");
     }
 

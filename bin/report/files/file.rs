@@ -48,7 +48,10 @@ pub enum ReportError {
 impl ReportError {
     /// Creates an error from the system's error for this file or directory.
     pub fn new(path: &Path, source: io::Error) -> Self {
-        Self::System { path: path.to_owned(), source }
+        Self::System {
+            path: path.to_owned(),
+            source,
+        }
     }
 }
 
@@ -89,7 +92,11 @@ impl ReportFile {
     /// [`ReportError`] if its directory is missing or not writable, or the file itself is not writable.
     pub(super) fn delivered(path: &Path, delivery: Arc<Delivery>) -> Result<Self, ReportError> {
         let target = Target::of(path).map_err(|source| ReportError::new(path, source))?;
-        Ok(Self { path: path.to_owned(), target, delivery })
+        Ok(Self {
+            path: path.to_owned(),
+            target,
+            delivery,
+        })
     }
 
     /// Writes the whole file. It is written under another name and then renamed, so that nobody sees half a report. If
@@ -109,7 +116,11 @@ impl ReportFile {
         self.write_with(bytes, Some(Permissions::from_mode(PRIVATE_MODE)))
     }
 
-    fn write_with(&self, bytes: &[u8], permissions: Option<Permissions>) -> Result<(), ReportError> {
+    fn write_with(
+        &self,
+        bytes: &[u8],
+        permissions: Option<Permissions>,
+    ) -> Result<(), ReportError> {
         let written = match &self.target {
             Target::Replaced(path) => replace(path, bytes, permissions),
             Target::Open(file) => match (&*file).write_all(bytes) {
@@ -119,7 +130,11 @@ impl ReportFile {
             },
             Target::Pipe(held) => {
                 let held = held.as_ref().and_then(|pipe| pipe.try_clone().ok());
-                self.delivery.add(PipeReport { path: self.path.clone(), held, bytes: bytes.to_vec() });
+                self.delivery.add(PipeReport {
+                    path: self.path.clone(),
+                    held,
+                    bytes: bytes.to_vec(),
+                });
                 Ok(())
             }
         };
@@ -141,7 +156,9 @@ impl ReportFile {
 
     /// Returns true if the file's name ends in `.EXTENSION`.
     pub fn is_called(&self, extension: &str) -> bool {
-        self.path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
+        self.path
+            .extension()
+            .is_some_and(|own| own.eq_ignore_ascii_case(extension))
     }
 }
 
@@ -153,7 +170,9 @@ impl Target {
         match fs::metadata(path).map(|meta| meta.file_type()) {
             Ok(kind) if kind.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
             Ok(kind) if kind.is_fifo() => PipeReport::open(path).map(Self::Pipe),
-            Ok(kind) if !kind.is_file() => OpenOptions::new().write(true).open(path).map(Self::Open),
+            Ok(kind) if !kind.is_file() => {
+                OpenOptions::new().write(true).open(path).map(Self::Open)
+            }
             _ => {
                 let path = followed(path);
                 let (dir, name) = directory_and_name(&path)?;
@@ -167,7 +186,9 @@ impl Target {
 /// Returns standard output or standard error, if the path leads to the same file (`/dev/stdout`). Opened once more, a
 /// file would be written from its beginning.
 pub(super) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
-    let Ok(wanted) = fs::metadata(path) else { return Ok(None) };
+    let Ok(wanted) = fs::metadata(path) else {
+        return Ok(None);
+    };
     let output = io::stdout();
     let errors = io::stderr();
     for stream in [output.as_fd(), errors.as_fd()] {
@@ -184,7 +205,9 @@ pub(super) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
 pub(super) fn followed(path: &Path) -> PathBuf {
     let mut path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     for _ in 0..MAX_LINKS {
-        let Ok(target) = fs::read_link(&path) else { break };
+        let Ok(target) = fs::read_link(&path) else {
+            break;
+        };
         path.pop();
         path.push(target);
     }
@@ -196,24 +219,41 @@ pub(super) fn followed(path: &Path) -> PathBuf {
 
 /// Writes a file under another name and renames it, so that nobody sees half of it. `permissions` are those of the new
 /// file, if they are not the usual ones. `path` must be [`followed`] already.
-pub(super) fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
+pub(super) fn replace(
+    path: &Path,
+    bytes: &[u8],
+    permissions: Option<Permissions>,
+) -> io::Result<()> {
     let (dir, name) = directory_and_name(path)?;
-    let mut draft = dir.draft(name, permissions.as_ref().map_or(Draft::USUAL_MODE, Permissions::mode))?;
+    let mut draft = dir.draft(
+        name,
+        permissions
+            .as_ref()
+            .map_or(Draft::USUAL_MODE, Permissions::mode),
+    )?;
     draft.file.write_all(bytes)?;
-    permissions.map_or(Ok(()), |permissions| draft.file.set_permissions(permissions))?;
+    permissions.map_or(Ok(()), |permissions| {
+        draft.file.set_permissions(permissions)
+    })?;
     draft.replace()
 }
 
 /// Opens the directory of a path that is [`followed`]. A test may have replaced it by a link since, and may still run.
 fn directory_and_name(path: &Path) -> io::Result<(WriteRoot, &Path)> {
     let name = Path::new(path.file_name().unwrap_or_default());
-    Ok((WriteRoot::open_without_links(path.parent().unwrap_or(path))?, name))
+    Ok((
+        WriteRoot::open_without_links(path.parent().unwrap_or(path))?,
+        name,
+    ))
 }
 
 /// Whether a tree may have nothing written to this path below its root: commands would be run from there.
 pub fn is_protected(path: &Path) -> bool {
-    path.iter()
-        .any(|name| [".git", ".hg", ".jj", "runner.toml"].iter().any(|own| name.eq_ignore_ascii_case(own)))
+    path.iter().any(|name| {
+        [".git", ".hg", ".jj", "runner.toml"]
+            .iter()
+            .any(|own| name.eq_ignore_ascii_case(own))
+    })
 }
 
 /// Checks a path to which the user wants something written.
@@ -222,10 +262,14 @@ pub fn is_protected(path: &Path) -> bool {
 /// The root is confined, and a link in the tree decides where the path leads.
 pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
     let is_in_tree = |link: &Path| {
-        link.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| dir.starts_with(root))
+        link.parent()
+            .and_then(|dir| dir.canonicalize().ok())
+            .is_some_and(|dir| dir.starts_with(root))
     };
     if root.is_confined()
-        && std::path::absolute(path)?.ancestors().any(|part| part.is_symlink() && is_in_tree(part))
+        && std::path::absolute(path)?
+            .ancestors()
+            .any(|part| part.is_symlink() && is_in_tree(part))
     {
         return Err(io::Error::other(
             "with --sandbox or --untrusted-tree, reports follow no links in the tree",
@@ -257,7 +301,10 @@ mod tests {
         let target = dir.path().join("target");
         std::os::unix::fs::symlink("target", &link).unwrap();
         for text in ["made", "replaced"] {
-            ReportFile::check(&link).unwrap().write(text.as_bytes()).unwrap();
+            ReportFile::check(&link)
+                .unwrap()
+                .write(text.as_bytes())
+                .unwrap();
             assert_eq!(fs::read_to_string(&target).unwrap(), text);
             assert!(link.is_symlink());
         }
@@ -267,8 +314,16 @@ mod tests {
     fn unwritable_files_are_reported_in_advance() {
         let dir = tempfile::tempdir().unwrap();
         let missing = ReportFile::check(&dir.path().join("no/such/r.json")).unwrap_err();
-        assert!(missing.to_string().starts_with("cannot write "), "{missing}");
+        assert!(
+            missing.to_string().starts_with("cannot write "),
+            "{missing}"
+        );
         assert!(ReportFile::check(dir.path()).is_err(), "a directory");
-        assert!(ReportFile::check(Path::new("/dev/null")).unwrap().write(b"x").is_ok());
+        assert!(
+            ReportFile::check(Path::new("/dev/null"))
+                .unwrap()
+                .write(b"x")
+                .is_ok()
+        );
     }
 }

@@ -51,13 +51,27 @@ struct FlakinessJson<'a> {
 impl Flakiness {
     /// Creates a reporter that writes to `file` at the run's end.
     pub fn new(file: ReportFile) -> Self {
-        let outcomes = [Outcome::Pass, Outcome::Fail, Outcome::Crash, Outcome::Timeout];
+        let outcomes = [
+            Outcome::Pass,
+            Outcome::Fail,
+            Outcome::Crash,
+            Outcome::Timeout,
+        ];
         let summary = outcomes.map(|outcome| (outcome.as_str(), 0)).into();
-        Self { file, begun: SystemTime::UNIX_EPOCH, tests: BTreeMap::new(), summary, interrupted: false }
+        Self {
+            file,
+            begun: SystemTime::UNIX_EPOCH,
+            tests: BTreeMap::new(),
+            summary,
+            interrupted: false,
+        }
     }
 
     fn note(&mut self, report: &TestReport) {
-        let outcomes: Vec<&str> = report.attempts().map(|attempt| attempt.outcome.as_str()).collect();
+        let outcomes: Vec<&str> = report
+            .attempts()
+            .map(|attempt| attempt.outcome.as_str())
+            .collect();
         *self.summary.entry(report.outcome.as_str()).or_default() += 1;
         let test = Test {
             actual: outcomes.join(" "),
@@ -65,15 +79,28 @@ impl Flakiness {
                 Some(case) => failure::names(&case.expectation.outcomes).replace(" or ", " "),
                 None => Outcome::Pass.as_str().to_owned(),
             },
-            times: report.attempts().map(|attempt| attempt.duration().as_secs_f64()).collect(),
+            times: report
+                .attempts()
+                .map(|attempt| attempt.duration().as_secs_f64())
+                .collect(),
             is_unexpected: !report.as_expected,
             is_flaky: report.flaky(),
         };
-        self.tests.insert(format!("{} {}", report.name.path(), report.name.variant_and_detail()), test);
+        self.tests.insert(
+            format!(
+                "{} {}",
+                report.name.path(),
+                report.name.variant_and_detail()
+            ),
+            test,
+        );
     }
 
     fn write(&self) {
-        let begun = self.begun.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let begun = self
+            .begun
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
         let document = FlakinessJson {
             interrupted: self.interrupted,
             num_failures_by_type: &self.summary,

@@ -6,7 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Conclusion, Event, EventKind, RunEnd, Skip, SkippedTest, Summary, Verdict};
+use flotilla_messages::{
+    Cases, Conclusion, Event, EventKind, RunEnd, Skip, SkippedTest, Summary, Verdict,
+};
 use serde::Serialize;
 
 use super::file::ReportFile;
@@ -120,7 +122,13 @@ pub struct JsonCounts {
 
 impl From<&Summary> for JsonCounts {
     fn from(summary: &Summary) -> Self {
-        let Summary { counts, skipped, not_run, listing_complete, .. } = summary;
+        let Summary {
+            counts,
+            skipped,
+            not_run,
+            listing_complete,
+            ..
+        } = summary;
         Self {
             passed: counts.passed(),
             failed: counts.failed(),
@@ -152,19 +160,44 @@ struct SkippedBy {
 }
 
 impl SkippedBy {
-    fn new(Skip { rule, condition, place, reason, .. }: Skip, tests: TestNames) -> Self {
+    fn new(
+        Skip {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        }: Skip,
+        tests: TestNames,
+    ) -> Self {
         let (file, line) = place.unzip();
         let file = file.map(|file| Path::display(&file).to_string());
-        Self { rule, condition, file, line, reason, tests }
+        Self {
+            rule,
+            condition,
+            file,
+            line,
+            reason,
+            tests,
+        }
     }
 }
 
 /// Groups skipped tests by their reason. `groups` has those that skipped themselves.
 fn skipped(cases: &dyn Cases, mut groups: BTreeMap<Skip, TestNames>) -> Vec<SkippedBy> {
     for SkippedTest { name, skip, .. } in cases.skipped_tests() {
-        groups.entry(Skip { variant: None, ..skip }).or_default().add(&name);
+        groups
+            .entry(Skip {
+                variant: None,
+                ..skip
+            })
+            .or_default()
+            .add(&name);
     }
-    groups.into_iter().map(|(skip, tests)| SkippedBy::new(skip, tests)).collect()
+    groups
+        .into_iter()
+        .map(|(skip, tests)| SkippedBy::new(skip, tests))
+        .collect()
 }
 
 impl Json {
@@ -192,12 +225,22 @@ impl Json {
 
     fn write(&self, end: &RunEnd) {
         let mut not_run = TestNames::default();
-        end.not_run.iter().for_each(|id| not_run.add(&self.cases.name(*id)));
+        end.not_run
+            .iter()
+            .for_each(|id| not_run.add(&self.cases.name(*id)));
         let unfinished = end.infra_errors.iter().map(|error| {
             let name = self.cases.name(error.test);
-            UnfinishedTest { name: name.path(), variant: name.variation(), reason: &error.reason }
+            UnfinishedTest {
+                name: name.path(),
+                variant: name.variation(),
+                reason: &error.reason,
+            }
         });
-        let cause = end.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+        let cause = end
+            .cause
+            .as_ref()
+            .map(|cause| format!(": {cause}"))
+            .unwrap_or_default();
         let document = Document {
             results: &self.results,
             max_rss_tests: self.resident.records(),
@@ -210,7 +253,11 @@ impl Json {
             stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
             conclusion: end.conclusion(),
             selection: self.context.selection_with_shard(),
-            verdicts: self.verdicts.iter().map(|(verdict, names)| (verdict.as_str(), names)).collect(),
+            verdicts: self
+                .verdicts
+                .iter()
+                .map(|(verdict, names)| (verdict.as_str(), names))
+                .collect(),
             skipped: skipped(&*self.cases, self.skips.clone()),
             refuted: &self.refuted,
             left_behind: &self.leaks,
@@ -236,24 +283,42 @@ impl Reporter for Json {
             EventKind::Finished(report) => {
                 match report.skip_reason() {
                     Some(reason) => {
-                        let skip = Skip { rule: reason.to_owned(), ..Skip::default() };
+                        let skip = Skip {
+                            rule: reason.to_owned(),
+                            ..Skip::default()
+                        };
                         self.skips.entry(skip).or_default().add(&report.name);
                     }
-                    None => self.verdicts.entry(report.verdict()).or_default().add(&report.name),
+                    None => self
+                        .verdicts
+                        .entry(report.verdict())
+                        .or_default()
+                        .add(&report.name),
                 }
                 if let Some(processes) = report.leftovers() {
                     let name = report.name.path();
                     let variant = report.name.variation();
-                    self.leaks.push(Leak { name, variant, processes });
+                    self.leaks.push(Leak {
+                        name,
+                        variant,
+                        processes,
+                    });
                 }
                 if let Some(note) = report.changed_note() {
                     self.changed.entry(note).or_default().add(&report.name);
                 }
                 if let Some(shortcut) = report.shortcut() {
-                    self.shortcuts.entry(shortcut.as_str()).or_default().add(&report.name);
+                    self.shortcuts
+                        .entry(shortcut.as_str())
+                        .or_default()
+                        .add(&report.name);
                 }
-                self.refuted
-                    .extend(report.refuted.iter().map(|it| Record::failure(it, &self.context, false)));
+                self.refuted.extend(
+                    report
+                        .refuted
+                        .iter()
+                        .map(|it| Record::failure(it, &self.context, false)),
+                );
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);
                 }
@@ -262,7 +327,8 @@ impl Reporter for Json {
                     self.tests += 1;
                     // As in V8: the failed attempts, and the attempts after them.
                     if !report.as_expected || report.flaky() {
-                        self.results.push(Record::failure(attempt, &self.context, report.flaky()));
+                        self.results
+                            .push(Record::failure(attempt, &self.context, report.flaky()));
                     }
                 }
             }

@@ -25,7 +25,13 @@ impl Junit {
     /// Creates a reporter that writes to `file` at the run's end; `name` is the name of the test suite, and `cases`
     /// names the tests that did not run.
     pub fn new(file: ReportFile, name: &str, context: Context, cases: Arc<dyn Cases>) -> Self {
-        Self { file, context, cases, suite: TestSuite::new(name), flaky_fails: false }
+        Self {
+            file,
+            context,
+            cases,
+            suite: TestSuite::new(name),
+            flaky_fails: false,
+        }
     }
 
     fn case(&self, report: &TestReport) -> TestCase {
@@ -61,7 +67,11 @@ impl Junit {
         // Of a failure, the streams of the first attempt; the others are its reruns. Those of other tests are kept only if
         // that was requested.
         let is_failure = report.counts_as_failure(self.flaky_fails);
-        let shown = if is_failure { report.attempts().next() } else { Some(report) };
+        let shown = if is_failure {
+            report.attempts().next()
+        } else {
+            Some(report)
+        };
         if let Some((out, err)) = shown.and_then(streams)
             && (is_failure || !out.is_empty() || !err.is_empty())
         {
@@ -87,7 +97,9 @@ impl Junit {
         let first = failed.next().unwrap_or(report);
         let mut status = TestCaseStatus::non_success(kind(first));
         let text = failure::expectation(first);
-        status.set_type(first.verdict().as_str()).set_message(text.as_str());
+        status
+            .set_type(first.verdict().as_str())
+            .set_message(text.as_str());
         if let Some(described) = self.described(first, &text) {
             status.set_description(described);
         }
@@ -97,9 +109,16 @@ impl Junit {
 
     fn rerun(&self, attempt: &TestReport) -> TestRerun {
         let mut rerun = TestRerun::new(kind(attempt));
-        let place = attempt.place.peer().map(|peer| format!("on {peer}: ")).unwrap_or_default();
+        let place = attempt
+            .place
+            .peer()
+            .map(|peer| format!("on {peer}: "))
+            .unwrap_or_default();
         let text = place + &failure::expectation(attempt);
-        rerun.set_type(attempt.verdict().as_str()).set_message(text.as_str()).set_time(attempt.duration());
+        rerun
+            .set_type(attempt.verdict().as_str())
+            .set_message(text.as_str())
+            .set_time(attempt.duration());
         rerun.set_stack_trace(self.described(attempt, &text).unwrap_or(text));
         if let Some((out, err)) = streams(attempt) {
             rerun.set_system_out(out).set_system_err(err);
@@ -110,9 +129,15 @@ impl Junit {
     /// Describes the failure, with the difference from the expected file and the command that reproduces it.
     fn described(&self, report: &TestReport, text: &str) -> Option<String> {
         let command = self.context.command(report.case.as_ref()?);
-        let difference = report.difference.as_deref().map(|text| format!("\n{}", text.trim_end()));
+        let difference = report
+            .difference
+            .as_deref()
+            .map(|text| format!("\n{}", text.trim_end()));
         let difference = difference.unwrap_or_default();
-        Some(format!("{text}{difference}\nCommand: {}", String::from_utf8_lossy(&command)))
+        Some(format!(
+            "{text}{difference}\nCommand: {}",
+            String::from_utf8_lossy(&command)
+        ))
     }
 
     fn write(&mut self, end: &RunEnd) {
@@ -181,7 +206,10 @@ fn kind(report: &TestReport) -> NonSuccessKind {
 fn streams(report: &TestReport) -> Option<(String, String)> {
     // The crate would drop what follows an unfinished control sequence.
     let text = |captured: &Captured| printable(captured.text().as_bytes(), false).into_owned();
-    report.output.as_ref().map(|output| (text(&output.stdout), text(&output.stderr)))
+    report
+        .output
+        .as_ref()
+        .map(|output| (text(&output.stdout), text(&output.stderr)))
 }
 
 /// Replaces U+FFFE and U+FFFF, which XML cannot have in any form, with U+FFFD.

@@ -29,13 +29,20 @@ impl Keep {
         refuse_links(&context.root, &dir)
             .and_then(|()| fs::create_dir_all(&dir))
             .map_err(|source| ReportError::new(&dir, source))?;
-        Ok(Self { console, context, dir, failed: false })
+        Ok(Self {
+            console,
+            context,
+            dir,
+            failed: false,
+        })
     }
 }
 
 impl Reporter for Keep {
     fn event(&mut self, event: &Event) {
-        let EventKind::Finished(report) = &event.kind else { return };
+        let EventKind::Finished(report) = &event.kind else {
+            return;
+        };
         let Some(case) = &report.case else { return };
         let Some(recipe) = &case.recipe else { return };
         if let Err(error) = compiled::write(&self.dir, &self.context.root, case, recipe)

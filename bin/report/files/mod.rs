@@ -1,6 +1,9 @@
 //! Reports that are written to files.
 
-#![allow(clippy::disallowed_methods, reason = "reports may go to pipes and devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reports may go to pipes and devices"
+)]
 
 pub mod completion;
 mod delivery;

@@ -95,7 +95,11 @@ impl Record {
     /// Creates the record of a run that failed, or of one after it. `flaky` is true if the test passed in the end.
     pub fn failure(report: &TestReport, context: &Context, flaky: bool) -> Self {
         let text = |pick: fn(&Output) -> &Captured| {
-            report.output.as_ref().map(|output| pick(output).text().into_owned()).unwrap_or_default()
+            report
+                .output
+                .as_ref()
+                .map(|output| pick(output).text().into_owned())
+                .unwrap_or_default()
         };
         let detail = Detail::Failure {
             result: report.outcome.as_str(),
@@ -113,7 +117,11 @@ impl Record {
     pub fn top(report: &TestReport, context: &Context) -> Self {
         let case = report.case.as_ref();
         let detail = Detail::Top {
-            result: if report.as_expected { String::new() } else { report.outcome.as_str().into() },
+            result: if report.as_expected {
+                String::new()
+            } else {
+                report.outcome.as_str().into()
+            },
             marked_slow: case.is_some_and(|case| case.slow),
             marked_heavy: case.is_some_and(|case| case.heavy),
         };
@@ -123,13 +131,26 @@ impl Record {
     fn new(report: &TestReport, context: &Context, detail: Detail) -> Self {
         let case = report.case.as_ref();
         let argv = case.map(|case| context.argv(case)).unwrap_or_default();
-        let words: Vec<String> = argv.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+        let words: Vec<String> = argv
+            .iter()
+            .map(|word| word.to_string_lossy().into_owned())
+            .collect();
         let program = case.map_or(0, |case| argv.len() - case.args.len());
-        let memory = report.output.as_ref().map(|output| output.memory).unwrap_or_default();
+        let memory = report
+            .output
+            .as_ref()
+            .map(|output| output.memory)
+            .unwrap_or_default();
         let (shard_id, shard_count) = context.shard;
         Self {
             expected: case
-                .map(|case| case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect())
+                .map(|case| {
+                    case.expectation
+                        .outcomes
+                        .iter()
+                        .map(|outcome| outcome.as_str())
+                        .collect()
+                })
                 .unwrap_or_default(),
             flags: words[program..].to_vec(),
             framework_name: context.framework,
@@ -146,8 +167,13 @@ impl Record {
                 .to_owned(),
             variant: report.name.variant.clone(),
             subtest: report.name.detail.clone(),
-            variant_flags: case.map(|case| case.variant_flags.clone()).unwrap_or_default(),
-            exit_code: report.output.as_ref().map(|output| output.exit.returncode()),
+            variant_flags: case
+                .map(|case| case.variant_flags.clone())
+                .unwrap_or_default(),
+            exit_code: report
+                .output
+                .as_ref()
+                .map(|output| output.exit.returncode()),
             duration: report.duration().as_secs_f64(),
             max_rss: memory.max_rss,
             max_vms: memory.max_vms,

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use flotilla_actors::Reporter;
 use flotilla_messages::{
-    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Stream, TestCase, TestReport,
-    judge,
+    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Stream, TestCase,
+    TestReport, judge,
 };
 
 use super::delivery::Delivery;
@@ -64,7 +64,12 @@ enum Fate {
 impl Regenerate {
     /// Creates a reporter that prints the names of the written files on `console`. A file that cannot be written counts
     /// as one of the run's reports in `files`.
-    pub fn new(console: Console, context: Context, test_root: Option<PathBuf>, files: &ReportFiles) -> Self {
+    pub fn new(
+        console: Console,
+        context: Context,
+        test_root: Option<PathBuf>,
+        files: &ReportFiles,
+    ) -> Self {
         let delivery = files.delivery();
         Self {
             console,
@@ -79,19 +84,32 @@ impl Regenerate {
 
     /// Returns the directory that an expected file may not leave.
     fn root_of(&self, path: &Path) -> &Path {
-        let is_its_own = |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
-        self.test_root.as_deref().filter(is_its_own).unwrap_or(&self.context.root)
+        let is_its_own =
+            |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
+        self.test_root
+            .as_deref()
+            .filter(is_its_own)
+            .unwrap_or(&self.context.root)
     }
 
     fn note(&mut self, report: &TestReport) {
-        let Some(file) = report.case.as_ref().and_then(|case| case.expected_file.as_ref()) else { return };
+        let Some(file) = report
+            .case
+            .as_ref()
+            .and_then(|case| case.expected_file.as_ref())
+        else {
+            return;
+        };
         let path = PathBuf::from(file.resolve(&self.context.root));
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
                 // The test did not run, perhaps because the file is none.
                 match expected_file::check(self.root_of(&path), &path) {
                     Err(error) => drop(self.refused.insert(path.clone(), error)),
-                    Ok(_) => self.leave(&report.name, attempt.why.as_deref().unwrap_or("it did not run")),
+                    Ok(_) => self.leave(
+                        &report.name,
+                        attempt.why.as_deref().unwrap_or("it did not run"),
+                    ),
                 }
                 continue;
             };
@@ -125,7 +143,10 @@ impl Regenerate {
                 Some(known) if *known == wanted || *known == Wanted::Unclear => {}
                 Some(known) => {
                     *known = Wanted::Unclear;
-                    self.leave(&report.name, "another run of the test printed something else");
+                    self.leave(
+                        &report.name,
+                        "another run of the test printed something else",
+                    );
                 }
             }
         }
@@ -184,9 +205,11 @@ impl Reporter for Regenerate {
 /// Decides about a test's expected file; `old` is its current content.
 fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
     let stream = match &case.judge {
-        Judge::Template { .. } | Judge::Lines { .. } | Judge::Node(NodeJudge { template: Some(_), .. }) => {
-            &output.stdout
-        }
+        Judge::Template { .. }
+        | Judge::Lines { .. }
+        | Judge::Node(NodeJudge {
+            template: Some(_), ..
+        }) => &output.stdout,
         Judge::Checks(checks) => match checks.compare.map(|compare| compare.stream) {
             Some(Stream::Stdout) => &output.stdout,
             Some(Stream::Stderr) => &output.stderr,
@@ -205,8 +228,13 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
     }
     let new = match &case.judge {
         Judge::Template { .. } => template(case, output, old, root).into_bytes(),
-        Judge::Node(NodeJudge { template: Some(rules), .. }) => match rules.text(output) {
-            Some(text) => node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes(),
+        Judge::Node(NodeJudge {
+            template: Some(rules),
+            ..
+        }) => match rules.text(output) {
+            Some(text) => {
+                node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes()
+            }
             None => return Fate::Left("its output is longer than --max-output".into()),
         },
         Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
@@ -220,7 +248,11 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
 /// Returns the new content, if the test passes with it and is expected to pass.
 fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Fate {
     if !case.expectation.allows(Outcome::Pass) {
-        return if new == old { Fate::None } else { Fate::Left(FAILS.into()) };
+        return if new == old {
+            Fate::None
+        } else {
+            Fate::Left(FAILS.into())
+        };
     }
     let judged = judge(&case.judge, output, Some(&new));
     match judged.outcome {
@@ -232,8 +264,9 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Fate {
 /// Returns the comments at the beginning of a file.
 fn head(old: &[u8]) -> String {
     let old = String::from_utf8_lossy(old);
-    let comments =
-        old.split_inclusive('\n').take_while(|line| line.starts_with('#') || line.trim().is_empty());
+    let comments = old
+        .split_inclusive('\n')
+        .take_while(|line| line.starts_with('#') || line.trim().is_empty());
     comments.collect()
 }
 
@@ -255,30 +288,41 @@ fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String
 fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> String {
     let old = String::from_utf8_lossy(old);
     let root = root.to_string_lossy();
-    let patterns: Vec<_> =
-        old.lines().filter_map(|line| Some((line, rules.pattern(line.trim_end()).ok()?))).collect();
+    let patterns: Vec<_> = old
+        .lines()
+        .filter_map(|line| Some((line, rules.pattern(line.trim_end()).ok()?)))
+        .collect();
     let mut next = 0;
-    let mut template =
-        |line: &str| match patterns[next..].iter().position(|(_, pattern)| pattern.is_match(line)) {
-            Some(skipped) if !line.trim().is_empty() => {
-                next += skipped + 1;
-                patterns[next - 1].0.to_owned()
-            }
-            _ => NodeTemplate::line_for(line, &root),
-        };
+    let mut template = |line: &str| match patterns[next..]
+        .iter()
+        .position(|(_, pattern)| pattern.is_match(line))
+    {
+        Some(skipped) if !line.trim().is_empty() => {
+            next += skipped + 1;
+            patterns[next - 1].0.to_owned()
+        }
+        _ => NodeTemplate::line_for(line, &root),
+    };
     text.lines().map(|line| template(line) + "\n").collect()
 }
 
 /// Returns the lines of the output that are compared.
 fn lines(output: &Output) -> String {
     let stdout = output.stdout.text();
-    let separators: Vec<usize> =
-        stdout.lines().enumerate().filter(|(_, line)| line.starts_with("==")).map(|(at, _)| at).collect();
+    let separators: Vec<usize> = stdout
+        .lines()
+        .enumerate()
+        .filter(|(_, line)| line.starts_with("=="))
+        .map(|(at, _)| at)
+        .collect();
     let of_block = match separators[..] {
         [first, second, ..] => first + 1..second,
         _ => 0..usize::MAX,
     };
-    let kept = stdout.lines().enumerate().filter(|(at, _)| of_block.contains(at));
+    let kept = stdout
+        .lines()
+        .enumerate()
+        .filter(|(at, _)| of_block.contains(at));
     kept.map(|(_, line)| format!("{line}\n")).collect()
 }
 
@@ -295,17 +339,24 @@ mod tests {
     use std::time::Duration;
 
     use flotilla_messages::{
-        Captured, Checks, Compare, Exit, ExitRule, Memory, Patterns, SkipRule, TemplateRules, TestName,
+        Captured, Checks, Compare, Exit, ExitRule, Memory, Patterns, SkipRule, TemplateRules,
+        TestName,
     };
     use proptest::prelude::*;
 
     use super::*;
 
     fn case(judge: Judge) -> TestCase {
-        let name = TestName { suite: "message".into(), ..TestCase::for_tests("a").name };
+        let name = TestName {
+            suite: "message".into(),
+            ..TestCase::for_tests("a").name
+        };
         TestCase {
             name,
-            args: vec![Arg::Text("--x".into()), Arg::Path("test/message/a.js".into())],
+            args: vec![
+                Arg::Text("--x".into()),
+                Arg::Path("test/message/a.js".into()),
+            ],
             judge,
             expected_file: Some(Arg::Path("test/message/a.out".into())),
             ..TestCase::for_tests("a")
@@ -317,7 +368,10 @@ mod tests {
             fails,
             basename: "a.js".into(),
             exit_code_counts: true,
-            rules: TemplateRules { skip_linker_warnings: true, ..TemplateRules::default() },
+            rules: TemplateRules {
+                skip_linker_warnings: true,
+                ..TemplateRules::default()
+            },
         })
     }
 
@@ -360,14 +414,21 @@ mod tests {
     fn a_template_keeps_its_head_and_names_the_test_as_templates_do() {
         let output = printed("/v8/test/message/a.js:7: Error: 100%\n  throw 1;", 1);
         assert_eq!(
-            after(&message(true), &output, "# Copyright\n# 2020\n\nold\n# not at the head\n"),
+            after(
+                &message(true),
+                &output,
+                "# Copyright\n# 2020\n\nold\n# not at the head\n"
+            ),
             new("# Copyright\n# 2020\n\n*%(basename)s:7: Error: 100%%\n  throw 1;\n")
         );
     }
 
     #[test]
     fn lines_are_those_that_are_compared() {
-        assert_eq!(after(&inspector(), &printed("one\ntwo\n", 0), "# one\n"), new("one\ntwo\n"));
+        assert_eq!(
+            after(&inspector(), &printed("one\ntwo\n", 0), "# one\n"),
+            new("one\ntwo\n")
+        );
         let blocks = printed("before\n=== 1\none\n=== 2\nother\n", 0);
         assert_eq!(after(&inspector(), &blocks, ""), new("one\n"));
     }
@@ -375,9 +436,15 @@ mod tests {
     fn own(stream: Stream) -> TestCase {
         case(Judge::Checks(Checks {
             exit: ExitRule::Code(0),
-            compare: Some(Compare { stream, by_line: true }),
+            compare: Some(Compare {
+                stream,
+                by_line: true,
+            }),
             stdout: Patterns::default(),
-            stderr: Patterns { required: Vec::new(), forbidden: vec!["WRONG".into()] },
+            stderr: Patterns {
+                required: Vec::new(),
+                forbidden: vec!["WRONG".into()],
+            },
             error: None,
             skip: SkipRule::default(),
             leaks_fail: false,
@@ -389,10 +456,18 @@ mod tests {
     fn files_of_own_suites_have_the_bytes_of_the_compared_stream() {
         let mut output = printed("one \n# two\n\n", 0);
         output.stderr = Captured::whole(b"\xff".to_vec());
-        assert_eq!(after(&own(Stream::Stdout), &output, "# head\n"), new("one \n# two\n\n"));
-        assert_eq!(after(&own(Stream::Stderr), &output, ""), Fate::New(b"\xff".to_vec()));
+        assert_eq!(
+            after(&own(Stream::Stdout), &output, "# head\n"),
+            new("one \n# two\n\n")
+        );
+        assert_eq!(
+            after(&own(Stream::Stderr), &output, ""),
+            Fate::New(b"\xff".to_vec())
+        );
         output.stderr = Captured::whole("WRONG");
-        assert!(matches!(after(&own(Stream::Stdout), &output, ""), Fate::Left(why) if why.contains("WRONG")));
+        assert!(
+            matches!(after(&own(Stream::Stdout), &output, ""), Fate::Left(why) if why.contains("WRONG"))
+        );
         let wrong_exit = after(&own(Stream::Stdout), &printed("one\n", 3), "");
         assert_eq!(wrong_exit, Fate::Left("ended with exit code 3".into()));
     }
@@ -405,21 +480,37 @@ mod tests {
         };
         assert!(left(after(&message(false), &printed("x\n", 1), "")).contains("exit code 1"));
         assert!(
-            left(after(&message(false), &printed("# no template says this\n", 0), ""))
-                .contains("unexpected line")
+            left(after(
+                &message(false),
+                &printed("# no template says this\n", 0),
+                ""
+            ))
+            .contains("unexpected line")
         );
         let mut output = printed("x\n", 0);
         output.stdout.total = 1000;
         assert!(left(after(&message(false), &output, "")).contains("--max-output"));
-        let crashed = Output { exit: Exit::Signal(11), ..printed("x\n", 0) };
+        let crashed = Output {
+            exit: Exit::Signal(11),
+            ..printed("x\n", 0)
+        };
         assert_eq!(left(after(&message(false), &crashed, "")), "it crashed");
-        let late = Output { timed_out: true, ..printed("x\n", 0) };
+        let late = Output {
+            timed_out: true,
+            ..printed("x\n", 0)
+        };
         assert_eq!(left(after(&inspector(), &late, "")), "it timed out");
-        assert_eq!(after(&case(Judge::ExitCode), &printed("x\n", 1), ""), Fate::None);
+        assert_eq!(
+            after(&case(Judge::ExitCode), &printed("x\n", 1), ""),
+            Fate::None
+        );
         let mut failing = message(false);
         failing.expectation.outcomes = vec![Outcome::Fail];
         assert_eq!(after(&failing, &printed("x\n", 0), "x\n"), Fate::None);
-        assert_eq!(left(after(&failing, &printed("x\n", 0), "old\n")), "it is expected to fail");
+        assert_eq!(
+            left(after(&failing, &printed("x\n", 0), "old\n")),
+            "it is expected to fail"
+        );
     }
 
     proptest! {

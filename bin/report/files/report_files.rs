@@ -24,7 +24,10 @@ pub struct ReportFiles {
 impl ReportFiles {
     /// Returns the files of a run in the tree at `root`. If that is confined, none may be reached by a link in the tree.
     pub fn for_tree(root: &ReadRoot) -> Self {
-        Self { root: root.clone(), ..Self::default() }
+        Self {
+            root: root.clone(),
+            ..Self::default()
+        }
     }
 
     /// Takes the file of a report that is written at the run's end.
@@ -49,7 +52,9 @@ impl ReportFiles {
         self.take(path)?;
         let open = || match standard_stream(path)? {
             Some(stream) => Ok(stream),
-            None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => open_pipe(path),
+            None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => {
+                open_pipe(path)
+            }
             None => OpenOptions::new()
                 .write(true)
                 .create(true)
@@ -59,7 +64,11 @@ impl ReportFiles {
                 .open(path),
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
-        Ok(ReportLog { file, stalled: false, delivery: Arc::clone(&self.delivery) })
+        Ok(ReportLog {
+            file,
+            stalled: false,
+            delivery: Arc::clone(&self.delivery),
+        })
     }
 
     /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
@@ -67,7 +76,11 @@ impl ReportFiles {
     ///
     /// # Errors
     /// The same.
-    pub fn lasting_log(&mut self, path: &Path, opened: &mut Option<File>) -> Result<ReportLog, ReportError> {
+    pub fn lasting_log(
+        &mut self,
+        path: &Path,
+        opened: &mut Option<File>,
+    ) -> Result<ReportLog, ReportError> {
         let file = match opened {
             Some(file) => {
                 self.taken.push((path.to_owned(), followed(path)));
@@ -85,13 +98,22 @@ impl ReportFiles {
                 file
             }
         };
-        let file = file.try_clone().map_err(|source| ReportError::new(path, source))?;
-        Ok(ReportLog { file, stalled: false, delivery: self.delivery() })
+        let file = file
+            .try_clone()
+            .map_err(|source| ReportError::new(path, source))?;
+        Ok(ReportLog {
+            file,
+            stalled: false,
+            delivery: self.delivery(),
+        })
     }
 
     /// Returns a file to which a report is added at the run's end. It is not checked before.
     pub fn added_to(&self, path: &Path) -> AddedReport {
-        AddedReport { path: path.to_owned(), delivery: Arc::clone(&self.delivery) }
+        AddedReport {
+            path: path.to_owned(),
+            delivery: Arc::clone(&self.delivery),
+        }
     }
 
     /// Returns the delivery of these reports, for files that are written besides them.
@@ -106,7 +128,9 @@ impl ReportFiles {
 
     /// Returns true if no report goes to a file: standard output then shows everything that the run produces.
     pub fn is_empty(&self) -> bool {
-        self.taken.iter().all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
+        self.taken
+            .iter()
+            .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
     }
 
     /// Waits until the reports that go to pipes are read, or `interrupted` ends. Returns whether all reports were
@@ -123,7 +147,10 @@ impl ReportFiles {
         refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
         let new = followed(path);
         if let Some((first, _)) = self.taken.iter().find(|(_, taken)| *taken == new) {
-            return Err(ReportError::Shared { first: first.clone(), second: path.to_owned() });
+            return Err(ReportError::Shared {
+                first: first.clone(),
+                second: path.to_owned(),
+            });
         }
         self.taken.push((path.to_owned(), new));
         Ok(())
@@ -143,11 +170,16 @@ impl AddedReport {
     /// # Errors
     /// [`ReportError`] with the system's error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        let opened = OpenOptions::new().append(true).create(true).open(&self.path);
-        opened.and_then(|mut file| file.write_all(bytes)).map_err(|source| {
-            self.delivery.lose();
-            ReportError::new(&self.path, source)
-        })
+        let opened = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(&self.path);
+        opened
+            .and_then(|mut file| file.write_all(bytes))
+            .map_err(|source| {
+                self.delivery.lose();
+                ReportError::new(&self.path, source)
+            })
     }
 }
 
@@ -166,7 +198,10 @@ impl ReportLog {
             match self.file.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     let limit = Timespec::try_from(STALL).ok();
-                    self.stalled = poll(&mut [PollFd::new(&self.file, PollFlags::OUT)], limit.as_ref())? == 0;
+                    self.stalled = poll(
+                        &mut [PollFd::new(&self.file, PollFlags::OUT)],
+                        limit.as_ref(),
+                    )? == 0;
                 }
                 written => return written,
             }
@@ -203,7 +238,10 @@ mod tests {
         files.log(&path("a"), true).unwrap();
         for same in ["a", "./a", "sub/../a", "link"] {
             let error = files.file(&path(same)).unwrap_err().to_string();
-            assert!(error.starts_with("cannot write two reports to one file: "), "{same}: {error}");
+            assert!(
+                error.starts_with("cannot write two reports to one file: "),
+                "{same}: {error}"
+            );
         }
         files.file(&path("sub/a")).unwrap();
         for _ in 0..2 {

@@ -24,11 +24,21 @@ impl Schedule {
 
 impl Reporter for Schedule {
     fn event(&mut self, event: &Event) {
-        let (EventKind::Finished(report) | EventKind::Rerun(report)) = &event.kind else { return };
-        let Some(line) = line(report, event.at) else { return };
-        if let Some(Err(error)) = self.file.as_mut().map(|file| file.write_all(line.as_bytes())) {
+        let (EventKind::Finished(report) | EventKind::Rerun(report)) = &event.kind else {
+            return;
+        };
+        let Some(line) = line(report, event.at) else {
+            return;
+        };
+        if let Some(Err(error)) = self
+            .file
+            .as_mut()
+            .map(|file| file.write_all(line.as_bytes()))
+        {
             self.file = None;
-            notice!("runner: cannot write the file of --log-test-schedule: {error}; the run continues");
+            notice!(
+                "runner: cannot write the file of --log-test-schedule: {error}; the run continues"
+            );
         }
     }
 }
@@ -39,10 +49,15 @@ fn line(report: &TestReport, now: SystemTime) -> Option<String> {
     let output = report.output.as_ref()?;
     // No finer than in the event log.
     let since_1970 = |time: SystemTime| {
-        let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let since = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
         Duration::new(since.as_secs(), since.subsec_micros() * 1000)
     };
-    let start = output.started.map_or_else(|| since_1970(now).saturating_sub(output.duration), since_1970);
+    let start = output.started.map_or_else(
+        || since_1970(now).saturating_sub(output.duration),
+        since_1970,
+    );
     let word = match report.outcome {
         Outcome::Skip => "SKIP",
         _ if report.as_expected => "PASS",
@@ -107,14 +122,28 @@ mod tests {
     #[test]
     fn a_line_says_name_outcome_start_and_end() {
         let at = |millis| SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
-        let line =
-            |outcome, as_expected, started| line(&report(outcome, as_expected, started), at(9_000_000));
+        let line = |outcome, as_expected, started| {
+            line(&report(outcome, as_expected, started), at(9_000_000))
+        };
         let own = line(Outcome::Timeout, false, Some(at(1_700_000_000_250))).unwrap();
-        assert_eq!(own, "s/d/n default strict: FAIL (1700000000.250000:1700000001.500000)\n");
+        assert_eq!(
+            own,
+            "s/d/n default strict: FAIL (1700000000.250000:1700000001.500000)\n"
+        );
         let peers = line(Outcome::Fail, true, None).unwrap();
-        assert_eq!(peers, "s/d/n default strict: PASS (8998.750000:9000.000000)\n");
-        assert!(line(Outcome::Crash, false, None).unwrap().contains(": CRASH ("));
-        let nothing = TestReport { output: None, ..report(Outcome::Fail, false, None) };
+        assert_eq!(
+            peers,
+            "s/d/n default strict: PASS (8998.750000:9000.000000)\n"
+        );
+        assert!(
+            line(Outcome::Crash, false, None)
+                .unwrap()
+                .contains(": CRASH (")
+        );
+        let nothing = TestReport {
+            output: None,
+            ..report(Outcome::Fail, false, None)
+        };
         assert_eq!(super::line(&nothing, at(0)), None);
     }
 }

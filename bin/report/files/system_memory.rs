@@ -41,13 +41,23 @@ impl SystemMemory {
         used()?;
         let (going, over) = mpsc::channel();
         let log = move || {
-            let wait = || !matches!(over.recv_timeout(EVERY), Err(RecvTimeoutError::Disconnected));
+            let wait = || {
+                !matches!(
+                    over.recv_timeout(EVERY),
+                    Err(RecvTimeoutError::Disconnected)
+                )
+            };
             if let Err(error) = log(file, wait) {
-                notice!("runner: cannot write the file of --log-system-memory: {error}; the run continues");
+                notice!(
+                    "runner: cannot write the file of --log-system-memory: {error}; the run continues"
+                );
             }
         };
         let thread = thread::Builder::new().name("memory".into()).spawn(log)?;
-        Ok(Self { going: Some(going), thread: Some(thread) })
+        Ok(Self {
+            going: Some(going),
+            thread: Some(thread),
+        })
     }
 
     fn end(&mut self) {
@@ -91,20 +101,29 @@ fn log(mut file: impl Write, mut wait: impl FnMut() -> bool) -> io::Result<()> {
 /// Formats `2026-11-30 18:07:00.123456 - 35.1%, 35.0%`.
 fn line(now: DateTime<Utc>, looks: &[f64]) -> String {
     let looks: Vec<String> = looks.iter().map(|used| format!("{used:.1}%")).collect();
-    format!("{} - {}\n", now.format("%Y-%m-%d %H:%M:%S%.6f"), looks.join(", "))
+    format!(
+        "{} - {}\n",
+        now.format("%Y-%m-%d %H:%M:%S%.6f"),
+        looks.join(", ")
+    )
 }
 
 /// Returns the memory in use in percent: all memory that is not available (psutil's `virtual_memory().percent`).
 fn used() -> io::Result<f64> {
     let text = fs::read_to_string(SOURCE)
         .map_err(|error| io::Error::new(error.kind(), format!("cannot read {SOURCE}: {error}")))?;
-    used_of(&text)
-        .ok_or_else(|| io::Error::other(format!("{SOURCE} does not say how much memory is available")))
+    used_of(&text).ok_or_else(|| {
+        io::Error::other(format!(
+            "{SOURCE} does not say how much memory is available"
+        ))
+    })
 }
 
 fn used_of(text: &str) -> Option<f64> {
     let kib = |name: &str| -> Option<f64> {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         line.trim().strip_suffix("kB")?.trim().parse().ok()
     };
     let total = kib("MemTotal")?;
@@ -127,7 +146,10 @@ mod tests {
     #[test]
     fn a_line_has_the_time_and_each_look() {
         let now = DateTime::from_timestamp(1_700_000_000, 5_000).unwrap();
-        assert_eq!(line(now, &[37.5, 9.0]), "2023-11-14 22:13:20.000005 - 37.5%, 9.0%\n");
+        assert_eq!(
+            line(now, &[37.5, 9.0]),
+            "2023-11-14 22:13:20.000005 - 37.5%, 9.0%\n"
+        );
     }
 
     #[cfg(target_os = "linux")]

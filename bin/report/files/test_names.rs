@@ -31,8 +31,11 @@ impl TestNames {
         self.0.iter().flat_map(|(variation, directories)| {
             directories.iter().flat_map(move |(directory, names)| {
                 let path = move |last: &String| {
-                    let path =
-                        if directory.is_empty() { last.clone() } else { format!("{directory}/{last}") };
+                    let path = if directory.is_empty() {
+                        last.clone()
+                    } else {
+                        format!("{directory}/{last}")
+                    };
                     (variation.as_str(), path)
                 };
                 names.iter().map(path)
@@ -49,24 +52,39 @@ mod tests {
         let name = name.into();
         let variant = variant.into();
         let detail = detail.map(str::to_owned);
-        TestName { suite: "s".into(), name, variant, detail }
+        TestName {
+            suite: "s".into(),
+            name,
+            variant,
+            detail,
+        }
     }
 
     #[test]
     fn what_was_added_is_written_compactly_and_read_again() {
         let mut names = TestNames::default();
-        for one in [name("a", "default", None), name("d/e/b", "default", None), name("a", "stress", None)] {
+        for one in [
+            name("a", "default", None),
+            name("d/e/b", "default", None),
+            name("a", "stress", None),
+        ] {
             names.add(&one);
         }
         names.add(&name("a", "default", Some("strict")));
         let text = serde_json::to_string(&names).unwrap();
-        let expected =
-            r#"{"default":{"s":["a"],"s/d/e":["b"]},"default, strict":{"s":["a"]},"stress":{"s":["a"]}}"#;
+        let expected = r#"{"default":{"s":["a"],"s/d/e":["b"]},"default, strict":{"s":["a"]},"stress":{"s":["a"]}}"#;
         assert_eq!(text, expected);
         let read: TestNames = serde_json::from_str(&text).unwrap();
         let all: Vec<(&str, String)> = read.tests().collect();
-        let expected =
-            [("default", "s/a"), ("default", "s/d/e/b"), ("default, strict", "s/a"), ("stress", "s/a")];
-        assert_eq!(all, expected.map(|(variation, path)| (variation, path.to_owned())));
+        let expected = [
+            ("default", "s/a"),
+            ("default", "s/d/e/b"),
+            ("default, strict", "s/a"),
+            ("stress", "s/a"),
+        ];
+        assert_eq!(
+            all,
+            expected.map(|(variation, path)| (variation, path.to_owned()))
+        );
     }
 }

@@ -27,7 +27,8 @@ pub struct Top<T> {
 impl<T> Top<T> {
     /// Keeps the `size` slowest runs.
     pub fn slowest(size: usize, make: Make<T>) -> Self {
-        let nanos = |report: &TestReport| u64::try_from(report.duration().as_nanos()).unwrap_or(u64::MAX);
+        let nanos =
+            |report: &TestReport| u64::try_from(report.duration().as_nanos()).unwrap_or(u64::MAX);
         Self::new(size, nanos, make)
     }
 
@@ -42,18 +43,32 @@ impl<T> Top<T> {
     }
 
     fn new(size: usize, key: Key, make: Make<T>) -> Self {
-        Self { size, key, make, kept: BTreeSet::new(), records: BTreeMap::new(), next: 0 }
+        Self {
+            size,
+            key,
+            make,
+            kept: BTreeSet::new(),
+            records: BTreeMap::new(),
+            next: 0,
+        }
     }
 
     /// Adds all attempts at a test.
     pub fn note(&mut self, report: &TestReport, context: &Context) {
-        report.attempts().for_each(|attempt| self.note_run(attempt, context));
+        report
+            .attempts()
+            .for_each(|attempt| self.note_run(attempt, context));
     }
 
     fn note_run(&mut self, report: &TestReport, context: &Context) {
         let measured = (self.key)(report);
         let full = self.kept.len() >= self.size;
-        if full && self.kept.first().is_none_or(|(least, _)| *least >= measured) {
+        if full
+            && self
+                .kept
+                .first()
+                .is_none_or(|(least, _)| *least >= measured)
+        {
             return;
         }
         self.kept.insert((measured, Reverse(self.next)));
@@ -68,12 +83,20 @@ impl<T> Top<T> {
 
     /// Returns the runs that were kept, the largest first.
     pub fn records(&self) -> Vec<&T> {
-        self.kept.iter().rev().filter_map(|(_, Reverse(number))| self.records.get(number)).collect()
+        self.kept
+            .iter()
+            .rev()
+            .filter_map(|(_, Reverse(number))| self.records.get(number))
+            .collect()
     }
 }
 
 fn memory(report: &TestReport) -> Memory {
-    report.output.as_ref().map(|output| output.memory).unwrap_or_default()
+    report
+        .output
+        .as_ref()
+        .map(|output| output.memory)
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -107,7 +130,10 @@ mod tests {
                 stderr: Captured::default(),
                 duration: Duration::from_millis(millis),
                 // The quicker the run, the larger its memory.
-                memory: Memory { max_rss: 1000 - millis, max_vms: millis % 10 },
+                memory: Memory {
+                    max_rss: 1000 - millis,
+                    max_vms: millis % 10,
+                },
                 left_behind: Vec::new(),
                 started: None,
                 cached: false,
@@ -123,7 +149,10 @@ mod tests {
     }
 
     fn names(top: &Top<Record>) -> Vec<&str> {
-        top.records().iter().map(|record| record.name.as_str()).collect()
+        top.records()
+            .iter()
+            .map(|record| record.name.as_str())
+            .collect()
     }
 
     #[test]
@@ -157,10 +186,17 @@ mod tests {
     #[test]
     fn each_attempt_is_a_run() {
         let mut flaky = report(5);
-        flaky.earlier = vec![TestReport { as_expected: false, ..report(70) }];
+        flaky.earlier = vec![TestReport {
+            as_expected: false,
+            ..report(70)
+        }];
         let mut slowest = Top::slowest(10, Record::top);
         slowest.note(&flaky, &Context::for_tests());
-        let durations: Vec<f64> = slowest.records().iter().map(|record| record.duration).collect();
+        let durations: Vec<f64> = slowest
+            .records()
+            .iter()
+            .map(|record| record.duration)
+            .collect();
         assert_eq!(durations, [0.07, 0.005]);
     }
 }

@@ -96,8 +96,13 @@ impl PageRows {
         let row = |span: &Span| {
             let test = *self.by_id.get(&span.test)? as u64;
             let verdict = self.text(span.verdict.map_or("", Verdict::as_str)) as u64;
-            let [start, end, queued, transfer] =
-                [span.start, span.end(), span.times.queued, span.times.transfer].map(micros);
+            let [start, end, queued, transfer] = [
+                span.start,
+                span.end(),
+                span.times.queued,
+                span.times.transfer,
+            ]
+            .map(micros);
             let pause = start - std::mem::replace(&mut free, end);
             Some([test, pause, end - start, verdict, queued, transfer])
         };
@@ -106,25 +111,33 @@ impl PageRows {
 
     /// Returns the data of differences. Tests that only the earlier run has get rows without a category.
     pub fn changes(&mut self, changes: &PageChanges) -> Value {
-        let names = self.tests.iter().map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
+        let names = self
+            .tests
+            .iter()
+            .map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
         let known: HashMap<[usize; 3], usize> = names.zip(0..).collect();
         let mut row = |change: &PageChange| {
             let name @ [directory, file, _] = self.name(&change.path, &change.variation);
             // A test that is skipped in all variants has one row for them.
-            let found = known.get(&name).or(known.get(&[directory, file, 0])).copied();
+            let found = known
+                .get(&name)
+                .or(known.get(&[directory, file, 0]))
+                .copied();
             let test = found.unwrap_or_else(|| self.add(name, ["", "", "not part of this run"]));
             [test, self.text(&change.before)]
         };
         let lists = changes.lists.iter().filter(|(_, tests)| !tests.is_empty());
-        let lists: Vec<(_, Vec<_>)> =
-            lists.map(|(label, tests)| (label, tests.iter().map(&mut row).collect())).collect();
+        let lists: Vec<(_, Vec<_>)> = lists
+            .map(|(label, tests)| (label, tests.iter().map(&mut row).collect()))
+            .collect();
         let notes: Vec<String> = changes.notes.iter().map(|note| shown(note)).collect();
         json!({"against": shown(&changes.against), "lists": lists, "notes": notes})
     }
 
     fn add(&mut self, [directory, file, variation]: [usize; 3], texts: [&str; 3]) -> usize {
         let [category, verdict, message] = texts.map(|text| self.text(text));
-        self.tests.push([directory, file, variation, category, verdict, message]);
+        self.tests
+            .push([directory, file, variation, category, verdict, message]);
         self.tests.len() - 1
     }
 

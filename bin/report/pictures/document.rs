@@ -8,7 +8,10 @@ use sha2::{Digest, Sha256};
 
 use crate::report::shared::counts;
 
-const STYLE: &str = concat!(include_str!("../../assets/base.css"), include_str!("page/report.css"));
+const STYLE: &str = concat!(
+    include_str!("../../assets/base.css"),
+    include_str!("page/report.css")
+);
 
 /// One module: each file uses only those before it.
 const SCRIPT: &str = concat!(
@@ -25,21 +28,31 @@ const SCRIPT: &str = concat!(
 /// Returns JSON that can stand in a `script` element: without `<`, nothing in it ends the element or begins a comment.
 pub fn embedded(value: &impl Serialize) -> String {
     // Cannot fail: the keys of all maps are strings or numbers.
-    serde_json::to_string(value).unwrap_or_default().replace('<', "\\u003c")
+    serde_json::to_string(value)
+        .unwrap_or_default()
+        .replace('<', "\\u003c")
 }
 
 /// Returns the file for the data of a run. Readers without JavaScript see the summary, if the run has one.
 pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
     let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
     // The reasons are left out: they may have text from outside.
-    let summary = end.map(|end| format!("{}. {}", end.conclusion().headline(), counts::line(&end.summary)));
+    let summary = end.map(|end| {
+        format!(
+            "{}. {}",
+            end.conclusion().headline(),
+            counts::line(&end.summary)
+        )
+    });
     format!(
         include_str!("page/report.html"),
         style = STYLE,
         style_hash = hash(STYLE),
         script = SCRIPT,
         script_hash = hash(SCRIPT),
-        summary = summary.as_deref().unwrap_or("The record of this run has no end"),
+        summary = summary
+            .as_deref()
+            .unwrap_or("The record of this run has no end"),
         data = embedded(data),
     )
 }

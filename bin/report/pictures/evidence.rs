@@ -34,9 +34,15 @@ impl AttemptEvidence {
             (!captured.bytes.is_empty()).then(|| stream::shown(&captured, true))
         };
         // The first line of a difference is a title.
-        let difference = attempt.difference.as_ref().and_then(|text| text.split_once('\n'));
-        let place =
-            attempt.place.peer().map(|peer| format!(" on {}", text(peer.as_bytes()))).unwrap_or_default();
+        let difference = attempt
+            .difference
+            .as_ref()
+            .and_then(|text| text.split_once('\n'));
+        let place = attempt
+            .place
+            .peer()
+            .map(|peer| format!(" on {}", text(peer.as_bytes())))
+            .unwrap_or_default();
         Self {
             title: format!("Attempt {}{place}: {}", attempt.attempt, attempt.verdict()),
             verdict: attempt.verdict().as_str(),
@@ -44,7 +50,10 @@ impl AttemptEvidence {
             difference: difference.map(|(_, lines)| text(lines.as_bytes())),
             stdout: stream(|output| &output.stdout),
             stderr: stream(|output| &output.stderr),
-            command: attempt.case.as_ref().map(|case| text(&context.command(case))),
+            command: attempt
+                .case
+                .as_ref()
+                .map(|case| text(&context.command(case))),
         }
     }
 }

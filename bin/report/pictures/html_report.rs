@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use flotilla_actors::Reporter;
 use flotilla_messages::untrusted::untrusted_text;
-use flotilla_messages::{CaseId, Cases, Event, EventKind, Outcome, RunEnd, RunHeader, Summary, TestReport};
+use flotilla_messages::{
+    CaseId, Cases, Event, EventKind, Outcome, RunEnd, RunHeader, Summary, TestReport,
+};
 use serde_json::{Value, json};
 
 use super::data::{PageChanges, PageRows, PageTest, micros, shown};
@@ -75,11 +77,15 @@ impl HtmlReport {
         let tracks = self.timeline.tracks();
         add_others(&mut self.tests, &end, &tracks, cases);
         let mut rows = PageRows::new(self.tests);
-        let evidence =
-            self.evidence.iter().filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
+        let evidence = self
+            .evidence
+            .iter()
+            .filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
         let (tone, text) = headline(&end, &about);
         let warning = warning(&end, &about);
-        let facts = builds(&self.header).chain(about.facts).filter(|(_, value)| !value.is_empty());
+        let facts = builds(&self.header)
+            .chain(about.facts)
+            .filter(|(_, value)| !value.is_empty());
         let mut data = json!({
             "run": shown(&about.title),
             "elapsed": micros(elapsed),
@@ -94,7 +100,10 @@ impl HtmlReport {
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
         data["texts"] = rows.texts.into();
-        Some(document(&data, (about.state == RunState::Finished).then_some(&end)))
+        Some(document(
+            &data,
+            (about.state == RunState::Finished).then_some(&end),
+        ))
     }
 
     fn verdict(&mut self, report: &TestReport) {
@@ -102,20 +111,39 @@ impl HtmlReport {
             scorer.note(report);
         }
         if report.failed_attempts().next().is_some() {
-            let of = |attempt| self.evidence_budget.buy(|| AttemptEvidence::of(attempt, &self.context));
-            let attempts: Option<Vec<_>> =
-                report.refuted.as_deref().into_iter().chain(report.attempts()).map(of).collect();
-            self.evidence.extend(attempts.map(|attempts| (report.test, attempts)));
+            let of = |attempt| {
+                self.evidence_budget
+                    .buy(|| AttemptEvidence::of(attempt, &self.context))
+            };
+            let attempts: Option<Vec<_>> = report
+                .refuted
+                .as_deref()
+                .into_iter()
+                .chain(report.attempts())
+                .map(of)
+                .collect();
+            self.evidence
+                .extend(attempts.map(|attempts| (report.test, attempts)));
         }
         let mut message = untrusted_text(shown(&message(report)), LONGEST_MESSAGE);
         if !self.messages.contains(&message) {
             message = self.message_budget.buy(|| message).unwrap_or_default();
             self.messages.insert(message.clone());
         }
-        let verdict = if report.flaky() { "FLAKY" } else { report.verdict().as_str() };
+        let verdict = if report.flaky() {
+            "FLAKY"
+        } else {
+            report.verdict().as_str()
+        };
         let id = Some(report.test);
         let name = report.name.clone();
-        self.tests.push(PageTest { id, name, category: category(report), verdict, message });
+        self.tests.push(PageTest {
+            id,
+            name,
+            category: category(report),
+            verdict,
+            message,
+        });
     }
 }
 
@@ -159,13 +187,24 @@ fn counts(summary: &Summary) -> Value {
 
 /// Returns what is remarkable about a test; for most tests nothing.
 fn message(report: &TestReport) -> String {
-    let first = report.earlier.first().filter(|_| report.flaky()).unwrap_or(report);
+    let first = report
+        .earlier
+        .first()
+        .filter(|_| report.flaky())
+        .unwrap_or(report);
     let remarks = [
-        first.why.clone().or_else(|| (!first.as_expected).then(|| failure::summary(first))),
+        first
+            .why
+            .clone()
+            .or_else(|| (!first.as_expected).then(|| failure::summary(first))),
         report.differs_on().map(|peer| format!("differs on {peer}")),
-        report.leftovers().map(|processes| format!("left behind {processes}")),
+        report
+            .leftovers()
+            .map(|processes| format!("left behind {processes}")),
         report.changed_note(),
-        report.shortcut().map(|shortcut| shortcut.as_str().to_owned()),
+        report
+            .shortcut()
+            .map(|shortcut| shortcut.as_str().to_owned()),
     ];
     remarks.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
@@ -173,8 +212,15 @@ fn message(report: &TestReport) -> String {
 /// Adds the tests without a verdict: those that only started, were not run, or were skipped.
 fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: &dyn Cases) {
     let mut known: HashSet<CaseId> = tests.iter().filter_map(|test| test.id).collect();
-    let started = tracks.iter().flat_map(|track| &track.slots).flatten().map(|span| span.test);
-    for id in started.chain(end.not_run.iter().copied()).filter(|id| known.insert(*id)) {
+    let started = tracks
+        .iter()
+        .flat_map(|track| &track.slots)
+        .flatten()
+        .map(|span| span.test);
+    for id in started
+        .chain(end.not_run.iter().copied())
+        .filter(|id| known.insert(*id))
+    {
         let (category, verdict, message) = match end.infra_error(id) {
             Some(reason) => ("infra_error", "ERROR", reason),
             None => ("not_run", "", "has no verdict"),
@@ -189,7 +235,13 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
     }
     for test in cases.skipped_tests() {
         let message = test.skip.to_string();
-        tests.push(PageTest { id: None, name: test.name, category: "skipped", verdict: "SKIP", message });
+        tests.push(PageTest {
+            id: None,
+            name: test.name,
+            category: "skipped",
+            verdict: "SKIP",
+            message,
+        });
     }
 }
 
@@ -202,10 +254,19 @@ fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
     }
     let conclusion = end.conclusion();
     let counts = &end.summary.counts;
-    let tests = |count: u64, what: &str| format!("{count} test{} {what}", if count == 1 { "" } else { "s" });
+    let tests = |count: u64, what: &str| {
+        format!("{count} test{} {what}", if count == 1 { "" } else { "s" })
+    };
     if !conclusion.is_passed() {
-        let tone = if conclusion.exit_code == 0 { "warn" } else { "bad" };
-        let text = conclusion.failures.first().map_or(conclusion.headline(), String::as_str);
+        let tone = if conclusion.exit_code == 0 {
+            "warn"
+        } else {
+            "bad"
+        };
+        let text = conclusion
+            .failures
+            .first()
+            .map_or(conclusion.headline(), String::as_str);
         (tone, text.to_owned())
     } else if counts.flaky > 0 {
         ("warn", tests(counts.flaky, "needed a rerun"))
@@ -222,13 +283,20 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let gaps = end.conclusion().incomplete_because()?;
-    Some(sentence(&format!("This report lacks tests: {}", shown(&gaps))))
+    Some(sentence(&format!(
+        "This report lacks tests: {}",
+        shown(&gaps)
+    )))
 }
 
 fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {
     header.builds.iter().flat_map(|build| {
         let product = build.product.clone().unwrap_or_default();
-        [("Engine", build.engine.clone()), ("Build", product), ("Variants", build.variants.join(", "))]
+        [
+            ("Engine", build.engine.clone()),
+            ("Build", product),
+            ("Variants", build.variants.join(", ")),
+        ]
     })
 }
 
@@ -238,9 +306,14 @@ fn conformance(scores: &Scores) -> Option<Value> {
         Value::from_iter(scores.iter().map(|(name, score)| row(name, score)))
     };
     let total = Some(scores.total()).filter(|total| total.tests > 0)?;
-    let editions: Value =
-        scores.editions().iter().map(|(edition, score)| row(&edition.to_string(), score)).collect();
+    let editions: Value = scores
+        .editions()
+        .iter()
+        .map(|(edition, score)| row(&edition.to_string(), score))
+        .collect();
     let areas = rows(&scores.areas(2));
     let features = rows(scores.features());
-    Some(json!({"total": row("all", &total), "areas": areas, "editions": editions, "features": features}))
+    Some(
+        json!({"total": row("all", &total), "areas": areas, "editions": editions, "features": features}),
+    )
 }

@@ -60,7 +60,9 @@ pub fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
         // A slot whose end was reported is surely free, and the last one to report is the one that goes on.
         let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();
         let is_full = Some(slots.len()) == jobs;
-        let likely = by_end.first().filter(|(end, _)| is_full || *end <= one.span.start);
+        let likely = by_end
+            .first()
+            .filter(|(end, _)| is_full || *end <= one.span.start);
         let slot = reported.or(likely).map_or(slots.len(), |(_, slot)| *slot);
         match slots.get(slot).and_then(|slot| slot.last()) {
             Some(last) => {
@@ -106,13 +108,22 @@ mod tests {
         let seen = |times: &[u64; 3]| {
             let [start, duration, ended] = times.map(Duration::from_micros);
             let name = TestCase::for_tests("a").name;
-            let span =
-                Span { test: CaseId(0), name, start, duration, verdict: None, times: Times::default() };
+            let span = Span {
+                test: CaseId(0),
+                name,
+                start,
+                duration,
+                verdict: None,
+                times: Times::default(),
+            };
             SeenSpan { span, ended }
         };
         let slots = lay_out(attempts.iter().map(seen).collect(), jobs);
         let times = |span: &Span| (span.start.as_micros(), span.end().as_micros());
-        slots.iter().map(|slot| slot.iter().map(times).collect()).collect()
+        slots
+            .iter()
+            .map(|slot| slot.iter().map(times).collect())
+            .collect()
     }
 
     #[test]
@@ -123,7 +134,10 @@ mod tests {
 
     #[test]
     fn a_result_that_was_held_back_does_not_keep_its_slot() {
-        assert_eq!(laid_out(&[[0, 10, 500], [11, 10, 21]], None), [[(0, 10), (11, 21)]]);
+        assert_eq!(
+            laid_out(&[[0, 10, 500], [11, 10, 21]], None),
+            [[(0, 10), (11, 21)]]
+        );
     }
 
     #[test]

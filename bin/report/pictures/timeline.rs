@@ -65,20 +65,35 @@ struct SeenMachine {
 
 impl SeenMachine {
     fn mark(&mut self, kind: MarkKind, now: Duration, text: String) {
-        self.marks.push(TrackMark { kind, start: now, end: now, text });
+        self.marks.push(TrackMark {
+            kind,
+            start: now,
+            end: now,
+            text,
+        });
     }
 
     fn join(&mut self, now: Duration, sent: u64) {
         let start = self.transfer.take().map_or(now, |(since, _)| since);
         let text = format!("joined ({} sent)", bytes(sent));
-        self.marks.push(TrackMark { kind: MarkKind::Transfer, start, end: now, text });
+        self.marks.push(TrackMark {
+            kind: MarkKind::Transfer,
+            start,
+            end: now,
+            text,
+        });
         self.has_joined = true;
     }
 
     fn break_off_transfer(&mut self, now: Duration) {
         if let Some((start, sent @ 1..)) = self.transfer.take() {
             let text = format!("did not join (at least {} sent)", bytes(sent));
-            self.marks.push(TrackMark { kind: MarkKind::Transfer, start, end: now, text });
+            self.marks.push(TrackMark {
+                kind: MarkKind::Transfer,
+                start,
+                end: now,
+                text,
+            });
         }
     }
 
@@ -136,10 +151,16 @@ impl Timeline {
         let track = |(peer, mut machine): (Option<String>, SeenMachine)| {
             machine.break_off_transfer(self.now);
             let (name, jobs) = peer.map_or_else(|| self.local.clone(), |peer| (peer, None));
-            Track { name, slots: lay_out(machine.spans, jobs), marks: machine.marks }
+            Track {
+                name,
+                slots: lay_out(machine.spans, jobs),
+                marks: machine.marks,
+            }
         };
         let tracks = self.machines.into_iter().map(track);
-        tracks.filter(|track| !track.slots.is_empty() || !track.marks.is_empty()).collect()
+        tracks
+            .filter(|track| !track.slots.is_empty() || !track.marks.is_empty())
+            .collect()
     }
 
     fn machine(&mut self, peer: Option<&str>) -> &mut SeenMachine {
@@ -150,7 +171,11 @@ impl Timeline {
         let test = report.test;
         let duration = report.duration();
         let ended = self.now;
-        if self.open.get(&test).is_some_and(|open| open.place != report.place) {
+        if self
+            .open
+            .get(&test)
+            .is_some_and(|open| open.place != report.place)
+        {
             self.abandon(test);
         }
         let started = self.open.remove(&test).map(|open| open.span.start);
@@ -161,16 +186,34 @@ impl Timeline {
         let start = started.unwrap_or(ended.saturating_sub(duration));
         let name = report.name.clone();
         let verdict = Some(report.verdict());
-        let span = Span { test, name, start, duration, verdict, times: report.times };
-        self.machine(report.place.peer()).spans.push(SeenSpan { span, ended });
+        let span = Span {
+            test,
+            name,
+            start,
+            duration,
+            verdict,
+            times: report.times,
+        };
+        self.machine(report.place.peer())
+            .spans
+            .push(SeenSpan { span, ended });
     }
 
     /// Ends the open attempt of a test, if there is one, without a result.
     fn abandon(&mut self, test: CaseId) {
-        let Some(OpenSpan { mut span, place, until }) = self.open.remove(&test) else { return };
+        let Some(OpenSpan {
+            mut span,
+            place,
+            until,
+        }) = self.open.remove(&test)
+        else {
+            return;
+        };
         let ended = until.unwrap_or(self.now);
         span.duration = ended.saturating_sub(span.start);
-        self.machine(place.peer()).spans.push(SeenSpan { span, ended });
+        self.machine(place.peer())
+            .spans
+            .push(SeenSpan { span, ended });
     }
 
     fn placed(&mut self, placement: &Placement) {
@@ -198,8 +241,10 @@ impl Timeline {
                 machine.leave(now, reason);
                 // They stay open: some may have ended long ago, with results that wait for their confirmation.
                 for test in std::mem::take(&mut machine.started) {
-                    if let Some(open) =
-                        self.open.get_mut(&test).filter(|open| open.place.peer() == Some(peer))
+                    if let Some(open) = self
+                        .open
+                        .get_mut(&test)
+                        .filter(|open| open.place.peer() == Some(peer))
                     {
                         open.until.get_or_insert(now);
                     }
@@ -215,14 +260,29 @@ impl Reporter for Timeline {
         self.now = now;
         let announced = self.announced.take();
         match &event.kind {
-            EventKind::Started { test, name, place, .. } => {
+            EventKind::Started {
+                test, name, place, ..
+            } => {
                 self.abandon(*test);
                 let duration = Duration::ZERO;
                 let times = Times::default();
-                let span =
-                    Span { test: *test, name: name.clone(), start: now, duration, verdict: None, times };
+                let span = Span {
+                    test: *test,
+                    name: name.clone(),
+                    start: now,
+                    duration,
+                    verdict: None,
+                    times,
+                };
                 self.machine(place.peer()).started.push(*test);
-                self.open.insert(*test, OpenSpan { span, place: place.clone(), until: None });
+                self.open.insert(
+                    *test,
+                    OpenSpan {
+                        span,
+                        place: place.clone(),
+                        until: None,
+                    },
+                );
             }
             EventKind::Rerun(report) => {
                 self.result(report);
@@ -242,7 +302,11 @@ impl Reporter for Timeline {
             EventKind::Notice(text) if announced.is_some_and(|peer| text.starts_with(&peer)) => {}
             EventKind::Notice(text) => self.machine(None).mark(MarkKind::Notice, now, text.clone()),
             EventKind::Stopping(reason) => {
-                self.machine(None).mark(MarkKind::Notice, now, early_end::announcement(*reason).into());
+                self.machine(None).mark(
+                    MarkKind::Notice,
+                    now,
+                    early_end::announcement(*reason).into(),
+                );
             }
             _ => {}
         }

@@ -24,12 +24,18 @@ pub fn trace(tracks: &[Track]) -> String {
         // Viewers sort threads by name.
         let digits = track.slots.len().to_string().len();
         for (slot, spans) in (1..).zip(&track.slots) {
-            add(slot, naming("thread_name", &format!("slot {slot:0digits$}")));
+            add(
+                slot,
+                naming("thread_name", &format!("slot {slot:0digits$}")),
+            );
             spans.iter().for_each(|span| add(slot, of_span(span)));
         }
         pid += 1 + track.slots.len();
     }
-    format!("{{\"displayTimeUnit\":\"ms\",\"traceEvents\":[\n{}\n]}}\n", lines.join(",\n"))
+    format!(
+        "{{\"displayTimeUnit\":\"ms\",\"traceEvents\":[\n{}\n]}}\n",
+        lines.join(",\n")
+    )
 }
 
 fn naming(what: &str, name: &str) -> Value {
@@ -49,7 +55,9 @@ fn of_mark(mark: &TrackMark) -> Value {
 
 fn of_span(span: &Span) -> Value {
     let category = match span.verdict {
-        Some(Verdict { as_expected: true, .. }) => "expected",
+        Some(Verdict {
+            as_expected: true, ..
+        }) => "expected",
         Some(_) => "unexpected",
         None => "uncounted",
     };

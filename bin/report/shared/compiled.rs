@@ -23,7 +23,9 @@ const RUNS: usize = 10;
 /// # Errors
 /// A file of the tree cannot be read, or a file below `dir` cannot be written.
 pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> io::Result<PathBuf> {
-    let assembled = recipe.assemble(root, |path| root.read(path)).map_err(io::Error::other)?;
+    let assembled = recipe
+        .assemble(root, |path| root.read(path))
+        .map_err(io::Error::other)?;
     flotilla_roots::create_dirs(dir)?;
     // The tree chooses the names here, also those of the links.
     let kept = WriteRoot::open(dir)?;
@@ -35,7 +37,9 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
         kept.replace(&harness_path(&path), &harness)?;
     }
     for beside in &recipe.beside {
-        let Some(name) = Path::new(beside).file_name() else { continue };
+        let Some(name) = Path::new(beside).file_name() else {
+            continue;
+        };
         match kept.link(&parent.join(name), &root.join(beside)) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => {}
@@ -66,17 +70,27 @@ pub struct FailedFiles {
 impl FailedFiles {
     /// Creates the set for one run. Its files go to a directory below `place`, which also has those of earlier runs.
     pub fn below(place: Option<PathBuf>) -> Self {
-        Self { place, ..Self::default() }
+        Self {
+            place,
+            ..Self::default()
+        }
     }
 
     /// Creates the set of a recorded run.
     pub fn recorded(cases: Arc<RecordedCases>) -> Self {
-        Self { recorded: Some(cases), ..Self::default() }
+        Self {
+            recorded: Some(cases),
+            ..Self::default()
+        }
     }
 
     /// Returns the path of the file of the test with this id, if it was written.
     pub fn written(&self, id: &str) -> Option<PathBuf> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner).get(id)?.clone()
+        self.files
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(id)?
+            .clone()
     }
 
     /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
@@ -98,7 +112,9 @@ impl FailedFiles {
         let dir = place.join(std::process::id().to_string());
         let written = write(&dir, root, case, recipe);
         let path = written
-            .inspect_err(|error| log::info!("cannot keep the assembled file of {}: {error}", case.name))
+            .inspect_err(|error| {
+                log::info!("cannot keep the assembled file of {}: {error}", case.name)
+            })
             .ok();
         files.insert(case.id.clone(), path.clone());
         path
@@ -107,8 +123,11 @@ impl FailedFiles {
 
 /// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
 fn remove_old(place: &Path) {
-    let Ok(entries) = place.read_dir() else { return };
-    let changed = |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
+    let Ok(entries) = place.read_dir() else {
+        return;
+    };
+    let changed =
+        |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
     let mut runs: Vec<_> = entries.flatten().filter_map(changed).collect();
     runs.sort();
     for (_, path) in runs.iter().rev().skip(RUNS - 1) {
@@ -128,15 +147,27 @@ mod tests {
         for run in 0..2 * RUNS {
             fs::create_dir(dir.path().join(format!("run-{run}"))).unwrap();
         }
-        let recipe = Recipe { parts: vec![Part::Text("1;".into())], ..Recipe::default() };
-        let case = |n: usize| TestCase { id: n.to_string(), ..TestCase::for_tests(&format!("a/{n}")) };
+        let recipe = Recipe {
+            parts: vec![Part::Text("1;".into())],
+            ..Recipe::default()
+        };
+        let case = |n: usize| TestCase {
+            id: n.to_string(),
+            ..TestCase::for_tests(&format!("a/{n}"))
+        };
         let files = FailedFiles::below(Some(dir.path().to_owned()));
         let path = |n| files.path(&"/".into(), &case(n), &recipe);
         let first = path(0).unwrap();
-        assert!(first.ends_with("a/0.default.js") && first.is_file(), "{first:?}");
+        assert!(
+            first.ends_with("a/0.default.js") && first.is_file(),
+            "{first:?}"
+        );
         assert_eq!(dir.path().read_dir().unwrap().count(), RUNS);
         assert!((1..MAX_TESTS).all(|n| path(n).is_some()));
         assert_eq!((path(MAX_TESTS), path(0)), (None, Some(first)));
-        assert_eq!(FailedFiles::default().path(&"/".into(), &case(0), &recipe), None);
+        assert_eq!(
+            FailedFiles::default().path(&"/".into(), &case(0), &recipe),
+            None
+        );
     }
 }

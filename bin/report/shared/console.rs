@@ -33,7 +33,12 @@ impl Console {
 
     /// Creates a console over this writer, with or without colours.
     pub fn over(out: impl Write + Send + 'static, color: bool) -> Self {
-        Self { out: Box::new(out), color, github: is_in_github_actions(), broken: false }
+        Self {
+            out: Box::new(out),
+            color,
+            github: is_in_github_actions(),
+            broken: false,
+        }
     }
 
     /// Returns true if text may be coloured.
@@ -43,7 +48,11 @@ impl Console {
 
     /// Returns `text` in this ANSI style (such as `1;31`) if colours are on, and otherwise unchanged.
     pub fn styled(&self, style: &str, text: &str) -> String {
-        if self.color { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_owned() }
+        if self.color {
+            format!("\x1b[{style}m{text}\x1b[0m")
+        } else {
+            text.to_owned()
+        }
     }
 
     /// Writes `text` and a newline.
@@ -80,7 +89,11 @@ impl Console {
         if self.broken {
             return;
         }
-        if let Err(error) = self.out.write_all(text.as_bytes()).and_then(|()| self.out.flush()) {
+        if let Err(error) = self
+            .out
+            .write_all(text.as_bytes())
+            .and_then(|()| self.out.flush())
+        {
             self.broken = true;
             if error.kind() != io::ErrorKind::BrokenPipe {
                 notice!("runner: cannot write to standard output: {error}; the run continues");

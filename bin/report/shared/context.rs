@@ -22,7 +22,10 @@ pub struct ShownOutput {
 
 impl Default for ShownOutput {
     fn default() -> Self {
-        Self { failed: true, passed: false }
+        Self {
+            failed: true,
+            passed: false,
+        }
     }
 }
 
@@ -63,7 +66,10 @@ impl Context {
             builtin_argv: self.builtin.iter().map(text_of).collect(),
             compiled_dir: self.kept.as_ref().map(text_of),
             again_argv: self.again.iter().map(text_of).collect(),
-            shard: (count > 1).then_some(ShardForm { number: index + 1, count }),
+            shard: (count > 1).then_some(ShardForm {
+                number: index + 1,
+                count,
+            }),
             selection: self.selection.clone(),
             framework: self.framework.into(),
             ..info
@@ -74,7 +80,10 @@ impl Context {
     pub fn of_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
-        let is_repeated = reader.header().rounds.is_some_and(|rounds| rounds.count != Some(1));
+        let is_repeated = reader
+            .header()
+            .rounds
+            .is_some_and(|rounds| rounds.count != Some(1));
         let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
         Self {
             root: os_string(&info.root).into(),
@@ -85,8 +94,13 @@ impl Context {
             failed_files: FailedFiles::recorded(reader.cases()),
             selection: info.selection.clone(),
             again: words(&info.again_argv),
-            shard: info.shard.as_ref().map_or((0, 1), |shard| (shard.number.saturating_sub(1), shard.count)),
-            framework: frameworks.into_iter().find(|name| *name == info.framework).unwrap_or_default(),
+            shard: info.shard.as_ref().map_or((0, 1), |shard| {
+                (shard.number.saturating_sub(1), shard.count)
+            }),
+            framework: frameworks
+                .into_iter()
+                .find(|name| *name == info.framework)
+                .unwrap_or_default(),
         }
     }
 
@@ -132,7 +146,11 @@ impl Context {
             return self.direct(case, &self.argv(case));
         }
         // The runs of a repeated test have names that no command line knows.
-        let name = if self.reported.is_repeated() { case.name.path() } else { case.name.to_string() };
+        let name = if self.reported.is_repeated() {
+            case.name.path()
+        } else {
+            case.name.to_string()
+        };
         shell_words::words(self.again.iter().cloned().chain([name.into()]))
     }
 

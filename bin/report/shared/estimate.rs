@@ -41,12 +41,25 @@ mod tests {
     fn a_hanging_test_does_not_make_it_grow() {
         let mut estimate = Estimate::default();
         let mut left = |elapsed, finished, complete| {
-            let counts = Counts { expected: finished, ..Counts::default() };
-            let stats = RunStats { listed: 10, listing_complete: complete, running: 1, counts };
-            estimate.left(Duration::from_secs(elapsed), &stats).map(|left| left.as_secs())
+            let counts = Counts {
+                expected: finished,
+                ..Counts::default()
+            };
+            let stats = RunStats {
+                listed: 10,
+                listing_complete: complete,
+                running: 1,
+                counts,
+            };
+            estimate
+                .left(Duration::from_secs(elapsed), &stats)
+                .map(|left| left.as_secs())
         };
         assert_eq!((left(1, 0, true), left(2, 1, false)), (None, None));
-        assert_eq!([left(8, 8, true), left(9, 8, true), left(10, 8, true)], [Some(2), Some(1), None]);
+        assert_eq!(
+            [left(8, 8, true), left(9, 8, true), left(10, 8, true)],
+            [Some(2), Some(1), None]
+        );
         assert_eq!(left(60, 8, true), None);
         assert_eq!([left(63, 9, true), left(63, 10, true)], [Some(7), None]);
     }

@@ -13,9 +13,18 @@ use crate::format::seconds;
 /// that was requested. Otherwise empty.
 pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     if report.as_expected {
-        return [refuted(report, context, console), output_of_passed(report, context, console)].concat();
+        return [
+            refuted(report, context, console),
+            output_of_passed(report, context, console),
+        ]
+        .concat();
     }
-    headed(&format!("=== {} ===", report.name), report, context, console)
+    headed(
+        &format!("=== {} ===", report.name),
+        report,
+        context,
+        console,
+    )
 }
 
 /// Returns the same followed by an empty line, for styles that show tests between other lines. `None` if it is empty.
@@ -41,42 +50,69 @@ pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u
 pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     let flaky = if report.flaky() { " (flaky)" } else { "" };
     let head = format!("=== {}{flaky} ===", report.name);
-    let shown = report.attempts().flat_map(|attempt| match attempt.as_expected {
-        true => output_of_passed(attempt, context, console),
-        false => headed(&head, attempt, context, console),
-    });
-    refuted(report, context, console).into_iter().chain(shown).collect()
+    let shown = report
+        .attempts()
+        .flat_map(|attempt| match attempt.as_expected {
+            true => output_of_passed(attempt, context, console),
+            false => headed(&head, attempt, context, console),
+        });
+    refuted(report, context, console)
+        .into_iter()
+        .chain(shown)
+        .collect()
 }
 
 /// Returns the report of a failure that only a peer had. Those that its confinement explains have a notice instead.
 fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
-    let Some(attempt) = report.refuted.as_deref().filter(|attempt| !attempt.as_expected) else {
+    let Some(attempt) = report
+        .refuted
+        .as_deref()
+        .filter(|attempt| !attempt.as_expected)
+    else {
         return Vec::new();
     };
     if attempt.output.as_ref().and_then(denial).is_some() {
         return Vec::new();
     }
     let peer = report.differs_on().unwrap_or_default();
-    headed(&format!("=== {} (only on {peer}) ===", report.name), attempt, context, console)
+    headed(
+        &format!("=== {} (only on {peer}) ===", report.name),
+        attempt,
+        context,
+        console,
+    )
 }
 
 /// Returns the output of a test that ended as expected, if it printed anything and that is to be shown.
 fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
-    let streams = if context.shows.passed { streams(report, console) } else { Vec::new() };
+    let streams = if context.shows.passed {
+        streams(report, console)
+    } else {
+        Vec::new()
+    };
     if streams.is_empty() {
         return Vec::new();
     }
-    let head = console.styled("1", &format!("=== {}: {} ===", report.name, report.verdict()));
+    let head = console.styled(
+        "1",
+        &format!("=== {}: {} ===", report.name, report.verdict()),
+    );
     [head.as_bytes(), b"\n", &streams].concat()
 }
 
 /// Returns both streams, each below its name; empty if the test printed nothing.
 fn streams(report: &TestReport, console: &Console) -> Vec<u8> {
     let mut out = Vec::new();
-    let Some(output) = &report.output else { return out };
+    let Some(output) = &report.output else {
+        return out;
+    };
     for (name, captured) in [("stderr", &output.stderr), ("stdout", &output.stdout)] {
         if captured.total > 0 {
-            let cut = if captured.cut() > 0 { ", cut by --max-output" } else { "" };
+            let cut = if captured.cut() > 0 {
+                ", cut by --max-output"
+            } else {
+                ""
+            };
             let text = stream::shown(captured, console.color());
             out.extend(format!("--- {name}{cut} ---\n{text}\n").into_bytes());
         }
@@ -98,8 +134,14 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         out.extend_from_slice(bytes);
         out.push(b'\n');
     };
-    if let Some(difference) = report.difference.as_deref().filter(|_| report.outcome == Outcome::Fail) {
-        difference_lines(difference, console).iter().for_each(|text| line(text.as_bytes()));
+    if let Some(difference) = report
+        .difference
+        .as_deref()
+        .filter(|_| report.outcome == Outcome::Fail)
+    {
+        difference_lines(difference, console)
+            .iter()
+            .for_each(|text| line(text.as_bytes()));
     }
     if let Some(case) = &report.case {
         line(&[b"Command: ", &*context.failed_command(case)].concat());
@@ -115,11 +157,16 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
 }
 
 /// The line in place of the failures above the limit.
-const LEFT_OUT: &str = "Further failures are only listed at the end; --show-output=failed shows all in full.";
+const LEFT_OUT: &str =
+    "Further failures are only listed at the end; --show-output=failed shows all in full.";
 
 /// Formats `Queued 0.10 s, ran 1.20 s, transfer 0.03 s; attempt 2.`
 fn times(report: &TestReport) -> String {
-    let attempt = if report.attempt > 1 { format!("; attempt {}", report.attempt) } else { String::new() };
+    let attempt = if report.attempt > 1 {
+        format!("; attempt {}", report.attempt)
+    } else {
+        String::new()
+    };
     format!(
         "Queued {}, ran {}, transfer {}{attempt}.",
         seconds(report.times.queued),
@@ -158,28 +205,48 @@ pub fn expectation(report: &TestReport) -> String {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
     };
-    let why = report.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let why = report
+        .why
+        .as_ref()
+        .map(|why| format!(": {why}"))
+        .unwrap_or_default();
     let reason = report
         .case
         .as_ref()
         .and_then(|case| case.expectation.reason.as_ref())
         .map(|reason| format!("\n{reason}"))
         .unwrap_or_default();
-    let doubt = report.doubt().map(|doubt| format!("\nDoubtful: {doubt}")).unwrap_or_default();
-    let changed = report.changed.note().map(|note| format!("\nIt {note}.")).unwrap_or_default();
-    format!("expected {expected}, got {}{why}{reason}{doubt}{changed}", report.outcome)
+    let doubt = report
+        .doubt()
+        .map(|doubt| format!("\nDoubtful: {doubt}"))
+        .unwrap_or_default();
+    let changed = report
+        .changed
+        .note()
+        .map(|note| format!("\nIt {note}."))
+        .unwrap_or_default();
+    format!(
+        "expected {expected}, got {}{why}{reason}{doubt}{changed}",
+        report.outcome
+    )
 }
 
 /// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.
 pub fn summary(report: &TestReport) -> String {
     let text = expectation(report);
     let line = text.lines().next().unwrap_or_default();
-    line.strip_prefix("expected PASS, got ").unwrap_or(line).to_owned()
+    line.strip_prefix("expected PASS, got ")
+        .unwrap_or(line)
+        .to_owned()
 }
 
 /// Returns the outcomes as status files name them, joined by "or".
 pub fn names(outcomes: &[Outcome]) -> String {
-    outcomes.iter().map(|outcome| outcome.as_str()).collect::<Vec<_>>().join(" or ")
+    outcomes
+        .iter()
+        .map(|outcome| outcome.as_str())
+        .collect::<Vec<_>>()
+        .join(" or ")
 }
 
 /// Returns the last line of a failure, as in V8.

@@ -24,7 +24,9 @@ impl Frame {
 
     /// Returns the text that draws the same lines again, after something else was written.
     pub fn redraw(&self) -> String {
-        let Some(below) = self.lines.len().checked_sub(1) else { return String::new() };
+        let Some(below) = self.lines.len().checked_sub(1) else {
+            return String::new();
+        };
         // Each line is overwritten, and then the rest of it erased: the other way round it would flicker.
         let mut text = format!("\r{}\x1b[K\x1b[J\r", self.lines.join("\x1b[K\r\n"));
         if below > 0 {
@@ -36,7 +38,11 @@ impl Frame {
 
     /// Returns the text that erases the lines until they are drawn again.
     pub fn erase(&self) -> &'static str {
-        if self.lines.is_empty() { "" } else { "\r\x1b[J" }
+        if self.lines.is_empty() {
+            ""
+        } else {
+            "\r\x1b[J"
+        }
     }
 
     /// Forgets the lines: they are erased, or belong to the past of a terminal that others use now.

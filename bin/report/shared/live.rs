@@ -13,16 +13,32 @@ const LINES: usize = 5;
 /// Formats `SLOW mjsunit/hangs (default) on bob: running for 20.0 s, time limit 60 s`.
 pub fn slow(test: &RunningTest, elapsed: Duration) -> String {
     let time = seconds(elapsed.saturating_sub(test.since));
-    format!("SLOW {}: running for {time}, time limit {} s", placed(test), test.timeout.as_secs_f64())
+    format!(
+        "SLOW {}: running for {time}, time limit {} s",
+        placed(test),
+        test.timeout.as_secs_f64()
+    )
 }
 
 /// Formats `32 of 400 tests, 2 failed, 1 passed unexpectedly, 4 running`. Counts of zero are left out, except that of
 /// failures.
 pub fn counts(stats: &RunStats) -> String {
-    let RunStats { listed, listing_complete, running, counts } = stats;
+    let RunStats {
+        listed,
+        listing_complete,
+        running,
+        counts,
+    } = stats;
     let more = if *listing_complete { "" } else { " or more" };
-    let mut text = format!("{} of {listed}{more} tests, {} failed", counts.finished(), counts.failed());
-    for (count, what) in [(counts.passed_unexpectedly, "passed unexpectedly"), (*running, "running")] {
+    let mut text = format!(
+        "{} of {listed}{more} tests, {} failed",
+        counts.finished(),
+        counts.failed()
+    );
+    for (count, what) in [
+        (counts.passed_unexpectedly, "passed unexpectedly"),
+        (*running, "running"),
+    ] {
         if count > 0 {
             text.push_str(&format!(", {count} {what}"));
         }
@@ -34,7 +50,9 @@ pub fn counts(stats: &RunStats) -> String {
 pub fn answer(asked: &Asked, event: &Event) -> String {
     match asked {
         Asked::Counts => format!("{} {}", clock(event.elapsed), counts(&event.stats)),
-        Asked::Keys => "t: running tests, Enter: counts, q: end the run (like Ctrl-C), ?: these keys".into(),
+        Asked::Keys => {
+            "t: running tests, Enter: counts, q: end the run (like Ctrl-C), ?: these keys".into()
+        }
         Asked::Running(tests) => {
             let mut lines = vec![match tests.len() {
                 0 => "No test is running.".to_owned(),
@@ -44,7 +62,11 @@ pub fn answer(asked: &Asked, event: &Event) -> String {
             for (test, output) in tests {
                 let time = clock(event.elapsed.saturating_sub(test.since));
                 lines.push(format!("{time} {}", placed(test)));
-                lines.extend(latest(output.as_deref()).into_iter().map(|line| format!("     {line}")));
+                lines.extend(
+                    latest(output.as_deref())
+                        .into_iter()
+                        .map(|line| format!("     {line}")),
+                );
             }
             lines.join("\n")
         }
@@ -60,14 +82,19 @@ fn placed(test: &RunningTest) -> String {
 
 /// Returns the last lines of an output. What it contains cannot forge other lines or act on the terminal.
 fn latest(output: Option<&[u8]>) -> Vec<String> {
-    let Some(output) = output else { return vec!["(peers send the output when the test has ended)".into()] };
+    let Some(output) = output else {
+        return vec!["(peers send the output when the test has ended)".into()];
+    };
     let output = output.trim_ascii_end();
     if output.is_empty() {
         return vec!["(no output so far)".into()];
     }
     let lines: Vec<&[u8]> = output.split(|byte| *byte == b'\n').collect();
     let from = lines.len().saturating_sub(LINES);
-    lines[from..].iter().map(|line| printable(line, false).into_owned()).collect()
+    lines[from..]
+        .iter()
+        .map(|line| printable(line, false).into_owned())
+        .collect()
 }
 
 #[cfg(test)]
@@ -79,15 +106,27 @@ mod tests {
     use super::*;
 
     fn test(name: &str, place: Place) -> RunningTest {
-        let name =
-            TestName { suite: "own".into(), name: name.into(), variant: "default".into(), detail: None };
-        RunningTest { name, place, since: Duration::from_secs(3), timeout: Duration::from_secs(60) }
+        let name = TestName {
+            suite: "own".into(),
+            name: name.into(),
+            variant: "default".into(),
+            detail: None,
+        };
+        RunningTest {
+            name,
+            place,
+            since: Duration::from_secs(3),
+            timeout: Duration::from_secs(60),
+        }
     }
 
     #[test]
     fn a_slow_test_is_named_with_its_time_and_place() {
         let shown = |place| slow(&test("hangs", place), Duration::from_millis(23_040));
-        assert_eq!(shown(Place::Local), "SLOW own/hangs (default): running for 20.0 s, time limit 60 s");
+        assert_eq!(
+            shown(Place::Local),
+            "SLOW own/hangs (default): running for 20.0 s, time limit 60 s"
+        );
         let remote = "SLOW own/hangs (default) on bob: running for 20.0 s, time limit 60 s";
         assert_eq!(shown(Place::Peer("bob".into())), remote);
     }
@@ -95,15 +134,28 @@ mod tests {
     #[test]
     fn answers_show_the_latest_output_and_where_there_is_none() {
         let tests = vec![
-            (test("prints", Place::Local), Some(b"1\n2\n3\n4\n5\n\x1b[2J6\n".to_vec())),
+            (
+                test("prints", Place::Local),
+                Some(b"1\n2\n3\n4\n5\n\x1b[2J6\n".to_vec()),
+            ),
             (test("is-silent", Place::Local), Some(Vec::new())),
             (test("is-remote", Place::Peer("bob".into())), None),
         ];
-        let counts = Counts { expected: 4, unexpected: 3, passed_unexpectedly: 1, ..Counts::default() };
+        let counts = Counts {
+            expected: 4,
+            unexpected: 3,
+            passed_unexpectedly: 1,
+            ..Counts::default()
+        };
         let event = |asked| Event {
             at: SystemTime::UNIX_EPOCH,
             elapsed: Duration::from_secs(75),
-            stats: RunStats { listed: 400, listing_complete: false, running: 3, counts },
+            stats: RunStats {
+                listed: 400,
+                listing_complete: false,
+                running: 3,
+                counts,
+            },
             kind: EventKind::Asked(asked),
         };
         let shown = |asked: Asked| answer(&asked, &event(asked.clone()));

@@ -31,27 +31,40 @@ pub fn places(end: &RunEnd) -> Option<String> {
         text.push_str(&format!(", {} on {name}{sent}", peer.tests));
     }
     text.push('.');
-    let fate =
-        |peer: &PeerShare| match (anywhere(peer), peer.out.as_deref().map(|it| it.trim_end_matches('.'))) {
-            (false, reason) => {
-                Some(format!("not used: {}", reason.unwrap_or("the run ended before it was ready")))
-            }
-            (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
-        };
+    let fate = |peer: &PeerShare| match (
+        anywhere(peer),
+        peer.out.as_deref().map(|it| it.trim_end_matches('.')),
+    ) {
+        (false, reason) => Some(format!(
+            "not used: {}",
+            reason.unwrap_or("the run ended before it was ready")
+        )),
+        (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
+    };
     // The error that ends the run has said it.
     let is_cause = |peer: &PeerShare| {
-        end.cause.as_ref().zip(peer.out.as_ref()).is_some_and(|(cause, out)| cause.contains(out))
+        end.cause
+            .as_ref()
+            .zip(peer.out.as_ref())
+            .is_some_and(|(cause, out)| cause.contains(out))
     };
     let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
-    let fates: Vec<_> = others.filter_map(|(name, peer)| Some((name, fate(peer)?))).collect();
+    let fates: Vec<_> = others
+        .filter_map(|(name, peer)| Some((name, fate(peer)?)))
+        .collect();
     let mut counts = BTreeMap::<&str, usize>::new();
-    fates.iter().for_each(|(_, fate)| *counts.entry(fate).or_default() += 1);
+    fates
+        .iter()
+        .for_each(|(_, fate)| *counts.entry(fate).or_default() += 1);
     for (name, fate) in &fates {
         let stop = if fate.ends_with('?') { "" } else { "." };
         match counts.get(fate.as_str()).copied() {
             Some(..=NAMED) => text.push_str(&format!("\n{name} was {fate}{stop}")),
             Some(count) => {
-                text.push_str(&format!("\n{name} and {} others were {fate}{stop}", count - 1));
+                text.push_str(&format!(
+                    "\n{name} and {} others were {fate}{stop}",
+                    count - 1
+                ));
                 counts.remove(fate.as_str());
             }
             None => {}
@@ -93,7 +106,15 @@ mod tests {
             ("dora", false, None, out("it does not trust this machine")),
             ("emil", true, None, None),
         ] {
-            end.peers.insert(peer.into(), PeerShare { tests: 0, asked, sent, out });
+            end.peers.insert(
+                peer.into(),
+                PeerShare {
+                    tests: 0,
+                    asked,
+                    sent,
+                    out,
+                },
+            );
         }
         assert_eq!(
             places(&end).unwrap(),
@@ -108,8 +129,13 @@ mod tests {
     #[test]
     fn many_peers_with_one_fate_share_a_line() {
         let mut end = end();
-        let share = PeerShare { asked: true, out: Some("no queue".into()), ..PeerShare::default() };
-        end.peers.extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
+        let share = PeerShare {
+            asked: true,
+            out: Some("no queue".into()),
+            ..PeerShare::default()
+        };
+        end.peers
+            .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
         assert_eq!(
             places(&end).unwrap(),
             "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
@@ -119,7 +145,13 @@ mod tests {
     #[test]
     fn a_run_too_short_for_peers_does_not_mention_them() {
         let mut end = end();
-        end.peers.insert("bob".into(), PeerShare { out: Some("it is gone".into()), ..PeerShare::default() });
+        end.peers.insert(
+            "bob".into(),
+            PeerShare {
+                out: Some("it is gone".into()),
+                ..PeerShare::default()
+            },
+        );
         assert_eq!(places(&end), None);
     }
 }

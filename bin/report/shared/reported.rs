@@ -45,7 +45,11 @@ impl Reported {
     /// Creates the set for a run that reports at most `limit` failures in full. `repeated` tells whether each test runs
     /// several times.
     pub fn new(repeated: bool, limit: usize) -> Self {
-        Self { repeated, limit, state: Arc::default() }
+        Self {
+            repeated,
+            limit,
+            state: Arc::default(),
+        }
     }
 
     /// Returns whether each test runs several times, so that runs of one test have names of their own.
@@ -56,7 +60,11 @@ impl Reported {
     /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in the same way before.
     pub fn add(&self, report: &TestReport) -> Extent {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if self.repeated && !state.seen.insert(format!("{} {}", report.id, report.outcome)) {
+        if self.repeated
+            && !state
+                .seen
+                .insert(format!("{} {}", report.id, report.outcome))
+        {
             return Extent::Nothing;
         }
         state.count = state.count.saturating_add(1);

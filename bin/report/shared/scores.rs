@@ -28,7 +28,9 @@ impl Score {
 
     /// Returns the percentage, rounded down to a tenth: only if all tests pass it is 100.
     pub fn percent(self) -> String {
-        let tenths = (self.passed * 1000).checked_div(self.tests).unwrap_or_default();
+        let tenths = (self.passed * 1000)
+            .checked_div(self.tests)
+            .unwrap_or_default();
         format!("{}.{} %", tenths / 10, tenths % 10)
     }
 }
@@ -55,13 +57,22 @@ struct File {
 
 impl Scores {
     /// Counts one run of a test. Only the engine's outcome counts, whatever the expectation is.
-    fn note(&mut self, file: &str, (area, edition): (&str, Edition), features: &[String], outcome: Outcome) {
+    fn note(
+        &mut self,
+        file: &str,
+        (area, edition): (&str, Edition),
+        features: &[String],
+        outcome: Outcome,
+    ) {
         let passed = outcome == Outcome::Pass;
         let before = self.files.get(file).map(|file| file.passed);
         for feature in features {
             let score = self.features.entry(feature.clone()).or_default();
             match before {
-                None => score.add(Score { passed: u64::from(passed), tests: 1 }),
+                None => score.add(Score {
+                    passed: u64::from(passed),
+                    tests: 1,
+                }),
                 Some(true) if !passed => score.passed = score.passed.saturating_sub(1),
                 Some(_) => {}
             }
@@ -70,18 +81,32 @@ impl Scores {
             file.passed &= passed;
             return;
         }
-        let area = self.areas.iter().position(|known| known == area).unwrap_or_else(|| {
-            self.areas.push(area.to_owned());
-            self.areas.len() - 1
-        });
-        self.files.insert(file.to_owned(), File { area, edition, passed });
+        let area = self
+            .areas
+            .iter()
+            .position(|known| known == area)
+            .unwrap_or_else(|| {
+                self.areas.push(area.to_owned());
+                self.areas.len() - 1
+            });
+        self.files.insert(
+            file.to_owned(),
+            File {
+                area,
+                edition,
+                passed,
+            },
+        );
     }
 
     /// Groups all tests by `key`; tests without a key are left out.
     fn by<K: Ord>(&self, key: impl Fn(&File) -> Option<K>) -> BTreeMap<K, Score> {
         let mut scores: BTreeMap<K, Score> = BTreeMap::new();
         for file in self.files.values() {
-            let score = Score { passed: u64::from(file.passed), tests: 1 };
+            let score = Score {
+                passed: u64::from(file.passed),
+                tests: 1,
+            };
             if let Some(key) = key(file) {
                 scores.entry(key).or_default().add(score);
             }
@@ -119,8 +144,11 @@ impl Scores {
         if self.by_module {
             return table("module", &areas);
         }
-        let editions: Vec<(String, Score)> =
-            self.editions().into_iter().map(|(edition, score)| (edition.to_string(), score)).collect();
+        let editions: Vec<(String, Score)> = self
+            .editions()
+            .into_iter()
+            .map(|(edition, score)| (edition.to_string(), score))
+            .collect();
         format!("{}\n{}", table("area", &areas), table("edition", &editions))
     }
 
@@ -136,21 +164,36 @@ impl Scores {
         }
         let mut areas = self.areas(1);
         areas.extend(self.areas(2));
-        let editions = self.editions().into_iter().map(|(edition, score)| (edition.to_string(), score));
-        let document =
-            ConformanceJson { conclusion, total: self.total(), areas, editions: editions.collect() };
+        let editions = self
+            .editions()
+            .into_iter()
+            .map(|(edition, score)| (edition.to_string(), score));
+        let document = ConformanceJson {
+            conclusion,
+            total: self.total(),
+            areas,
+            editions: editions.collect(),
+        };
         serde_json::to_vec_pretty(&document)
     }
 }
 
 /// Formats one table with aligned columns.
 fn table(title: &str, rows: &[(String, Score)]) -> String {
-    let width =
-        rows.iter().map(|(name, _)| name.chars().count()).chain([title.len()]).max().unwrap_or_default();
+    let width = rows
+        .iter()
+        .map(|(name, _)| name.chars().count())
+        .chain([title.len()])
+        .max()
+        .unwrap_or_default();
     // One long name in a record must not widen all rows.
     let width = width.min(100);
     let mut text = format!("| {title:<width$} | passed |  files |         |\n");
-    text.push_str(&format!("|{:-<1$}|-------:|-------:|--------:|\n", "", width + 2));
+    text.push_str(&format!(
+        "|{:-<1$}|-------:|-------:|--------:|\n",
+        "",
+        width + 2
+    ));
     for (name, score) in rows {
         let percent = score.percent();
         text.push_str(&format!(
@@ -173,12 +216,23 @@ impl Scorer {
     /// Creates a scorer. The `proposed` features are not part of the standard.
     pub fn new(lookup: Lookup, mut proposed: Vec<String>) -> Self {
         proposed.sort_unstable();
-        Self { lookup, proposed, scores: Scores::default() }
+        Self {
+            lookup,
+            proposed,
+            scores: Scores::default(),
+        }
     }
 
     /// Creates a scorer for Node's tests.
     pub fn by_module(lookup: Lookup) -> Self {
-        Self { lookup, proposed: Vec::new(), scores: Scores { by_module: true, ..Scores::default() } }
+        Self {
+            lookup,
+            proposed: Vec::new(),
+            scores: Scores {
+                by_module: true,
+                ..Scores::default()
+            },
+        }
     }
 
     /// Creates the scorer for a recorded run; `None` if its tests have no labels.
@@ -195,7 +249,10 @@ impl Scorer {
             return;
         }
         // A test that cannot be read does not pass.
-        let unread = || Labels { area: area(&report.name.name).into(), ..Labels::default() };
+        let unread = || Labels {
+            area: area(&report.name.name).into(),
+            ..Labels::default()
+        };
         let labels = (self.lookup)(report.test).unwrap_or_else(unread);
         let hints = Hints {
             features: &labels.features,
@@ -206,8 +263,17 @@ impl Scorer {
         };
         let edition = Edition::of(hints, &self.proposed);
         // Node has tests of one name in several suites, and as both script and module.
-        let file = if self.scores.by_module { &report.name.to_string() } else { &report.name.name };
-        self.scores.note(file, (&labels.area, edition), &labels.features, report.outcome);
+        let file = if self.scores.by_module {
+            &report.name.to_string()
+        } else {
+            &report.name.name
+        };
+        self.scores.note(
+            file,
+            (&labels.area, edition),
+            &labels.features,
+            report.outcome,
+        );
     }
 
     /// The scores so far.
@@ -223,7 +289,12 @@ mod tests {
     fn scores(runs: &[(u8, &str, Edition, Outcome)]) -> Scores {
         let mut scores = Scores::default();
         for (file, area, edition, outcome) in runs {
-            scores.note(&file.to_string(), (area, *edition), &["Symbol".into()], *outcome);
+            scores.note(
+                &file.to_string(),
+                (area, *edition),
+                &["Symbol".into()],
+                *outcome,
+            );
         }
         scores
     }
@@ -237,7 +308,13 @@ mod tests {
             (2, "built-ins/Map", Edition::Year(2015), Outcome::Pass),
             (3, "language/types", Edition::Newer, Outcome::Timeout),
         ]);
-        assert_eq!(scores.total(), Score { passed: 1, tests: 3 });
+        assert_eq!(
+            scores.total(),
+            Score {
+                passed: 1,
+                tests: 3
+            }
+        );
         assert_eq!(scores.features()["Symbol"], scores.total());
         assert_eq!(
             scores.tables(1),
@@ -253,7 +330,11 @@ mod tests {
              | ES2015  |      1 |      1 | 100.0 % |\n\
              | newer   |      0 |      1 |   0.0 % |\n"
         );
-        let end = flotilla_messages::RunEnd::broken(Default::default(), Default::default(), "no disk".into());
+        let end = flotilla_messages::RunEnd::broken(
+            Default::default(),
+            Default::default(),
+            "no disk".into(),
+        );
         let json: serde_json::Value =
             serde_json::from_slice(&scores.json(&end.conclusion()).unwrap()).unwrap();
         assert_eq!(json["areas"]["built-ins/Map"]["passed"], 1);
@@ -262,7 +343,21 @@ mod tests {
 
     #[test]
     fn what_is_not_all_is_not_a_hundred_percent() {
-        assert_eq!(Score { passed: 49_999, tests: 50_000 }.percent(), "99.9 %");
-        assert_eq!(Score { passed: 2, tests: 2 }.percent(), "100.0 %");
+        assert_eq!(
+            Score {
+                passed: 49_999,
+                tests: 50_000
+            }
+            .percent(),
+            "99.9 %"
+        );
+        assert_eq!(
+            Score {
+                passed: 2,
+                tests: 2
+            }
+            .percent(),
+            "100.0 %"
+        );
     }
 }

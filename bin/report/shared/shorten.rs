@@ -10,7 +10,9 @@ pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
     if text.width() <= columns {
         return Cow::Borrowed(text);
     }
-    let Some(room) = columns.checked_sub(1) else { return Cow::Borrowed("") };
+    let Some(room) = columns.checked_sub(1) else {
+        return Cow::Borrowed("");
+    };
     let first = taken(text.chars(), room / 3);
     let last = taken(text.chars().rev(), room - room / 3);
     Cow::Owned(format!("{}…{}", &text[..first], &text[text.len() - last..]))
@@ -34,10 +36,19 @@ mod tests {
 
     #[test]
     fn the_middle_is_left_out() {
-        assert_eq!(shortened("own/parser/case-165 (default)", 29), "own/parser/case-165 (default)");
-        assert_eq!(shortened("own/parser/case-165 (default)", 22), "own/par…-165 (default)");
+        assert_eq!(
+            shortened("own/parser/case-165 (default)", 29),
+            "own/parser/case-165 (default)"
+        );
+        assert_eq!(
+            shortened("own/parser/case-165 (default)", 22),
+            "own/par…-165 (default)"
+        );
         assert_eq!(["abc"; 4].map(|text| shortened(text, 2)), ["…c"; 4]);
-        assert_eq!((shortened("abc", 1), shortened("abc", 0)), ("…".into(), "".into()));
+        assert_eq!(
+            (shortened("abc", 1), shortened("abc", 0)),
+            ("…".into(), "".into())
+        );
         assert_eq!(shortened("漢字漢字漢字", 6), "…漢字");
     }
 

@@ -17,10 +17,15 @@ pub struct Skips {
 impl Skips {
     /// Adds a test if it skipped itself.
     pub fn note(&mut self, report: &TestReport) {
-        let Some(reason) = report.skip_reason() else { return };
+        let Some(reason) = report.skip_reason() else {
+            return;
+        };
         match self.by_reason.get_mut(reason) {
             Some((count, _)) => *count += 1,
-            None => drop(self.by_reason.insert(reason.to_owned(), (1, report.name.clone()))),
+            None => drop(
+                self.by_reason
+                    .insert(reason.to_owned(), (1, report.name.clone())),
+            ),
         }
     }
 

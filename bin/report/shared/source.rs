@@ -22,15 +22,21 @@ impl SourcePlace {
         };
         let file = file(case)?.to_owned();
         let output = report.output.as_ref();
-        let streams = output.into_iter().flat_map(|output| [&output.stderr, &output.stdout]);
-        let line = streams.into_iter().find_map(|stream| line_in(&stream.text(), &root.join(&file), &file));
+        let streams = output
+            .into_iter()
+            .flat_map(|output| [&output.stderr, &output.stdout]);
+        let line = streams
+            .into_iter()
+            .find_map(|stream| line_in(&stream.text(), &root.join(&file), &file));
         Some(Self { file, line })
     }
 
     /// Returns the place of this test that a message names: `test/d/a.js:3: ...`, `cannot read test/d/a.js: ...`.
     fn named_in(message: &str, name: &str) -> Option<Self> {
         message.match_indices(name).find_map(|(at, _)| {
-            let start = message[..at].rfind(char::is_whitespace).map_or(0, |blank| blank + 1);
+            let start = message[..at]
+                .rfind(char::is_whitespace)
+                .map_or(0, |blank| blank + 1);
             let after = &message[at + name.len()..];
             let extension = after.find(|char: char| char == ':' || char.is_whitespace())?;
             after.starts_with('.').then(|| Self {
@@ -51,22 +57,27 @@ fn file(case: &TestCase) -> Option<&str> {
         _ => None,
     });
     let stem = |path: &str| Path::new(path).with_extension("");
-    paths.into_iter().find(|path| stem(path).ends_with(stem(&case.name.name)))
+    paths
+        .into_iter()
+        .find(|path| stem(path).ends_with(stem(&case.name.name)))
 }
 
 /// Returns the number after the first `FILE:` in a text.
 fn line_in(text: &str, absolute: &Path, relative: &str) -> Option<usize> {
     let absolute = absolute.display().to_string();
-    let numbers = [absolute.as_str(), relative]
-        .into_iter()
-        .flat_map(|name| text.match_indices(name).filter_map(|(at, name)| number(&text[at + name.len()..])));
+    let numbers = [absolute.as_str(), relative].into_iter().flat_map(|name| {
+        text.match_indices(name)
+            .filter_map(|(at, name)| number(&text[at + name.len()..]))
+    });
     numbers.into_iter().next()
 }
 
 /// Returns the number of a line, such as 3 from `:3: error`.
 fn number(text: &str) -> Option<usize> {
     let digits = text.strip_prefix(':')?;
-    let end = digits.find(|char: char| !char.is_ascii_digit()).unwrap_or(digits.len());
+    let end = digits
+        .find(|char: char| !char.is_ascii_digit())
+        .unwrap_or(digits.len());
     digits[..end].parse().ok().filter(|number| *number > 0)
 }
 
@@ -77,8 +88,14 @@ mod tests {
     #[test]
     fn the_line_is_that_of_the_tests_own_file() {
         let text = "at f (/r/test/assert.js:7)\nat /r/test/a.js: x\n/r/test/a.js:12:3";
-        assert_eq!(line_in(text, Path::new("/r/test/a.js"), "test/a.js"), Some(12));
-        assert_eq!(line_in("test/a.js:4", Path::new("/r/test/a.js"), "test/a.js"), Some(4));
+        assert_eq!(
+            line_in(text, Path::new("/r/test/a.js"), "test/a.js"),
+            Some(12)
+        );
+        assert_eq!(
+            line_in("test/a.js:4", Path::new("/r/test/a.js"), "test/a.js"),
+            Some(4)
+        );
         assert_eq!(line_in("a.js:0", Path::new("/r/a.js"), "a.js"), None);
     }
 
@@ -86,10 +103,26 @@ mod tests {
     #[test]
     fn a_test_without_a_case_has_the_place_that_the_reason_names() {
         let place = |message| SourcePlace::named_in(message, "d/a");
-        let at = |line| Some(SourcePlace { file: "test/d/a.js".into(), line });
-        assert_eq!(place("cannot run the test: test/d/a.js:3: the frontmatter: x"), at(Some(3)));
-        assert_eq!(place("cannot run the test: cannot read test/d/a.js: gone"), at(None));
-        for other in ["there is no such test", "d/a fails", "d/a", "test/d/ab.js: x"] {
+        let at = |line| {
+            Some(SourcePlace {
+                file: "test/d/a.js".into(),
+                line,
+            })
+        };
+        assert_eq!(
+            place("cannot run the test: test/d/a.js:3: the frontmatter: x"),
+            at(Some(3))
+        );
+        assert_eq!(
+            place("cannot run the test: cannot read test/d/a.js: gone"),
+            at(None)
+        );
+        for other in [
+            "there is no such test",
+            "d/a fails",
+            "d/a",
+            "test/d/ab.js: x",
+        ] {
             assert_eq!(place(other), None, "{other}");
         }
     }
@@ -97,8 +130,15 @@ mod tests {
     #[test]
     fn the_test_is_known_among_other_files() {
         let path = |path: &str| Arg::Path(path.into());
-        let args = vec![path("test/s/harness.js"), path("test/s/d/a.js"), Arg::Text("x".into())];
-        let mut case = TestCase { args, ..TestCase::for_tests("d/a") };
+        let args = vec![
+            path("test/s/harness.js"),
+            path("test/s/d/a.js"),
+            Arg::Text("x".into()),
+        ];
+        let mut case = TestCase {
+            args,
+            ..TestCase::for_tests("d/a")
+        };
         assert_eq!(file(&case), Some("test/s/d/a.js"));
         case.args.remove(1);
         assert_eq!(file(&case), None);

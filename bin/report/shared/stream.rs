@@ -24,14 +24,19 @@ pub fn shown(captured: &Captured, color: bool) -> String {
             let last = all.split_off(LINES);
             (all, last)
         }
-        _ => (split(head.strip_suffix(b"\n").unwrap_or(head)), split(tail.trim_ascii_end())),
+        _ => (
+            split(head.strip_suffix(b"\n").unwrap_or(head)),
+            split(tail.trim_ascii_end()),
+        ),
     };
     let all = first.len() + last.len();
     first.truncate(LINES);
     last.drain(..last.len().saturating_sub(LINES));
     let mut parts = vec![lines(&first, color)];
     if let more @ 1.. = all - first.len() - last.len() {
-        parts.push(format!("... {more} lines omitted: --junitout=FILE has them ..."));
+        parts.push(format!(
+            "... {more} lines omitted: --junitout=FILE has them ..."
+        ));
     }
     if let cut @ 1.. = captured.cut() {
         parts.push(cut_note(cut));
@@ -54,7 +59,11 @@ fn shortened(line: &[u8]) -> Cow<'_, [u8]> {
         return Cow::Borrowed(line);
     }
     // Not within a character of UTF-8.
-    let boundary = |from: usize| (from..line.len()).find(|at| line[*at] & 0xc0 != 0x80).unwrap_or(from);
+    let boundary = |from: usize| {
+        (from..line.len())
+            .find(|at| line[*at] & 0xc0 != 0x80)
+            .unwrap_or(from)
+    };
     let (first, rest) = line.split_at(boundary(LINE_BYTES));
     let last = &line[boundary(line.len() - LINE_BYTES)..];
     let note = format!(" ... {} bytes omitted ... ", rest.len() - last.len());
@@ -76,14 +85,24 @@ mod tests {
     #[test]
     fn a_short_stream_is_shown_whole() {
         assert_eq!(text(&Captured::whole("a\n\nb\n\n")), "a\n\nb");
-        assert_eq!(text(&Captured::whole(numbered(0..200))), numbered(0..200).trim_end());
+        assert_eq!(
+            text(&Captured::whole(numbered(0..200))),
+            numbered(0..200).trim_end()
+        );
     }
 
     #[test]
     fn both_ends_of_a_long_stream_are_shown() {
         let note = "... 800 lines omitted: --junitout=FILE has them ...\n";
         let shown = text(&Captured::whole(numbered(0..1000)));
-        assert_eq!(shown, format!("{}{note}{}", numbered(0..100), numbered(900..1000).trim_end()));
+        assert_eq!(
+            shown,
+            format!(
+                "{}{note}{}",
+                numbered(0..100),
+                numbered(900..1000).trim_end()
+            )
+        );
     }
 
     #[test]
@@ -93,11 +112,21 @@ mod tests {
             total: 5000,
             tail: tail.len(),
         };
-        assert_eq!(text(&kept("a\nb", "c\nd\n")), "a\nb\n... 4993 bytes cut ...\nc\nd");
+        assert_eq!(
+            text(&kept("a\nb", "c\nd\n")),
+            "a\nb\n... 4993 bytes cut ...\nc\nd"
+        );
         let shown = text(&kept(&numbered(0..102), &numbered(200..301)));
         assert!(shown.contains("\n99\n... 3 lines omitted"), "{shown}");
         assert!(shown.contains(" bytes cut ...\n201\n"), "{shown}");
-        assert_eq!(text(&Captured { bytes: Vec::new(), total: 7, tail: 0 }), "\n... 7 bytes cut ...");
+        assert_eq!(
+            text(&Captured {
+                bytes: Vec::new(),
+                total: 7,
+                tail: 0
+            }),
+            "\n... 7 bytes cut ..."
+        );
     }
 
     #[test]

@@ -44,7 +44,15 @@ impl Bar {
         let frame = Frame::default();
         let estimate = Estimate::default();
         let sending = Sending::default();
-        Self { console, context, frame, estimate, sending, size, shown: || true }
+        Self {
+            console,
+            context,
+            frame,
+            estimate,
+            sending,
+            size,
+            shown: || true,
+        }
     }
 
     /// Writes lines above the bar.
@@ -106,8 +114,14 @@ impl Reporter for Bar {
             return self.frame.forget();
         }
         let left = self.estimate.left(status.elapsed, &status.stats);
-        let state = BarState { status, left, sending: self.sending.line() };
-        let lines = bar_lines(&state, (self.size)(), |style, text| self.console.styled(style, text));
+        let state = BarState {
+            status,
+            left,
+            sending: self.sending.line(),
+        };
+        let lines = bar_lines(&state, (self.size)(), |style, text| {
+            self.console.styled(style, text)
+        });
         let drawn = self.frame.draw(lines);
         self.console.write_after(&drawn, b"");
     }

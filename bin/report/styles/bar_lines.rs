@@ -37,31 +37,55 @@ pub fn bar_lines(
 ) -> Vec<String> {
     // In the last column, terminals differ in where the cursor is afterwards.
     let room = columns.saturating_sub(1).max(1);
-    let RunStatus { elapsed, running, .. } = state.status;
+    let RunStatus {
+        elapsed, running, ..
+    } = state.status;
     let mut lines = vec![counts(state, room, &styled)];
     let most = (rows / ROWS_PER_TEST).max(1);
-    lines.extend(running.iter().take(most).map(|test| named(test, *elapsed, room)));
+    lines.extend(
+        running
+            .iter()
+            .take(most)
+            .map(|test| named(test, *elapsed, room)),
+    );
     // The name of a peer is its own.
-    let sending = state.sending.as_ref().map(|line| printable(line.as_bytes(), false));
+    let sending = state
+        .sending
+        .as_ref()
+        .map(|line| printable(line.as_bytes(), false));
     lines.extend(sending.map(|line| shortened(&line, room).into_owned()));
     lines
 }
 
 /// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, without what does not fit.
 fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> String) -> String {
-    let RunStatus { elapsed, stats, peers, .. } = state.status;
+    let RunStatus {
+        elapsed,
+        stats,
+        peers,
+        ..
+    } = state.status;
     let finished = stats.counts.finished();
     let all = stats.listed;
     let clock = clock(*elapsed);
     let numbers = format!("{finished}/{all}");
-    let mut line = if room + 1 >= VERY_NARROW { format!("{clock} {numbers}") } else { numbers.clone() };
+    let mut line = if room + 1 >= VERY_NARROW {
+        format!("{clock} {numbers}")
+    } else {
+        numbers.clone()
+    };
     let mut width = line.len();
     if room + 1 >= NARROW {
         let whole = (room / 6).min(BAR);
-        let full = (whole as u64 * finished).checked_div(all.max(finished)).unwrap_or(0) as usize;
+        let full = (whole as u64 * finished)
+            .checked_div(all.max(finished))
+            .unwrap_or(0) as usize;
         let tip = if full < whole { ">" } else { "" };
         let bar = format!("{}{tip}", "=".repeat(full));
-        line = format!("{clock} [{}] {numbers}", styled("36", &format!("{bar:whole$}")));
+        line = format!(
+            "{clock} [{}] {numbers}",
+            styled("36", &format!("{bar:whole$}"))
+        );
         width += whole + "[] ".len();
     }
     let some = |count: u64, what: &str| (count > 0).then(|| format!("{count} {what}"));
@@ -73,13 +97,27 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> Stri
     for (style, part) in [
         ("31", some(stats.counts.failed(), "failed")),
         ("31", some(stats.counts.passed_unexpectedly, "XPASS")),
-        ("", (!stats.listing_complete).then(|| "still listing".to_owned())),
-        ("", state.left.map(|left| format!("{} left", span(left.as_secs().max(1))))),
+        (
+            "",
+            (!stats.listing_complete).then(|| "still listing".to_owned()),
+        ),
+        (
+            "",
+            state
+                .left
+                .map(|left| format!("{} left", span(left.as_secs().max(1)))),
+        ),
         ("", peers),
     ] {
-        let Some(part) = part.filter(|part| width + ", ".len() + part.len() <= room) else { continue };
+        let Some(part) = part.filter(|part| width + ", ".len() + part.len() <= room) else {
+            continue;
+        };
         width += ", ".len() + part.len();
-        let part = if style.is_empty() { part } else { styled(style, &part) };
+        let part = if style.is_empty() {
+            part
+        } else {
+            styled(style, &part)
+        };
         line = format!("{line}, {part}");
     }
     line
@@ -89,11 +127,23 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> Stri
 fn named(test: &RunningTest, elapsed: Duration, room: usize) -> String {
     let time = clock(elapsed.saturating_sub(test.since));
     let peer = test.place.peer().filter(|_| room + 1 >= NARROW);
-    let place = peer.map(|peer| format!(" on {}", shortened(&printable(peer.as_bytes(), false), room / 4)));
+    let place = peer.map(|peer| {
+        format!(
+            " on {}",
+            shortened(&printable(peer.as_bytes(), false), room / 4)
+        )
+    });
     let place = place.unwrap_or_default();
     let rest = room.saturating_sub(time.len() + 1 + place.width());
-    let name = if room + 1 >= VERY_NARROW { test.name.to_string() } else { test.name.path() };
-    format!("{time} {}{place}", shortened(&printable(name.as_bytes(), false), rest))
+    let name = if room + 1 >= VERY_NARROW {
+        test.name.to_string()
+    } else {
+        test.name.path()
+    };
+    format!(
+        "{time} {}{place}",
+        shortened(&printable(name.as_bytes(), false), rest)
+    )
 }
 
 #[cfg(test)]
@@ -107,18 +157,38 @@ mod tests {
     use super::*;
 
     fn running(name: &str, variant: &str, place: Place, since: u64) -> RunningTest {
-        let name = TestName { suite: "own".into(), name: name.into(), variant: variant.into(), detail: None };
-        RunningTest { name, place, since: Duration::from_secs(since), timeout: Duration::from_secs(60) }
+        let name = TestName {
+            suite: "own".into(),
+            name: name.into(),
+            variant: variant.into(),
+            detail: None,
+        };
+        RunningTest {
+            name,
+            place,
+            since: Duration::from_secs(since),
+            timeout: Duration::from_secs(60),
+        }
     }
 
     /// A run of 400 tests on three machines after 83 seconds. Two tests hang.
     fn hanging() -> RunStatus {
-        let counts =
-            Counts { expected: 297, unexpected: 3, crashed: 1, passed_unexpectedly: 1, ..Counts::default() };
+        let counts = Counts {
+            expected: 297,
+            unexpected: 3,
+            crashed: 1,
+            passed_unexpectedly: 1,
+            ..Counts::default()
+        };
         RunStatus {
             at: SystemTime::UNIX_EPOCH,
             elapsed: Duration::from_secs(83),
-            stats: RunStats { listed: 400, listing_complete: true, running: 6, counts },
+            stats: RunStats {
+                listed: 400,
+                listing_complete: true,
+                running: 6,
+                counts,
+            },
             running: vec![
                 running("hang-forever-in-the-parser", "default", Place::Local, 12),
                 running(
@@ -144,7 +214,15 @@ mod tests {
     fn drawn(status: &RunStatus, size: (usize, usize)) -> String {
         let left = Some(Duration::from_secs(27));
         let sending = None;
-        let lines = bar_lines(&BarState { status, left, sending }, size, |_, text| text.to_owned());
+        let lines = bar_lines(
+            &BarState {
+                status,
+                left,
+                sending,
+            },
+            size,
+            |_, text| text.to_owned(),
+        );
         lines.join("\n")
     }
 
@@ -170,11 +248,25 @@ mod tests {
 
     #[test]
     fn while_tests_are_listed_and_inputs_sent() {
-        let mut status = RunStatus { elapsed: Duration::from_secs(2), running: Vec::new(), ..hanging() };
-        status.stats = RunStats { listed: 68_681, ..RunStats::default() };
+        let mut status = RunStatus {
+            elapsed: Duration::from_secs(2),
+            running: Vec::new(),
+            ..hanging()
+        };
+        status.stats = RunStats {
+            listed: 68_681,
+            ..RunStats::default()
+        };
         let sending = Some("sending inputs to 10.92.0.3: 12 of 40 MB".to_owned());
-        let lines =
-            bar_lines(&BarState { status: &status, left: None, sending }, (80, 24), |_, text| text.into());
+        let lines = bar_lines(
+            &BarState {
+                status: &status,
+                left: None,
+                sending,
+            },
+            (80, 24),
+            |_, text| text.into(),
+        );
         assert_snapshot!(lines.join("\n"));
     }
 

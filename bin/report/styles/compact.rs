@@ -24,7 +24,12 @@ pub struct Compact {
 impl Compact {
     /// Creates a reporter that writes to `console`, in colour if the console has colours.
     pub fn new(console: Console, context: Context) -> Self {
-        Self { console, context, sending: Sending::default(), shown: 0 }
+        Self {
+            console,
+            context,
+            sending: Sending::default(),
+            shown: 0,
+        }
     }
 
     fn status(&mut self, event: &Event, name: &str) {
@@ -86,7 +91,9 @@ impl Reporter for Compact {
             EventKind::Stopping(reason) => {
                 self.print(format!("{}\n", early_end::announcement(*reason)).as_bytes());
             }
-            EventKind::Asked(asked) => self.print(format!("{}\n", live::answer(asked, event)).as_bytes()),
+            EventKind::Asked(asked) => {
+                self.print(format!("{}\n", live::answer(asked, event)).as_bytes())
+            }
             EventKind::Notice(text) => self.print(format!("{text}\n").as_bytes()),
             EventKind::RunFinished(_) => {
                 self.status(event, "Done");

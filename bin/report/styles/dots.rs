@@ -17,7 +17,11 @@ pub struct Dots {
 impl Dots {
     /// Creates a reporter that writes to `console`.
     pub fn new(console: Console, context: Context) -> Self {
-        Self { console, context, failures: Vec::new() }
+        Self {
+            console,
+            context,
+            failures: Vec::new(),
+        }
     }
 }
 
@@ -33,14 +37,22 @@ impl Reporter for Dots {
                     Outcome::Fail | Outcome::Pass => "F",
                 };
                 let before = event.stats.counts.finished().saturating_sub(1);
-                let line_end = if before > 0 && before.is_multiple_of(50) { "\n" } else { "" };
+                let line_end = if before > 0 && before.is_multiple_of(50) {
+                    "\n"
+                } else {
+                    ""
+                };
                 self.console.write(format!("{line_end}{mark}").as_bytes());
-                self.failures.extend(failure::blocks(report, &self.context, &self.console));
+                self.failures
+                    .extend(failure::blocks(report, &self.context, &self.console));
             }
             EventKind::Stopping(reason) => {
-                self.console.line(&format!("\n{}", early_end::announcement(*reason)));
+                self.console
+                    .line(&format!("\n{}", early_end::announcement(*reason)));
             }
-            EventKind::Asked(asked) => self.console.line(&format!("\n{}", live::answer(asked, event))),
+            EventKind::Asked(asked) => self
+                .console
+                .line(&format!("\n{}", live::answer(asked, event))),
             EventKind::Notice(text) => self.console.line(&format!("\n{text}")),
             EventKind::RunFinished(_) => {
                 self.console.line("");

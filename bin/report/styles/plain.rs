@@ -42,7 +42,10 @@ impl Plain {
     /// Makes this the style `none`, which prints nothing while tests pass.
     #[must_use]
     pub fn without_progress(self) -> Self {
-        Self { shows_progress: false, ..self }
+        Self {
+            shows_progress: false,
+            ..self
+        }
     }
 }
 
@@ -67,7 +70,9 @@ impl Reporter for Plain {
             EventKind::Notice(text) => self.console.line(text),
             EventKind::Sending { .. } => {
                 // The first line is written at once: the event comes only after a transfer has lasted a second.
-                if self.sent.is_none_or(|sent| event.elapsed.saturating_sub(sent) >= EVERY)
+                if self
+                    .sent
+                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= EVERY)
                     && let Some(line) = self.sending.line()
                 {
                     self.sent = Some(event.elapsed);

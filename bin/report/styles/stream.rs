@@ -32,7 +32,8 @@ impl Reporter for Stream {
                     Outcome::Pass => "UNEXPECTED PASS",
                     other => other.as_str(),
                 };
-                self.console.line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
+                self.console
+                    .line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
                 if let Some(context) = &self.context {
                     let block = failure::block(report, context, &self.console);
                     self.console.write(&block);

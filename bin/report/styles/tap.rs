@@ -41,7 +41,13 @@ impl Tap {
     }
 
     fn over(write: Box<dyn FnMut(&str)>) -> Self {
-        Self { write, held: Some(String::new()), has_plan: false, done: 0, flaky_fails: false }
+        Self {
+            write,
+            held: Some(String::new()),
+            has_plan: false,
+            done: 0,
+            flaky_fails: false,
+        }
     }
 
     fn add(&mut self, text: &str) {
@@ -54,7 +60,9 @@ impl Tap {
     fn release(&mut self, planned: Option<u64>) {
         if let Some(held) = self.held.take() {
             self.has_plan = planned.is_some();
-            let plan = planned.map(|tests| format!("1..{tests}\n")).unwrap_or_default();
+            let plan = planned
+                .map(|tests| format!("1..{tests}\n"))
+                .unwrap_or_default();
             (self.write)(&format!("TAP version 13\n{plan}{held}"));
         }
     }
@@ -66,7 +74,9 @@ impl Tap {
                 // Some readers, such as tap2junit, look only at test points.
                 let number = self.done + 1;
                 let gaps = on_one_line(&gaps);
-                self.add(&format!("not ok {number} every test has a verdict\nBail out! {gaps}\n"));
+                self.add(&format!(
+                    "not ok {number} every test has a verdict\nBail out! {gaps}\n"
+                ));
             }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
             None => {}
@@ -78,7 +88,10 @@ impl Reporter for Tap {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
-            EventKind::Listed { tests, complete: true } => self.release(Some(*tests)),
+            EventKind::Listed {
+                tests,
+                complete: true,
+            } => self.release(Some(*tests)),
             EventKind::Finished(report) => {
                 self.done += 1;
                 self.add(&test_point(self.done, report, self.flaky_fails));
@@ -95,8 +108,11 @@ impl Reporter for Tap {
 
 /// Formats a verdict with its YAML block.
 fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
-    let name =
-        if report.name.variation() == "default" { report.name.path() } else { report.name.to_string() };
+    let name = if report.name.variation() == "default" {
+        report.name.path()
+    } else {
+        report.name.to_string()
+    };
     let name = on_one_line(&name).replace('\\', r"\\").replace('#', r"\#");
     let case = report.case.as_ref();
     let is_excused = case.is_some_and(|case| case.excuses(report.outcome));
@@ -117,24 +133,38 @@ fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
         Some(failure) => details("flaky", failure),
         None => String::new(),
     };
-    format!("{status} {number} {name}{directive}\n  ---\n  duration_ms: {millis:.5}\n{details}  ...\n")
+    format!(
+        "{status} {number} {name}{directive}\n  ---\n  duration_ms: {millis:.5}\n{details}  ...\n"
+    )
 }
 
 /// Formats what an attempt printed.
 fn details(severity: &str, attempt: &TestReport) -> String {
     let is_crash = attempt.outcome == Outcome::Crash && severity != "flaky";
-    let mut text = format!("  severity: {}\n", if is_crash { "crashed" } else { severity });
-    if let Some(code) =
-        attempt.output.as_ref().map(|output| output.exit.returncode()).filter(|code| *code != 0)
+    let mut text = format!(
+        "  severity: {}\n",
+        if is_crash { "crashed" } else { severity }
+    );
+    if let Some(code) = attempt
+        .output
+        .as_ref()
+        .map(|output| output.exit.returncode())
+        .filter(|code| *code != 0)
     {
         let _ = writeln!(text, "  exitcode: {code}");
     }
     // A first line of our own: YAML takes the indentation of the block from it.
     let first = match attempt.outcome {
         Outcome::Timeout => "timeout",
-        _ => attempt.why.as_deref().map_or("it passed, but was expected not to", str::trim_start),
+        _ => attempt
+            .why
+            .as_deref()
+            .map_or("it passed, but was expected not to", str::trim_start),
     };
-    let printed = attempt.output.iter().flat_map(|output| [output.stdout.text(), output.stderr.text()]);
+    let printed = attempt
+        .output
+        .iter()
+        .flat_map(|output| [output.stdout.text(), output.stderr.text()]);
     let stack = format!(
         "{first}\n{}{}",
         attempt.difference.as_deref().unwrap_or_default(),
@@ -145,7 +175,11 @@ fn details(severity: &str, attempt: &TestReport) -> String {
     // Node writes `|-`, which prove cannot read.
     text.push_str("  stack: |\n");
     // YAML ends lines at all of these.
-    for line in stack.trim_end().replace("\r\n", "\n").split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}']) {
+    for line in stack
+        .trim_end()
+        .replace("\r\n", "\n")
+        .split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'])
+    {
         let _ = writeln!(text, "    {line}");
     }
     text

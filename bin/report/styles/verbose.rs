@@ -30,7 +30,13 @@ pub struct Verbose {
 impl Verbose {
     /// Creates a reporter that writes to `console`. If `quiet` is true, its style is `ci`.
     pub fn new(console: Console, context: Context, quiet: bool) -> Self {
-        Self { console, context, quiet, last: Duration::ZERO, failures: Vec::new() }
+        Self {
+            console,
+            context,
+            quiet,
+            last: Duration::ZERO,
+            failures: Vec::new(),
+        }
     }
 
     fn line(&mut self, text: &str, now: Duration) {
@@ -43,7 +49,8 @@ impl Reporter for Verbose {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => {
-                self.failures.extend(failure::blocks(report, &self.context, &self.console));
+                self.failures
+                    .extend(failure::blocks(report, &self.context, &self.console));
                 if !self.quiet {
                     self.line(&line(report), event.elapsed);
                 }
@@ -51,7 +58,9 @@ impl Reporter for Verbose {
             EventKind::Rerun(report) if !self.quiet => {
                 self.line(&format!("{}; rerunning", line(report)), event.elapsed);
             }
-            EventKind::Stopping(reason) => self.line(early_end::announcement(*reason), event.elapsed),
+            EventKind::Stopping(reason) => {
+                self.line(early_end::announcement(*reason), event.elapsed)
+            }
             EventKind::Slow(test) if !self.quiet => {
                 self.line(&live::slow(test, event.elapsed), event.elapsed);
             }
@@ -97,14 +106,40 @@ impl Reporter for Verbose {
 /// several times has all attempts, as in V8 since 9.3: `mjsunit/a default: FAIL PASS`.
 fn line(report: &TestReport) -> String {
     let verdict = match (report.verdict(), report.earlier.is_empty()) {
-        (Verdict { outcome: Outcome::Pass, as_expected: true }, true) => "pass".to_owned(),
-        _ => report.attempts().map(|attempt| attempt.verdict().as_str()).collect::<Vec<_>>().join(" "),
+        (
+            Verdict {
+                outcome: Outcome::Pass,
+                as_expected: true,
+            },
+            true,
+        ) => "pass".to_owned(),
+        _ => report
+            .attempts()
+            .map(|attempt| attempt.verdict().as_str())
+            .collect::<Vec<_>>()
+            .join(" "),
     };
-    let place = report.place.peer().map(|peer| format!(" (on {peer})")).unwrap_or_default();
-    let reason = report.skip_reason().map(|reason| format!(": {reason}")).unwrap_or_default();
-    let left = report.leftovers().map(|left| format!("; left behind: {left}")).unwrap_or_default();
-    let changed = report.changed_note().map(|note| format!("; {note}")).unwrap_or_default();
-    let shortcut = report.shortcut().map(|it| format!("; {}", it.as_str())).unwrap_or_default();
+    let place = report
+        .place
+        .peer()
+        .map(|peer| format!(" (on {peer})"))
+        .unwrap_or_default();
+    let reason = report
+        .skip_reason()
+        .map(|reason| format!(": {reason}"))
+        .unwrap_or_default();
+    let left = report
+        .leftovers()
+        .map(|left| format!("; left behind: {left}"))
+        .unwrap_or_default();
+    let changed = report
+        .changed_note()
+        .map(|note| format!("; {note}"))
+        .unwrap_or_default();
+    let shortcut = report
+        .shortcut()
+        .map(|it| format!("; {}", it.as_str()))
+        .unwrap_or_default();
     let path = report.name.path();
     let name = on_one_line(&path);
     let variant = report.name.variant_and_detail();

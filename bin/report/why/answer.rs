@@ -79,8 +79,15 @@ pub struct TreeAnswer {
 
 impl RunLabel {
     fn write(&self, sheet: &mut Sheet) {
-        let commit = self.commit.as_ref().map(|commit| format!(", commit {commit:.10}")).unwrap_or_default();
-        let incomplete = self.incomplete.map(|why| format!(" ({why})")).unwrap_or_default();
+        let commit = self
+            .commit
+            .as_ref()
+            .map(|commit| format!(", commit {commit:.10}"))
+            .unwrap_or_default();
+        let incomplete = self
+            .incomplete
+            .map(|why| format!(" ({why})"))
+            .unwrap_or_default();
         sheet.heading(&format!(
             "Run {} on {}, {}{commit}{incomplete}",
             self.name,
@@ -108,12 +115,25 @@ impl TestAnswer {
         if let Some(run) = &self.run {
             self.write_run(run, &mut sheet);
         }
-        for TreeAnswer { build, options_of_run, options_left_out, test } in &self.today {
+        for TreeAnswer {
+            build,
+            options_of_run,
+            options_left_out,
+            test,
+        } in &self.today
+        {
             sheet.heading(&format!("{} in the current tree ({build})", self.test));
-            sheet.rows("with", options_of_run.iter().map(|options| format!("{options}, as in the run")));
+            sheet.rows(
+                "with",
+                options_of_run
+                    .iter()
+                    .map(|options| format!("{options}, as in the run")),
+            );
             sheet.rows(
                 "without",
-                options_left_out.iter().map(|options| format!("{options}, which the run had")),
+                options_left_out
+                    .iter()
+                    .map(|options| format!("{options}, which the run had")),
             );
             tree_text::write(test, &mut sheet);
         }
@@ -144,11 +164,16 @@ impl TestAnswer {
         if self.results.iter().any(|one| one.unexpected) {
             sheet.row(
                 "see",
-                &format!("'runner runs replay {}' for the full output and the command", run.name),
+                &format!(
+                    "'runner runs replay {}' for the full output and the command",
+                    run.name
+                ),
             );
         }
-        if let Some(machines) =
-            self.machines.as_ref().filter(|_| self.results.iter().any(Finding::was_to_run))
+        if let Some(machines) = self
+            .machines
+            .as_ref()
+            .filter(|_| self.results.iter().any(Finding::was_to_run))
         {
             machines.write_briefly(sheet);
         }

@@ -31,34 +31,50 @@ pub struct AskedTest {
 impl AskedTest {
     /// Returns the name with the variant, if one was given.
     pub fn name(&self) -> String {
-        self.variation
-            .as_ref()
-            .map_or_else(|| self.path.clone(), |variation| format!("{} ({variation})", self.path))
+        self.variation.as_ref().map_or_else(
+            || self.path.clone(),
+            |variation| format!("{} ({variation})", self.path),
+        )
     }
 
     /// Whether an instance matches. `default` includes `default, strict`; a test that is skipped as a whole has none.
     pub fn includes(&self, variation: &str) -> bool {
         let fits = |asked: &String| {
-            variation.strip_prefix(asked).is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
+            variation
+                .strip_prefix(asked)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
         };
         variation.is_empty() || self.variation.as_ref().is_none_or(fits)
     }
 
     /// Leaves out what a tree says about other variants. `None` if the tree does not know the one that is meant.
     pub fn narrow(&self, mut test: Provenance) -> Option<Provenance> {
-        let Some(asked) = &self.variation else { return Some(test) };
+        let Some(asked) = &self.variation else {
+            return Some(test);
+        };
         // A printed name may go on with a build or a round, which a tree does not know.
-        let begins_it = |part: &str| asked.strip_prefix(part).is_some_and(|rest| rest.starts_with(','));
-        let is_known = test.instances.iter().any(|one| self.includes(&one.variation));
+        let begins_it = |part: &str| {
+            asked
+                .strip_prefix(part)
+                .is_some_and(|rest| rest.starts_with(','))
+        };
+        let is_known = test
+            .instances
+            .iter()
+            .any(|one| self.includes(&one.variation));
         let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
         test.instances.retain(|one| is_meant(&one.variation));
-        test.lacks.iter_mut().for_each(|lacked| lacked.variants.retain(|variant| is_meant(variant)));
+        test.lacks
+            .iter_mut()
+            .for_each(|lacked| lacked.variants.retain(|variant| is_meant(variant)));
         test.lacks.retain(|lacked| !lacked.variants.is_empty());
-        (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some()).then_some(test)
+        (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some())
+            .then_some(test)
     }
 
     fn is(&self, name: &TestName) -> bool {
-        self.path.split_once('/') == Some((&name.suite, &name.name)) && self.includes(&name.variation())
+        self.path.split_once('/') == Some((&name.suite, &name.name))
+            && self.includes(&name.variation())
     }
 }
 
@@ -135,7 +151,11 @@ impl<'a> TestSearch<'a> {
             EventKind::Finished(report) => {
                 let (placements, time) = self.trails.finish(event, report);
                 if self.test.is(&report.name) {
-                    self.found.push(Finding { placements, time, ..self.of_report(report) });
+                    self.found.push(Finding {
+                        placements,
+                        time,
+                        ..self.of_report(report)
+                    });
                 }
             }
             EventKind::RunFinished(end) => self.end(end, cases),
@@ -148,8 +168,13 @@ impl<'a> TestSearch<'a> {
         if self.is_repeated {
             self.count_repeats();
         }
-        self.found
-            .sort_by_cached_key(|one| (!one.unexpected, one.showing.verdict != FLAKY, one.name.clone()));
+        self.found.sort_by_cached_key(|one| {
+            (
+                !one.unexpected,
+                one.showing.verdict != FLAKY,
+                one.name.clone(),
+            )
+        });
         (self.found, self.trails.machines)
     }
 
@@ -157,21 +182,30 @@ impl<'a> TestSearch<'a> {
         let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
         for one in self.found.iter_mut().filter(|one| one.id.is_some()) {
             // The last part of a name is the round.
-            let shared = one.name.rsplit_once(", ").map_or(&*one.name, |(shared, _)| shared);
+            let shared = one
+                .name
+                .rsplit_once(", ")
+                .map_or(&*one.name, |(shared, _)| shared);
             tests.entry(shared.to_owned()).or_default().push(one);
         }
         for repeats in tests.into_values() {
             let failed = repeats.iter().filter(|one| one.unexpected).count();
             let all = repeats.len();
-            repeats
-                .into_iter()
-                .for_each(|one| one.failed_repeats = (1..all).contains(&failed).then_some((failed, all)));
+            repeats.into_iter().for_each(|one| {
+                one.failed_repeats = (1..all).contains(&failed).then_some((failed, all))
+            });
         }
     }
 
     fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
         // A record without an end does not list the tests that were under way.
-        for test in end.not_run.iter().copied().chain(self.trails.under_way()).collect::<BTreeSet<_>>() {
+        for test in end
+            .not_run
+            .iter()
+            .copied()
+            .chain(self.trails.under_way())
+            .collect::<BTreeSet<_>>()
+        {
             let name = cases.name(test);
             if self.test.is(&name) {
                 let error = end.infra_error(test).map(String::from);
@@ -179,12 +213,26 @@ impl<'a> TestSearch<'a> {
                     .or_else(|| end.cause.clone())
                     .or_else(|| end.summary.stopped.map(|it| it.to_string()));
                 let placements = self.trails.steps(test).to_vec();
-                self.found.push(Finding { placements, ..self.finding(&name, NO_VERDICT, because) });
+                self.found.push(Finding {
+                    placements,
+                    ..self.finding(&name, NO_VERDICT, because)
+                });
             }
         }
-        for skipped in cases.skipped_tests().filter(|skipped| self.test.is(&skipped.name)) {
-            let lifted = if skipped.skip.is_lifted_by_option() { "; --run-skipped runs it" } else { "" };
-            self.found.push(self.finding(&skipped.name, SKIPPED, Some(format!("{}{lifted}", skipped.skip))));
+        for skipped in cases
+            .skipped_tests()
+            .filter(|skipped| self.test.is(&skipped.name))
+        {
+            let lifted = if skipped.skip.is_lifted_by_option() {
+                "; --run-skipped runs it"
+            } else {
+                ""
+            };
+            self.found.push(self.finding(
+                &skipped.name,
+                SKIPPED,
+                Some(format!("{}{lifted}", skipped.skip)),
+            ));
         }
     }
 
@@ -221,16 +269,32 @@ impl<'a> TestSearch<'a> {
     }
 
     fn of_report(&self, report: &TestReport) -> Finding {
-        let verdict = if report.flaky() { FLAKY } else { report.verdict().as_str() };
-        let mut finding = self.finding(&report.name, verdict, report.why.clone().or_else(|| ending(report)));
+        let verdict = if report.flaky() {
+            FLAKY
+        } else {
+            report.verdict().as_str()
+        };
+        let mut finding = self.finding(
+            &report.name,
+            verdict,
+            report.why.clone().or_else(|| ending(report)),
+        );
         finding.showing.peer = report.place.peer().map(String::from);
-        finding.showing.duration = report.output.as_ref().map(|output| output.duration.as_secs_f64());
+        finding.showing.duration = report
+            .output
+            .as_ref()
+            .map(|output| output.duration.as_secs_f64());
         let expectation = report.case.as_ref().map(|case| &case.expectation);
-        finding.showing.may_vary =
-            report.as_expected && !report.flaky() && expectation.is_some_and(|one| one.outcomes.len() > 1);
+        finding.showing.may_vary = report.as_expected
+            && !report.flaky()
+            && expectation.is_some_and(|one| one.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
-            output: report.failed_attempts().last().map(excerpt).unwrap_or_default(),
+            output: report
+                .failed_attempts()
+                .last()
+                .map(excerpt)
+                .unwrap_or_default(),
             unexpected: !report.as_expected,
             expected: expectation
                 .iter()
@@ -238,8 +302,12 @@ impl<'a> TestSearch<'a> {
                 .copied()
                 .map(Outcome::as_str)
                 .collect(),
-            expected_because: expectation.and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
-            attempts: report.attempts().map(|attempt| attempt.outcome.as_str()).collect(),
+            expected_because: expectation
+                .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
+            attempts: report
+                .attempts()
+                .map(|attempt| attempt.outcome.as_str())
+                .collect(),
             differs_on: report.differs_on().map(String::from),
             changed_inputs: report.changed_note(),
             shortcut: report.shortcut(),
@@ -250,9 +318,13 @@ impl<'a> TestSearch<'a> {
 
 /// Returns the first lines of an attempt's output, standard error first.
 fn excerpt(attempt: &TestReport) -> Vec<String> {
-    let streams = attempt.output.iter().flat_map(|output| [&output.stderr, &output.stdout]);
-    let lines =
-        streams.flat_map(|stream| stream.parts().0.split(|byte| *byte == b'\n')).map(<[u8]>::trim_ascii_end);
+    let streams = attempt
+        .output
+        .iter()
+        .flat_map(|output| [&output.stderr, &output.stdout]);
+    let lines = streams
+        .flat_map(|stream| stream.parts().0.split(|byte| *byte == b'\n'))
+        .map(<[u8]>::trim_ascii_end);
     lines
         .filter(|line| !line.is_empty())
         .take(EXCERPT.0)
@@ -264,12 +336,14 @@ fn excerpt(attempt: &TestReport) -> Vec<String> {
 fn ending(report: &TestReport) -> Option<String> {
     match (report.outcome, report.output.as_ref()?.exit) {
         (Outcome::Pass | Outcome::Skip, _) => None,
-        (Outcome::Timeout, _) => {
-            Some(format!("its time limit was {} s", report.case.as_ref()?.timeout.as_secs_f64()))
-        }
-        (_, Exit::Code(0)) => {
-            report.difference.as_ref().map(|_| "its output differs from the expected output".into())
-        }
+        (Outcome::Timeout, _) => Some(format!(
+            "its time limit was {} s",
+            report.case.as_ref()?.timeout.as_secs_f64()
+        )),
+        (_, Exit::Code(0)) => report
+            .difference
+            .as_ref()
+            .map(|_| "its output differs from the expected output".into()),
         (_, Exit::Code(code)) => Some(format!("exit code {code}")),
         (_, Exit::Signal(signal)) => Some(format!("signal {signal}")),
     }
@@ -284,16 +358,25 @@ impl Finding {
                 || other.name.starts_with(&self.name)
                 || self.id.is_some() && other.id == self.id
         };
-        let same = runs
-            .iter()
-            .filter_map(|run| run.iter().filter(|one| one.showing.verdict != NO_VERDICT).find(is_same));
+        let same = runs.iter().filter_map(|run| {
+            run.iter()
+                .filter(|one| one.showing.verdict != NO_VERDICT)
+                .find(is_same)
+        });
         self.past = TestPast::of(same.map(Self::overall).collect(), &self.overall());
     }
 
     /// Returns how the test did in its run, all repeats taken together.
     fn overall(&self) -> Showing {
-        let verdict = if self.failed_repeats.is_some() { FLAKY } else { self.showing.verdict };
-        Showing { verdict, ..self.showing.clone() }
+        let verdict = if self.failed_repeats.is_some() {
+            FLAKY
+        } else {
+            self.showing.verdict
+        };
+        Showing {
+            verdict,
+            ..self.showing.clone()
+        }
     }
 
     /// Returns its name and its exact run time, by which it is recognized in an imported or merged run.
@@ -313,29 +396,46 @@ impl Finding {
 
     /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
     pub fn headline(&self) -> String {
-        let Showing { verdict, peer, duration, .. } = &self.showing;
+        let Showing {
+            verdict,
+            peer,
+            duration,
+            ..
+        } = &self.showing;
         let ran = duration.map(|secs| format!(" on {} in {}", machine(peer.as_ref()), time(secs)));
         format!("{}: {verdict}{}", self.name, ran.unwrap_or_default())
     }
 
     /// Adds the lines below the headline.
     pub fn write(&self, sheet: &mut Sheet) {
-        sheet.rows("reason", self.reason.iter().filter_map(|why| why.lines().next()).map(String::from));
+        sheet.rows(
+            "reason",
+            self.reason
+                .iter()
+                .filter_map(|why| why.lines().next())
+                .map(String::from),
+        );
         sheet.rows("output", self.output.clone());
         sheet.rows(
             "flaky",
-            self.failed_repeats.map(|(failed, all)| format!("{failed} of {all} repeats failed")),
+            self.failed_repeats
+                .map(|(failed, all)| format!("{failed} of {all} repeats failed")),
         );
         sheet.rows(
             "expected",
-            self.expected_because.iter().map(|why| format!("{}: {why}", self.expected.join(" or "))),
+            self.expected_because
+                .iter()
+                .map(|why| format!("{}: {why}", self.expected.join(" or "))),
         );
         let shortcut = |shortcut| match shortcut {
             Shortcut::Cached => "cached: the result and its times are those of an earlier run",
             Shortcut::Warm => "warm: it shared a process with other tests",
         };
         sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
-        sheet.rows("attempts", (self.attempts.len() > 1).then(|| self.attempts.join(", ")));
+        sheet.rows(
+            "attempts",
+            (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
+        );
         sheet.rows(
             "changed",
             self.past
@@ -347,7 +447,9 @@ impl Finding {
         sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
         sheet.rows(
             "differs",
-            self.differs_on.iter().map(|peer| format!("as expected here, but not on {peer}")),
+            self.differs_on
+                .iter()
+                .map(|peer| format!("as expected here, but not on {peer}")),
         );
         sheet.rows("time", self.time.map(|time| time.to_string()));
         sheet.rows("slow", self.past.slow.clone());

@@ -82,7 +82,10 @@ impl PeerStory {
             PeerPart::Out { reason } => {
                 self.waits(reason);
                 if std::mem::take(&mut self.is_here) {
-                    self.lost.push(Departure { at, reason: reason.clone() });
+                    self.lost.push(Departure {
+                        at,
+                        reason: reason.clone(),
+                    });
                 }
             }
         }
@@ -146,7 +149,9 @@ impl MachineParts {
 
     /// Returns how many peers run tests now; `None` if none can be asked.
     pub fn present(&self) -> Option<usize> {
-        self.local_only.is_none().then(|| self.peers.values().filter(|peer| peer.is_here).count())
+        self.local_only
+            .is_none()
+            .then(|| self.peers.values().filter(|peer| peer.is_here).count())
     }
 
     /// Returns how much of a span of time went into preparing a machine.
@@ -159,13 +164,20 @@ impl MachineParts {
 
     /// Adds what matters for a single test: which peers it could not have run on.
     pub fn write_briefly(&self, sheet: &mut Sheet) {
-        sheet.rows("peers", self.local_only.iter().map(|_| "none (see runner why --peers)".into()));
+        sheet.rows(
+            "peers",
+            self.local_only
+                .iter()
+                .map(|_| "none (see runner why --peers)".into()),
+        );
         self.write_unused(sheet);
     }
 
     fn write_unused(&self, sheet: &mut Sheet) {
-        let unused =
-            self.peers.iter().filter_map(|(name, peer)| Some((peer.not_used.clone()?, name.clone())));
+        let unused = self
+            .peers
+            .iter()
+            .filter_map(|(name, peer)| Some((peer.not_used.clone()?, name.clone())));
         for (reason, names) in grouped(unused.collect()) {
             sheet.row("not used", &format!("{}: {reason}", some_of(&names)));
         }
@@ -175,41 +187,67 @@ impl MachineParts {
     pub fn write(&self, sheet: &mut Sheet) {
         let local = Place::Local.to_string();
         let joined = || self.peers.iter().filter(|(_, peer)| peer.joined.is_some());
-        let width = joined().map(|(name, _)| name.chars().count()).fold(local.len(), usize::max).min(60);
+        let width = joined()
+            .map(|(name, _)| name.chars().count())
+            .fold(local.len(), usize::max)
+            .min(60);
         let mut line = |name: &str, cells: &[String]| {
             let cells: String = cells.iter().map(|cell| format!(" {cell:>11}")).collect();
             sheet.line(&format!("  {name:width$}{cells}"));
         };
         let work = |work: &WorkDone| {
-            let each = if work.tests > 0 { time(work.busy / work.tests as f64) } else { "-".into() };
+            let each = if work.tests > 0 {
+                time(work.busy / work.tests as f64)
+            } else {
+                "-".into()
+            };
             [work.tests.to_string(), time(work.busy), each]
         };
         let titles = ["tests", "busy", "per test", "joined at", "sent"].map(String::from);
         line("", &titles[..if joined().next().is_some() { 5 } else { 3 }]);
         line(&local, &work(&self.local));
         for (name, peer) in joined() {
-            let more = [time(peer.joined.unwrap_or_default()), bytes(peer.bytes_sent)];
+            let more = [
+                time(peer.joined.unwrap_or_default()),
+                bytes(peer.bytes_sent),
+            ];
             line(name, &[&work(&peer.work)[..], &more].concat());
         }
         for (name, peer) in &self.peers {
-            let losses = peer.lost.iter().map(|lost| (lost.reason.clone(), time(lost.at)));
+            let losses = peer
+                .lost
+                .iter()
+                .map(|lost| (lost.reason.clone(), time(lost.at)));
             for (reason, times) in grouped(losses.collect()) {
                 sheet.row("lost", &format!("{name} at {}: {reason}", some_of(&times)));
             }
         }
-        for (name, peer) in self.peers.iter().filter(|(_, peer)| !peer.differing.is_empty()) {
+        for (name, peer) in self
+            .peers
+            .iter()
+            .filter(|(_, peer)| !peer.differing.is_empty())
+        {
             sheet.row(
                 "differs",
-                &format!("{name}: as expected here, but not there: {}", some_of(&peer.differing)),
+                &format!(
+                    "{name}: as expected here, but not there: {}",
+                    some_of(&peer.differing)
+                ),
             );
         }
         for (name, peer) in self.peers.iter().filter(|(_, peer)| peer.rechecked > 0) {
             sheet.row(
                 "rerun",
-                &format!("{name}: {} of its results had to be confirmed on this machine", peer.rechecked),
+                &format!(
+                    "{name}: {} of its results had to be confirmed on this machine",
+                    peer.rechecked
+                ),
             );
         }
-        sheet.rows("peers", self.local_only.iter().map(|why| format!("none: {why}")));
+        sheet.rows(
+            "peers",
+            self.local_only.iter().map(|why| format!("none: {why}")),
+        );
         self.write_unused(sheet);
     }
 }

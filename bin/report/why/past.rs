@@ -67,25 +67,47 @@ impl TestPast {
             since: earlier.get(at).unwrap_or(now).clone(),
         };
         // A flaky test goes back and forth, which is no change.
-        let differs =
-            |one: &Showing| one.verdict != now.verdict && ![one.verdict, now.verdict].contains(&FLAKY);
-        let same_after =
-            |at| (at..earlier.len()).find(|at| earlier[*at].verdict == now.verdict).unwrap_or(earlier.len());
-        let changed = earlier.iter().rposition(differs).map(|at| point(same_after(at)));
-        let flaky = earlier.iter().chain([now]).position(|one| one.verdict == FLAKY).map(point);
-        Self { changed, flaky, slow: slow(&earlier, now), earlier }
+        let differs = |one: &Showing| {
+            one.verdict != now.verdict && ![one.verdict, now.verdict].contains(&FLAKY)
+        };
+        let same_after = |at| {
+            (at..earlier.len())
+                .find(|at| earlier[*at].verdict == now.verdict)
+                .unwrap_or(earlier.len())
+        };
+        let changed = earlier
+            .iter()
+            .rposition(differs)
+            .map(|at| point(same_after(at)));
+        let flaky = earlier
+            .iter()
+            .chain([now])
+            .position(|one| one.verdict == FLAKY)
+            .map(point);
+        Self {
+            changed,
+            flaky,
+            slow: slow(&earlier, now),
+            earlier,
+        }
     }
 
     /// Returns the lines about changes.
     pub fn changes(&self) -> Vec<String> {
-        let points = self.changed.iter().chain(&self.flaky).filter(|_| !self.earlier.is_empty());
+        let points = self
+            .changed
+            .iter()
+            .chain(&self.flaky)
+            .filter(|_| !self.earlier.is_empty());
         points.map(TurningPoint::text).collect()
     }
 
     /// Returns `PASS in runs 1 to 7, FAIL in run 8; median 40 ms`.
     pub fn overview(&self) -> Option<String> {
-        let streaks =
-            self.earlier.chunk_by(|a, b| a.verdict == b.verdict).filter_map(|streak| match streak {
+        let streaks = self
+            .earlier
+            .chunk_by(|a, b| a.verdict == b.verdict)
+            .filter_map(|streak| match streak {
                 [] => None,
                 [one] => Some(format!("{} in run {}", one.verdict, one.run)),
                 [first, .., last] => Some(format!(
@@ -96,7 +118,8 @@ impl TestPast {
                     last.run
                 )),
             });
-        let usual = median(&self.earlier, &|_| true).map(|usual| format!("; median {}", time(usual)));
+        let usual =
+            median(&self.earlier, &|_| true).map(|usual| format!("; median {}", time(usual)));
         (!self.earlier.is_empty())
             .then(|| streaks.collect::<Vec<_>>().join(", ") + &usual.unwrap_or_default())
     }
@@ -109,10 +132,17 @@ impl TurningPoint {
             return format!("{} at least since run {}", since.verdict, since.run);
         };
         let only_in = |(one, other): (&Showing, &Showing)| {
-            let own: Vec<&str> = one.options.difference(&other.options).map(String::as_str).collect();
+            let own: Vec<&str> = one
+                .options
+                .difference(&other.options)
+                .map(String::as_str)
+                .collect();
             (!own.is_empty()).then(|| format!("; only run {} had {}", one.run, own.join(" ")))
         };
-        let options: String = [(since, before), (before, since)].into_iter().filter_map(only_in).collect();
+        let options: String = [(since, before), (before, since)]
+            .into_iter()
+            .filter_map(only_in)
+            .collect();
         let cause = match (&before.commit, &since.commit) {
             _ if before.may_vary && since.may_vary => "; the rules allow both".into(),
             _ if !options.is_empty() => options,
@@ -123,12 +153,19 @@ impl TurningPoint {
             (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
             _ => String::new(),
         };
-        format!("{} since run {}, {} in run {}{cause}", since.verdict, since.run, before.verdict, before.run)
+        format!(
+            "{} since run {}, {} in run {}{cause}",
+            since.verdict, since.run, before.verdict, before.run
+        )
     }
 }
 
 fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
-    let mut times: Vec<f64> = runs.iter().filter(|one| counts(one)).filter_map(|one| one.duration).collect();
+    let mut times: Vec<f64> = runs
+        .iter()
+        .filter(|one| counts(one))
+        .filter_map(|one| one.duration)
+        .collect();
     times.sort_by(f64::total_cmp);
     times.get(times.len().checked_sub(1)? / 2).copied()
 }
@@ -137,11 +174,20 @@ fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
 fn slow(earlier: &[Showing], now: &Showing) -> Option<String> {
     let took = now.duration?;
     let place = machine(now.peer.as_ref());
-    [(true, "before"), (false, "on other machines")].into_iter().find_map(|(same, than)| {
-        let usual = median(earlier, &|one| one.verdict == now.verdict && (one.peer == now.peer) == same)?;
-        (usual > 0.0 && took >= SLOWER * usual && took - usual >= NOISE)
-            .then(|| format!("{:.1} times as long on {place} as {than} ({})", took / usual, time(usual)))
-    })
+    [(true, "before"), (false, "on other machines")]
+        .into_iter()
+        .find_map(|(same, than)| {
+            let usual = median(earlier, &|one| {
+                one.verdict == now.verdict && (one.peer == now.peer) == same
+            })?;
+            (usual > 0.0 && took >= SLOWER * usual && took - usual >= NOISE).then(|| {
+                format!(
+                    "{:.1} times as long on {place} as {than} ({})",
+                    took / usual,
+                    time(usual)
+                )
+            })
+        })
 }
 
 #[cfg(test)]
@@ -167,14 +213,25 @@ mod tests {
     #[test]
     fn the_last_change_and_the_first_flaky_run_are_named() {
         let changes = |verdicts: &'static str| {
-            past(&verdicts.split(' ').map(|verdict| (verdict, None, 1.0)).collect::<Vec<_>>())
-                .changes()
-                .join("; ")
+            past(
+                &verdicts
+                    .split(' ')
+                    .map(|verdict| (verdict, None, 1.0))
+                    .collect::<Vec<_>>(),
+            )
+            .changes()
+            .join("; ")
         };
         assert_eq!(changes("PASS PASS"), "");
         assert_eq!(changes("FLAKY"), "");
-        assert_eq!(changes("FAIL PASS FAIL FAIL"), "FAIL since run 3, PASS in run 2, both at commit c1");
-        assert_eq!(changes("PASS FLAKY PASS FLAKY PASS"), "FLAKY since run 2, PASS in run 1: commits c0..c1");
+        assert_eq!(
+            changes("FAIL PASS FAIL FAIL"),
+            "FAIL since run 3, PASS in run 2, both at commit c1"
+        );
+        assert_eq!(
+            changes("PASS FLAKY PASS FLAKY PASS"),
+            "FLAKY since run 2, PASS in run 1: commits c0..c1"
+        );
         assert_eq!(changes("FLAKY PASS"), "FLAKY at least since run 1");
     }
 
@@ -187,8 +244,15 @@ mod tests {
             slow(&[here(1.0), bob(3.0), bob(3.0)]),
             "3.0 times as long on bob as on other machines (1.00 s)"
         );
-        assert_eq!(slow(&[here(1.0), bob(1.0), bob(3.0)]), "3.0 times as long on bob as before (1.00 s)");
+        assert_eq!(
+            slow(&[here(1.0), bob(1.0), bob(3.0)]),
+            "3.0 times as long on bob as before (1.00 s)"
+        );
         assert_eq!(slow(&[here(0.001), bob(0.02)]), "", "noise");
-        assert_eq!(slow(&[("CRASH", None, 0.1), bob(3.0)]), "", "it did not get as far");
+        assert_eq!(
+            slow(&[("CRASH", None, 0.1), bob(3.0)]),
+            "",
+            "it did not get as far"
+        );
     }
 }

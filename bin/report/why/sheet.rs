@@ -38,7 +38,10 @@ impl Sheet {
 
     /// Adds a line with a label.
     pub fn row(&mut self, label: &'static str, text: &str) {
-        self.line(&format!("  {:9}{text}", if label == self.label { "" } else { label }));
+        self.line(&format!(
+            "  {:9}{text}",
+            if label == self.label { "" } else { label }
+        ));
         self.label = label;
     }
 
@@ -65,7 +68,9 @@ pub fn time(secs: f64) -> String {
 /// `a, b, c, d and 7 more`.
 pub fn some_of(names: &[String]) -> String {
     match names.split_at_checked(MAX_NAMES) {
-        Some((first, rest)) if rest.len() > 1 => format!("{} and {} more", first.join(", "), rest.len()),
+        Some((first, rest)) if rest.len() > 1 => {
+            format!("{} and {} more", first.join(", "), rest.len())
+        }
         _ => names.join(", "),
     }
 }

@@ -70,11 +70,28 @@ impl Trails {
         }
     }
 
-    fn step(&self, at: f64, Placement { position, place, attempt, why, .. }: &Placement) -> TrailStep {
-        let listing = self.listings.partition_point(|(tests, _)| *tests <= u64::from(*position));
-        let is_in_turn =
-            matches!(why, Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group | Why::Serial);
-        let peers = match (is_in_turn && place.peer().is_none()).then(|| self.machines.present()).flatten() {
+    fn step(
+        &self,
+        at: f64,
+        Placement {
+            position,
+            place,
+            attempt,
+            why,
+            ..
+        }: &Placement,
+    ) -> TrailStep {
+        let listing = self
+            .listings
+            .partition_point(|(tests, _)| *tests <= u64::from(*position));
+        let is_in_turn = matches!(
+            why,
+            Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group | Why::Serial
+        );
+        let peers = match (is_in_turn && place.peer().is_none())
+            .then(|| self.machines.present())
+            .flatten()
+        {
             None => "",
             Some(0) => "; no peer was ready then",
             Some(_) => "; peers were available, but this machine had capacity",
@@ -100,25 +117,39 @@ impl Trails {
     }
 
     /// Forgets a test that has its verdict by this event. Returns its placements, and its times if it was placed.
-    pub fn finish(&mut self, event: &Event, report: &TestReport) -> (Vec<TrailStep>, Option<TimeSpent>) {
+    pub fn finish(
+        &mut self,
+        event: &Event,
+        report: &TestReport,
+    ) -> (Vec<TrailStep>, Option<TimeSpent>) {
         let steps = self.under_way.remove(&report.test).unwrap_or_default();
-        let counts =
-            |step: &&TrailStep| (step.peer.as_deref(), step.attempt) == (report.place.peer(), report.attempt);
-        let spent = steps.first().zip(steps.iter().rfind(counts)).map(|(first, last)| {
-            let inputs = self.machines.preparing(&report.place, first.listed..first.at);
-            let [queued, sent, run] = [report.times.queued, report.times.transfer, report.duration()]
+        let counts = |step: &&TrailStep| {
+            (step.peer.as_deref(), step.attempt) == (report.place.peer(), report.attempt)
+        };
+        let spent = steps
+            .first()
+            .zip(steps.iter().rfind(counts))
+            .map(|(first, last)| {
+                let inputs = self
+                    .machines
+                    .preparing(&report.place, first.listed..first.at);
+                let [queued, sent, run] = [
+                    report.times.queued,
+                    report.times.transfer,
+                    report.duration(),
+                ]
                 .map(|time| time.as_secs_f64());
-            TimeSpent {
-                listed: first.listed,
-                waiting: (first.at - first.listed - inputs).max(0.0),
-                inputs,
-                earlier_placements: last.at - first.at,
-                queued,
-                sent,
-                run,
-                judged: (event.elapsed.as_secs_f64() - last.at - queued - sent - run).max(0.0),
-            }
-        });
+                TimeSpent {
+                    listed: first.listed,
+                    waiting: (first.at - first.listed - inputs).max(0.0),
+                    inputs,
+                    earlier_placements: last.at - first.at,
+                    queued,
+                    sent,
+                    run,
+                    judged: (event.elapsed.as_secs_f64() - last.at - queued - sent - run).max(0.0),
+                }
+            });
         (steps, spent)
     }
 }
@@ -141,15 +172,28 @@ impl fmt::Display for TimeSpent {
             ("sent", self.sent, false),
             ("run", self.run, true),
             // A peer's judging is part of `sent`.
-            ("judged", if self.judged < 0.001 { 0.0 } else { self.judged }, self.sent == 0.0),
+            (
+                "judged",
+                if self.judged < 0.001 {
+                    0.0
+                } else {
+                    self.judged
+                },
+                self.sent == 0.0,
+            ),
         ];
         let times = parts.map(|(_, secs, _)| secs);
         let all = times.iter().sum::<f64>();
         let most = times.into_iter().fold(f64::MIN_POSITIVE, f64::max);
-        let shown =
-            parts.into_iter().filter(|(_, secs, always)| *always || *secs > 0.0).map(|(name, secs, _)| {
-                let share =
-                    if secs >= most { format!(" ({:.0}%)", 100.0 * secs / all) } else { String::new() };
+        let shown = parts
+            .into_iter()
+            .filter(|(_, secs, always)| *always || *secs > 0.0)
+            .map(|(name, secs, _)| {
+                let share = if secs >= most {
+                    format!(" ({:.0}%)", 100.0 * secs / all)
+                } else {
+                    String::new()
+                };
                 format!("{name} {}{share}", time(secs))
             });
         f.write_str(&shown.collect::<Vec<_>>().join(", "))
@@ -166,7 +210,10 @@ mod tests {
 
     #[test]
     fn a_placement_knows_when_its_test_was_listed_and_whether_peers_were_there() {
-        let listed = |tests| EventKind::Listed { tests, complete: false };
+        let listed = |tests| EventKind::Listed {
+            tests,
+            complete: false,
+        };
         let placed = |position| {
             EventKind::Placed(Box::new(Placement {
                 test: CaseId(0),
@@ -176,7 +223,10 @@ mod tests {
                 why: Why::Heavy,
             }))
         };
-        let joined = EventKind::Peer(PeerNews { peer: "bob".into(), part: PeerPart::Joined { sent: 0 } });
+        let joined = EventKind::Peer(PeerNews {
+            peer: "bob".into(),
+            part: PeerPart::Joined { sent: 0 },
+        });
         let mut trails = Trails::default();
         for (second, kind) in (1..).zip([listed(2), listed(5), placed(1), joined, placed(2)]) {
             trails.event(&Event {
@@ -186,8 +236,18 @@ mod tests {
                 kind,
             });
         }
-        let steps: Vec<_> = trails.steps(CaseId(0)).iter().map(|step| (step.listed, &*step.reason)).collect();
+        let steps: Vec<_> = trails
+            .steps(CaseId(0))
+            .iter()
+            .map(|step| (step.listed, &*step.reason))
+            .collect();
         let room = "next heavy test; peers were available, but this machine had capacity";
-        assert_eq!(steps, [(1.0, "next heavy test; no peer was ready then"), (2.0, room)]);
+        assert_eq!(
+            steps,
+            [
+                (1.0, "next heavy test; no peer was ready then"),
+                (2.0, room)
+            ]
+        );
     }
 }

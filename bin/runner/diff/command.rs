@@ -56,7 +56,10 @@ pub fn main(words: Vec<OsString>) -> u8 {
         Ok(code) => code,
         Err(error) => {
             notice!("runner: {error}");
-            if [&diff.old, &diff.new].iter().any(|path| is_run(path.as_os_str())) {
+            if [&diff.old, &diff.new]
+                .iter()
+                .any(|path| is_run(path.as_os_str()))
+            {
                 notice!("runner: to compare recorded runs, use 'runner runs diff'");
             }
             2
@@ -65,13 +68,21 @@ pub fn main(words: Vec<OsString>) -> u8 {
 }
 
 fn compare(diff: &Diff) -> Result<u8, ResultsError> {
-    Ok(print(&Results::read(&diff.old)?, &Results::read(&diff.new)?, diff.json))
+    Ok(print(
+        &Results::read(&diff.old)?,
+        &Results::read(&diff.new)?,
+        diff.json,
+    ))
 }
 
 /// Prints the difference between two runs, as text or as JSON. Returns the exit code.
 pub fn print(old: &Results, new: &Results, json: bool) -> u8 {
     let difference = Difference::between(old, new);
-    let text = if json { difference.json() } else { difference.text() };
+    let text = if json {
+        difference.json()
+    } else {
+        difference.text()
+    };
     if let Err(error) = io::stdout().lock().write_all(for_stdout(&text).as_bytes()) {
         // A closed pipe is not an error; anything else is, such as a full disk.
         if error.kind() != io::ErrorKind::BrokenPipe {

@@ -53,7 +53,10 @@ pub struct Difference {
 impl Difference {
     /// Compares an earlier and a later run.
     pub fn between(old: &Results, new: &Results) -> Self {
-        let mut difference = Self { flaky: new.flaky.iter().cloned().collect(), ..Self::default() };
+        let mut difference = Self {
+            flaky: new.flaky.iter().cloned().collect(),
+            ..Self::default()
+        };
         let tests: BTreeSet<&NamedTest> = old.tests().chain(new.tests()).collect();
         for test in tests {
             let before = old.seen(test);
@@ -62,7 +65,11 @@ impl Difference {
             if new.flaky_fails && new.flaky.contains(test) && !had_failed {
                 let test = test.clone();
                 let before = words(&before);
-                difference.newly_failing.push(ChangedTest { test, before, now: "flaky".into() });
+                difference.newly_failing.push(ChangedTest {
+                    test,
+                    before,
+                    now: "flaky".into(),
+                });
             } else {
                 difference.add(test, before, new.seen(test));
             }
@@ -78,7 +85,9 @@ impl Difference {
     /// Tests come and go with the tree, which is a difference like any other. If other options are the reason, the runs
     /// are not comparable.
     fn note_selections(&mut self, old: &Results, new: &Results) {
-        let (Some(before), Some(now)) = (&old.selection, &new.selection) else { return };
+        let (Some(before), Some(now)) = (&old.selection, &new.selection) else {
+            return;
+        };
         let only_old = old.ran().filter(|test| !new.has_run(test)).count();
         let only_new = new.ran().filter(|test| !old.has_run(test)).count();
         if before == now || only_old + only_new == 0 {
@@ -93,25 +102,38 @@ impl Difference {
     }
 
     fn add(&mut self, test: &NamedTest, before: Seen, now: Seen) {
-        let changed = || ChangedTest { test: test.clone(), before: words(&before), now: words(&now) };
+        let changed = || ChangedTest {
+            test: test.clone(),
+            before: words(&before),
+            now: words(&now),
+        };
         let had_verdict = matches!(before, Seen::Verdict(_) | Seen::AsExpected);
         let is_new = matches!(before, Seen::NotRun | Seen::Skipped(_));
         let list = match (&before, &now) {
-            (Seen::Verdict(before), Seen::Verdict(now)) => match (before.is_failure(), now.is_failure()) {
-                (false, true) => &mut self.newly_failing,
-                (true, false) => &mut self.newly_passing,
-                _ if !before.as_expected && now.as_expected => &mut self.expected_now,
-                _ if before.as_expected && !now.as_expected => &mut self.not_expected_any_more,
-                (true, true) => &mut self.still_failing,
-                (false, false) => return,
-            },
-            // It did not run before, or was as expected, whatever that was.
-            (_, Seen::Verdict(now)) if now.is_failure() && !now.as_expected => &mut self.newly_failing,
-            (Seen::Verdict(Verdict { as_expected: false, .. }), Seen::AsExpected | Seen::Unlisted) => {
-                &mut self.not_unexpected_any_more
+            (Seen::Verdict(before), Seen::Verdict(now)) => {
+                match (before.is_failure(), now.is_failure()) {
+                    (false, true) => &mut self.newly_failing,
+                    (true, false) => &mut self.newly_passing,
+                    _ if !before.as_expected && now.as_expected => &mut self.expected_now,
+                    _ if before.as_expected && !now.as_expected => &mut self.not_expected_any_more,
+                    (true, true) => &mut self.still_failing,
+                    (false, false) => return,
+                }
             }
+            // It did not run before, or was as expected, whatever that was.
+            (_, Seen::Verdict(now)) if now.is_failure() && !now.as_expected => {
+                &mut self.newly_failing
+            }
+            (
+                Seen::Verdict(Verdict {
+                    as_expected: false, ..
+                }),
+                Seen::AsExpected | Seen::Unlisted,
+            ) => &mut self.not_unexpected_any_more,
             (_, Seen::Skipped(_)) if had_verdict => &mut self.skipped_now,
-            (_, Seen::Verdict(_) | Seen::AsExpected) if is_new => return self.new_tests.push(test.clone()),
+            (_, Seen::Verdict(_) | Seen::AsExpected) if is_new => {
+                return self.new_tests.push(test.clone());
+            }
             (_, Seen::NotRun) if had_verdict => return self.not_run_any_more.push(test.clone()),
             _ => return,
         };
@@ -120,15 +142,22 @@ impl Difference {
 
     /// The number of tests that still fail, and were and are expected to.
     pub fn still_failing_as_expected(&self) -> usize {
-        let is_expected = |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
-        self.still_failing.iter().filter(|one| is_expected(&one.now)).count()
+        let is_expected =
+            |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
+        self.still_failing
+            .iter()
+            .filter(|one| is_expected(&one.now))
+            .count()
     }
 }
 
 /// Describes what a test did: reads well after "it was ".
 fn words(seen: &Seen) -> String {
     match seen {
-        Seen::Verdict(Verdict { outcome: Outcome::Pass, as_expected: true }) => "PASS".into(),
+        Seen::Verdict(Verdict {
+            outcome: Outcome::Pass,
+            as_expected: true,
+        }) => "PASS".into(),
         Seen::Verdict(verdict) => verdict.as_str().into(),
         Seen::AsExpected => "as expected".into(),
         Seen::Unlisted => "as expected or not run".into(),
@@ -173,20 +202,26 @@ mod tests {
             let verdict = Verdict::named(word).unwrap();
             if !verdict.as_expected {
                 let expected = if verdict.is_failure() { "PASS" } else { "FAIL" };
-                unexpected.push(serde_json::json!({"name": format!("s/{name}"), "variant": "v",
-                    "result": verdict.outcome.as_str(), "expected": [expected]}));
+                unexpected.push(
+                    serde_json::json!({"name": format!("s/{name}"), "variant": "v",
+                    "result": verdict.outcome.as_str(), "expected": [expected]}),
+                );
             }
         }
         let mut file = serde_json::json!({"results": unexpected});
         match telling {
             Telling::Nothing => {}
             Telling::ThatTheyRan => {
-                file["ran"] = serde_json::json!({"v": {"s": lists.values().flatten().collect::<Vec<_>>()}});
+                file["ran"] =
+                    serde_json::json!({"v": {"s": lists.values().flatten().collect::<Vec<_>>()}});
             }
             Telling::Outcomes => {
                 let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
-                file["verdicts"] =
-                    lists.into_iter().map(names).map(|(word, names)| (word.to_owned(), names)).collect();
+                file["verdicts"] = lists
+                    .into_iter()
+                    .map(names)
+                    .map(|(word, names)| (word.to_owned(), names))
+                    .collect();
             }
         }
         Results::parse(file.to_string().as_bytes()).unwrap()
@@ -194,7 +229,9 @@ mod tests {
 
     /// Returns a list as `name: before, now`.
     fn shown(list: &[ChangedTest]) -> Vec<String> {
-        list.iter().map(|one| format!("{}: {}, {}", one.test.name, one.before, one.now)).collect()
+        list.iter()
+            .map(|one| format!("{}: {}, {}", one.test.name, one.before, one.now))
+            .collect()
     }
 
     fn names(list: &[NamedTest]) -> Vec<&str> {
@@ -204,27 +241,51 @@ mod tests {
     /// A test that failed as expected was taken for one that passed.
     #[test]
     fn tests_are_compared_by_what_they_did_and_not_by_what_was_expected() {
-        let old =
-            results(Telling::Outcomes, &["a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS"]);
-        let new =
-            results(Telling::Outcomes, &["a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS"]);
+        let old = results(
+            Telling::Outcomes,
+            &[
+                "a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS",
+            ],
+        );
+        let new = results(
+            Telling::Outcomes,
+            &[
+                "a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS",
+            ],
+        );
         let difference = Difference::between(&old, &new);
         assert_eq!(shown(&difference.newly_failing), ["s/c: PASS, XFAIL"]);
         assert_eq!(shown(&difference.newly_passing), ["s/d: XFAIL, PASS"]);
-        assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL", "s/e: XPASS, PASS"]);
-        assert_eq!(shown(&difference.not_expected_any_more), ["s/b: XFAIL, FAIL", "s/f: PASS, XPASS"]);
+        assert_eq!(
+            shown(&difference.expected_now),
+            ["s/a: FAIL, XFAIL", "s/e: XPASS, PASS"]
+        );
+        assert_eq!(
+            shown(&difference.not_expected_any_more),
+            ["s/b: XFAIL, FAIL", "s/f: PASS, XPASS"]
+        );
         assert!(difference.still_failing.is_empty() && difference.notes.is_empty());
     }
 
     #[test]
     fn new_tests_count_as_failing_only_if_that_is_unexpected() {
         let old = results(Telling::Outcomes, &["a PASS", "b FAIL", "c XFAIL"]);
-        let new = results(Telling::Outcomes, &["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"]);
+        let new = results(
+            Telling::Outcomes,
+            &["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"],
+        );
         let difference = Difference::between(&old, &new);
         assert_eq!(shown(&difference.newly_failing), ["s/m: not run, FAIL"]);
-        assert_eq!(names(&difference.new_tests), ["s/n", "s/o"], "a test is listed once");
+        assert_eq!(
+            names(&difference.new_tests),
+            ["s/n", "s/o"],
+            "a test is listed once"
+        );
         assert_eq!(names(&difference.not_run_any_more), ["s/a"]);
-        assert_eq!(shown(&difference.still_failing), ["s/b: FAIL, CRASH", "s/c: XFAIL, XFAIL"]);
+        assert_eq!(
+            shown(&difference.still_failing),
+            ["s/b: FAIL, CRASH", "s/c: XFAIL, XFAIL"]
+        );
         assert_eq!(difference.still_failing_as_expected(), 1);
     }
 
@@ -233,14 +294,29 @@ mod tests {
         let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
         let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
         for telling in [Telling::Nothing, Telling::ThatTheyRan] {
-            let difference = Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
-            let before = if telling == Telling::Nothing { "as expected or not run" } else { "as expected" };
-            assert_eq!(shown(&difference.newly_failing), [format!("s/b: {before}, FAIL")]);
+            let difference =
+                Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
+            let before = if telling == Telling::Nothing {
+                "as expected or not run"
+            } else {
+                "as expected"
+            };
+            assert_eq!(
+                shown(&difference.newly_failing),
+                [format!("s/b: {before}, FAIL")]
+            );
             assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL"]);
-            assert_eq!((difference.still_failing.len(), difference.notes.len()), (1, 1));
-            let difference = Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
+            assert_eq!(
+                (difference.still_failing.len(), difference.notes.len()),
+                (1, 1)
+            );
+            let difference =
+                Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
             assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
-            assert_eq!(shown(&difference.not_unexpected_any_more), [format!("s/a: FAIL, {before}")]);
+            assert_eq!(
+                shown(&difference.not_unexpected_any_more),
+                [format!("s/a: FAIL, {before}")]
+            );
             assert!(difference.newly_passing.is_empty() && difference.not_run_any_more.is_empty());
         }
     }

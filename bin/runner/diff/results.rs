@@ -1,6 +1,9 @@
 //! Reads files of results.
 
-#![allow(clippy::disallowed_methods, reason = "the user names these files, which may be pipes or devices")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -157,7 +160,9 @@ struct VerdictWord(Verdict);
 impl<'de> Deserialize<'de> for VerdictWord {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let word = String::deserialize(deserializer)?;
-        Verdict::named(&word).map(Self).ok_or_else(|| D::Error::custom(format!("unknown verdict '{word}'")))
+        Verdict::named(&word)
+            .map(Self)
+            .ok_or_else(|| D::Error::custom(format!("unknown verdict '{word}'")))
     }
 }
 
@@ -172,8 +177,14 @@ impl Results {
     /// # Errors
     /// [`ResultsError`].
     pub fn read(path: &Path) -> Result<Self, ResultsError> {
-        let bytes = std::fs::read(path).map_err(|source| ResultsError::Read { path: path.into(), source })?;
-        Self::parse(&bytes).map_err(|source| ResultsError::Content { path: path.into(), source })
+        let bytes = std::fs::read(path).map_err(|source| ResultsError::Read {
+            path: path.into(),
+            source,
+        })?;
+        Self::parse(&bytes).map_err(|source| ResultsError::Content {
+            path: path.into(),
+            source,
+        })
     }
 
     /// Reads the log of a run.
@@ -198,14 +209,24 @@ impl Results {
             build: String::new(),
         };
         let selection = Some(Context::of_record(reader).selection_with_shard());
-        let mut results = Self { selection, flaky_fails: reader.header().flaky_fails, ..Self::default() };
+        let mut results = Self {
+            selection,
+            flaky_fails: reader.header().flaky_fails,
+            ..Self::default()
+        };
         let mut note = |event: &Event| match &event.kind {
             EventKind::Finished(report) => {
-                results.flaky.extend(report.flaky().then(|| test(&report.name)));
+                results
+                    .flaky
+                    .extend(report.flaky().then(|| test(&report.name)));
                 if let Some(reason) = report.skip_reason() {
-                    results.skipped.insert(test(&report.name), reason.to_owned());
+                    results
+                        .skipped
+                        .insert(test(&report.name), reason.to_owned());
                 } else {
-                    results.tests.insert(test(&report.name), Some(report.verdict()));
+                    results
+                        .tests
+                        .insert(test(&report.name), Some(report.verdict()));
                 }
             }
             EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
@@ -215,7 +236,12 @@ impl Results {
             note(event);
             watcher(event);
         })?;
-        results.skipped.extend(reader.cases().skipped_tests().map(|one| (test(&one.name), one.skip.rule)));
+        results.skipped.extend(
+            reader
+                .cases()
+                .skipped_tests()
+                .map(|one| (test(&one.name), one.skip.rule)),
+        );
         Ok(results)
     }
 
@@ -233,8 +259,15 @@ impl Results {
             return Err(serde_json::Error::custom("the list of runs is empty"));
         }
         let several = documents.len() > 1;
-        let telling = documents.iter().map(ResultsFile::telling).min().unwrap_or(Telling::Nothing);
-        let mut results = Self { telling, ..Self::default() };
+        let telling = documents
+            .iter()
+            .map(ResultsFile::telling)
+            .min()
+            .unwrap_or(Telling::Nothing);
+        let mut results = Self {
+            telling,
+            ..Self::default()
+        };
         for document in documents {
             let part = |text: &Option<String>| text.clone().unwrap_or_default();
             let build = if several {
@@ -249,33 +282,60 @@ impl Results {
 
     fn add(&mut self, document: ResultsFile, build: &str) {
         let is_ours = document.telling() != Telling::Nothing;
-        let test =
-            |variant: &str, name: String| NamedTest { name, variant: variant.into(), build: build.into() };
+        let test = |variant: &str, name: String| NamedTest {
+            name,
+            variant: variant.into(),
+            build: build.into(),
+        };
         for (variant, name) in document.ran.iter().flat_map(TestNames::tests) {
             // These files have `default strict`.
-            self.tests.insert(test(&variant.replacen(' ', ", ", 1), name), None);
+            self.tests
+                .insert(test(&variant.replacen(' ', ", ", 1), name), None);
         }
         // The file has the unexpected results, and those of reruns; the last one counts.
         for record in document.results {
             let parts = [record.variant, record.subtest];
             let variant = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
             let test = test(&variant, record.name);
-            let as_expected = record.expected.iter().any(|word| word == record.result.as_str());
-            let is_flaky = if is_ours { record.flaky } else { record.run > 1 && as_expected };
+            let as_expected = record
+                .expected
+                .iter()
+                .any(|word| word == record.result.as_str());
+            let is_flaky = if is_ours {
+                record.flaky
+            } else {
+                record.run > 1 && as_expected
+            };
             if is_flaky {
                 self.flaky.insert(test.clone());
             } else {
                 self.flaky.remove(&test);
             }
-            self.tests.insert(test, Some(Verdict { outcome: record.result, as_expected: is_flaky }));
+            self.tests.insert(
+                test,
+                Some(Verdict {
+                    outcome: record.result,
+                    as_expected: is_flaky,
+                }),
+            );
         }
         for (VerdictWord(verdict), names) in document.verdicts.into_iter().flatten() {
-            self.tests.extend(names.tests().map(|(variant, name)| (test(variant, name), Some(verdict))));
+            self.tests.extend(
+                names
+                    .tests()
+                    .map(|(variant, name)| (test(variant, name), Some(verdict))),
+            );
         }
         for SkippedRecord { rule, tests } in document.skipped {
-            self.skipped.extend(tests.tests().map(|(variant, name)| (test(variant, name), rule.clone())));
+            self.skipped.extend(
+                tests
+                    .tests()
+                    .map(|(variant, name)| (test(variant, name), rule.clone())),
+            );
         }
-        self.gaps = document.conclusion.and_then(|conclusion| conclusion.incomplete_because());
+        self.gaps = document
+            .conclusion
+            .and_then(|conclusion| conclusion.incomplete_because());
         self.selection = document.selection;
         self.flaky_fails = document.flaky_fails;
     }
@@ -297,13 +357,19 @@ impl Results {
 
     /// Returns what the file says about a test.
     pub fn seen(&self, test: &NamedTest) -> Seen {
-        let in_all_variants = || NamedTest { variant: String::new(), ..test.clone() };
+        let in_all_variants = || NamedTest {
+            variant: String::new(),
+            ..test.clone()
+        };
         match self.tests.get(test) {
             Some(Some(verdict)) => return Seen::Verdict(*verdict),
             Some(None) => return Seen::AsExpected,
             None => {}
         }
-        let rule = self.skipped.get(test).or_else(|| self.skipped.get(&in_all_variants()));
+        let rule = self
+            .skipped
+            .get(test)
+            .or_else(|| self.skipped.get(&in_all_variants()));
         match (rule, self.telling) {
             (Some(rule), _) => Seen::Skipped(rule.clone()),
             (None, Telling::Nothing) => Seen::Unlisted,
@@ -354,13 +420,34 @@ mod tests {
             "skipped": [{"rule": "d*", "tests": {"": {"s": ["d"]}}}],
             "conclusion": {"status": "incomplete", "exit_code": 3, "failures": [], "gaps": ["7 not run"]}}"#,
         );
-        let wanted = ["s/a (default): PASS", "s/b (default, strict): XPASS", "s/c (default): XFAIL (CRASH)"];
+        let wanted = [
+            "s/a (default): PASS",
+            "s/b (default, strict): XPASS",
+            "s/c (default): XFAIL (CRASH)",
+        ];
         assert_eq!(told(&results)[..3], wanted);
-        assert_eq!(results.flaky.iter().map(ToString::to_string).collect::<Vec<_>>(), ["s/f (default)"]);
-        assert_eq!((results.telling, results.gaps.as_deref()), (Telling::Outcomes, Some("7 not run")));
-        let named =
-            |name: &str| NamedTest { name: name.into(), variant: "stress".into(), build: String::new() };
-        assert_eq!(results.seen(&named("s/d")), Seen::Skipped("d*".into()), "in every variant");
+        assert_eq!(
+            results
+                .flaky
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
+            ["s/f (default)"]
+        );
+        assert_eq!(
+            (results.telling, results.gaps.as_deref()),
+            (Telling::Outcomes, Some("7 not run"))
+        );
+        let named = |name: &str| NamedTest {
+            name: name.into(),
+            variant: "stress".into(),
+            build: String::new(),
+        };
+        assert_eq!(
+            results.seen(&named("s/d")),
+            Seen::Skipped("d*".into()),
+            "in every variant"
+        );
         assert_eq!(results.seen(&named("s/e")), Seen::NotRun);
     }
 
@@ -373,7 +460,11 @@ mod tests {
                 {"name": "s/b", "variant": "default", "subtest": "strict", "run": 2, "result": "FAIL", "expected": ["PASS"]}
             ], "test_total": 4, "ran": {"default": {"s": ["a", "b"]}, "default strict": {"s": ["b"]}}}"#,
         );
-        let wanted = ["s/a (default): PASS", "s/b (default): as expected", "s/b (default, strict): FAIL"];
+        let wanted = [
+            "s/a (default): PASS",
+            "s/b (default): as expected",
+            "s/b (default, strict): FAIL",
+        ];
         assert_eq!(
             (told(&results), results.telling),
             (wanted.map(String::from).to_vec(), Telling::ThatTheyRan)
@@ -395,8 +486,14 @@ mod tests {
             record("s/b", 2, "TIMEOUT"),
         );
         let results = parsed(&of_92);
-        assert_eq!(told(&results), ["s/a (stress): PASS", "s/b (stress): TIMEOUT"]);
-        assert_eq!((results.flaky.len(), results.telling), (1, Telling::Nothing));
+        assert_eq!(
+            told(&results),
+            ["s/a (stress): PASS", "s/b (stress): TIMEOUT"]
+        );
+        assert_eq!(
+            (results.flaky.len(), results.telling),
+            (1, Telling::Nothing)
+        );
         let part = |arch: &str| {
             format!(
                 r#"{{"arch": "{arch}", "mode": "release", "results": [{}], "duration_mean": null}}"#,
@@ -404,8 +501,17 @@ mod tests {
             )
         };
         let results = parsed(&format!("[{}, {}]", part("x64"), part("ia32")));
-        assert_eq!(told(&results), ["s/a (stress, ia32.release): FAIL", "s/a (stress, x64.release): FAIL"]);
-        assert_eq!(told(&parsed(&format!("[{}]", part("x64")))), ["s/a (stress): FAIL"]);
+        assert_eq!(
+            told(&results),
+            [
+                "s/a (stress, ia32.release): FAIL",
+                "s/a (stress, x64.release): FAIL"
+            ]
+        );
+        assert_eq!(
+            told(&parsed(&format!("[{}]", part("x64")))),
+            ["s/a (stress): FAIL"]
+        );
     }
 
     #[test]
@@ -413,16 +519,41 @@ mod tests {
         for (text, said) in [
             ("", "EOF while parsing a value at line 1 column 0"),
             ("no json", "expected ident at line 1 column 2"),
-            ("{\"tests\": []}", "missing field `results` at line 1 column 13"),
-            ("{\"results\": 7}", "invalid type: integer `7`, expected a sequence at line 1 column 13"),
-            ("{\"results\": [{\"name\": \"a\"}]}", "missing field `result` at line 1 column 26"),
-            ("{\"results\": [{\"result\": \"GOOD\"}]}", "unknown outcome 'GOOD' at line 1 column 31"),
-            ("{\"results\": [], \"verdicts\": {\"OK\": {}}}", "unknown verdict 'OK' at line 1 column 33"),
+            (
+                "{\"tests\": []}",
+                "missing field `results` at line 1 column 13",
+            ),
+            (
+                "{\"results\": 7}",
+                "invalid type: integer `7`, expected a sequence at line 1 column 13",
+            ),
+            (
+                "{\"results\": [{\"name\": \"a\"}]}",
+                "missing field `result` at line 1 column 26",
+            ),
+            (
+                "{\"results\": [{\"result\": \"GOOD\"}]}",
+                "unknown outcome 'GOOD' at line 1 column 31",
+            ),
+            (
+                "{\"results\": [], \"verdicts\": {\"OK\": {}}}",
+                "unknown verdict 'OK' at line 1 column 33",
+            ),
             ("[]", "the list of runs is empty"),
-            ("[7]", "invalid type: integer `7`, expected an object with results at line 1 column 2"),
-            ("{\"results\": []} {}", "trailing characters at line 1 column 17"),
+            (
+                "[7]",
+                "invalid type: integer `7`, expected an object with results at line 1 column 2",
+            ),
+            (
+                "{\"results\": []} {}",
+                "trailing characters at line 1 column 17",
+            ),
         ] {
-            assert_eq!(Results::parse(text.as_bytes()).unwrap_err().to_string(), said, "{text}");
+            assert_eq!(
+                Results::parse(text.as_bytes()).unwrap_err().to_string(),
+                said,
+                "{text}"
+            );
         }
     }
 

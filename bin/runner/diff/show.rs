@@ -13,26 +13,69 @@ impl Difference {
     /// The difference as text.
     pub fn text(&self) -> String {
         let mut text = String::new();
-        let changed = |one: &ChangedTest| format!("{}: {} (it was {})", one.test, one.now, one.before);
+        let changed =
+            |one: &ChangedTest| format!("{}: {} (it was {})", one.test, one.now, one.before);
         let now = |one: &ChangedTest| format!("{}: {}", one.test, one.now);
         let before = |one: &ChangedTest| format!("{}: it was {}", one.test, one.before);
-        section(&mut text, "newly failing", self.newly_failing.iter().map(changed), usize::MAX);
-        section(&mut text, "newly passing", self.newly_passing.iter().map(before), usize::MAX);
-        section(&mut text, "no longer expected", self.not_expected_any_more.iter().map(changed), usize::MAX);
-        section(&mut text, "now expected", self.expected_now.iter().map(changed), MAX_NAMED);
+        section(
+            &mut text,
+            "newly failing",
+            self.newly_failing.iter().map(changed),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "newly passing",
+            self.newly_passing.iter().map(before),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "no longer expected",
+            self.not_expected_any_more.iter().map(changed),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "now expected",
+            self.expected_now.iter().map(changed),
+            MAX_NAMED,
+        );
         let either = self.not_unexpected_any_more.iter().map(changed);
         section(&mut text, "no longer unexpected", either, MAX_NAMED);
-        section(&mut text, "flaky", self.flaky.iter().map(ToString::to_string), usize::MAX);
+        section(
+            &mut text,
+            "flaky",
+            self.flaky.iter().map(ToString::to_string),
+            usize::MAX,
+        );
         self.add_still_failing(&mut text);
-        section(&mut text, "now skipped", self.skipped_now.iter().map(now), MAX_NAMED);
-        section(&mut text, "no longer run", self.not_run_any_more.iter(), MAX_NAMED);
+        section(
+            &mut text,
+            "now skipped",
+            self.skipped_now.iter().map(now),
+            MAX_NAMED,
+        );
+        section(
+            &mut text,
+            "no longer run",
+            self.not_run_any_more.iter(),
+            MAX_NAMED,
+        );
         section(&mut text, "new", self.new_tests.iter(), MAX_NAMED);
         if text.is_empty() {
-            let among = if self.is_partial { " among the tests that ran in both" } else { "" };
+            let among = if self.is_partial {
+                " among the tests that ran in both"
+            } else {
+                ""
+            };
             line(&mut text, &format!("No differences{among}."));
         }
         for note in &self.notes {
-            line(&mut text, &sentence(&format!("Note: {}", on_one_line(note))));
+            line(
+                &mut text,
+                &sentence(&format!("Note: {}", on_one_line(note))),
+            );
         }
         text
     }
@@ -43,14 +86,27 @@ impl Difference {
             0 => String::new(),
             expected => format!(" ({expected} as expected)"),
         };
-        let otherwise: Vec<&ChangedTest> =
-            self.still_failing.iter().filter(|one| one.before != one.now).collect();
-        let tail = if otherwise.is_empty() { "." } else { "; these fail differently:" };
+        let otherwise: Vec<&ChangedTest> = self
+            .still_failing
+            .iter()
+            .filter(|one| one.before != one.now)
+            .collect();
+        let tail = if otherwise.is_empty() {
+            "."
+        } else {
+            "; these fail differently:"
+        };
         if !self.still_failing.is_empty() {
-            line(text, &format!("{} still failing{expected}{tail}", self.still_failing.len()));
+            line(
+                text,
+                &format!("{} still failing{expected}{tail}", self.still_failing.len()),
+            );
         }
         for one in otherwise {
-            line(text, &format!("  {}: {} (it was {})", one.test, one.now, one.before));
+            line(
+                text,
+                &format!("  {}: {} (it was {})", one.test, one.now, one.before),
+            );
         }
     }
 
@@ -64,7 +120,12 @@ impl Difference {
 }
 
 /// Adds `3 WHAT:` and one line for each test, at most `limit` of them; nothing if there are none.
-fn section<T: Display>(text: &mut String, what: &str, tests: impl ExactSizeIterator<Item = T>, limit: usize) {
+fn section<T: Display>(
+    text: &mut String,
+    what: &str,
+    tests: impl ExactSizeIterator<Item = T>,
+    limit: usize,
+) {
     let count = tests.len();
     if count == 0 {
         return;
@@ -74,7 +135,10 @@ fn section<T: Display>(text: &mut String, what: &str, tests: impl ExactSizeItera
         line(text, &format!("  {test}"));
     }
     if count > limit {
-        line(text, &format!("  ... and {} more (--json has all)", count - limit));
+        line(
+            text,
+            &format!("  ... and {} more (--json has all)", count - limit),
+        );
     }
 }
 

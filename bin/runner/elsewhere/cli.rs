@@ -59,7 +59,9 @@ options! {
 struct SbatchWords(Vec<String>);
 
 fn words(text: &str) -> Result<SbatchWords, String> {
-    split_words(text).map(SbatchWords).map_err(|error| error.to_string())
+    split_words(text)
+        .map(SbatchWords)
+        .map_err(|error| error.to_string())
 }
 
 impl ElsewhereOptions {
@@ -75,10 +77,26 @@ impl ElsewhereOptions {
         let no_slurm = launch.slurm.pilots == 0;
         let no_remote = remote.url.is_none();
         let idle = [
-            ("--slurm-args", no_slurm && !self.slurm_args.is_empty(), "--slurm"),
-            ("--slurm-listen", no_slurm && self.slurm_listen.is_some(), "--slurm"),
-            ("--remote-jobs", no_remote && self.remote_jobs.is_some(), "--remote"),
-            ("--remote-cache", no_remote && self.remote_cache.is_some(), "--remote"),
+            (
+                "--slurm-args",
+                no_slurm && !self.slurm_args.is_empty(),
+                "--slurm",
+            ),
+            (
+                "--slurm-listen",
+                no_slurm && self.slurm_listen.is_some(),
+                "--slurm",
+            ),
+            (
+                "--remote-jobs",
+                no_remote && self.remote_jobs.is_some(),
+                "--remote",
+            ),
+            (
+                "--remote-cache",
+                no_remote && self.remote_cache.is_some(),
+                "--remote",
+            ),
         ];
         idle.iter()
             .filter(|it| it.1)
@@ -94,14 +112,24 @@ impl ElsewhereOptions {
         if !self.launch_commands.is_empty() {
             launch.commands.clone_from(&self.launch_commands);
         }
-        let binaries = self.worker_binaries.as_ref().and_then(|dir| std::path::absolute(dir).ok());
+        let binaries = self
+            .worker_binaries
+            .as_ref()
+            .and_then(|dir| std::path::absolute(dir).ok());
         launch.worker_binaries = binaries.or(launch.worker_binaries.take());
         launch.slurm.pilots = self.slurm.unwrap_or(launch.slurm.pilots);
-        launch.slurm.args.extend(self.slurm_args.iter().flat_map(|words| words.0.clone()));
+        launch
+            .slurm
+            .args
+            .extend(self.slurm_args.iter().flat_map(|words| words.0.clone()));
         launch.slurm.listen = self.slurm_listen.clone().or(launch.slurm.listen.take());
         if let Some(url) = &self.remote_url {
             // Credentials that were written for one server must not reach another.
-            if remote.url.as_ref().is_some_and(|known| !known.value.is_same_server(&url.value)) {
+            if remote
+                .url
+                .as_ref()
+                .is_some_and(|known| !known.value.is_same_server(&url.value))
+            {
                 *remote = RemoteTable::default();
             }
             remote.url = Some(url.clone());

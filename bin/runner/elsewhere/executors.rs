@@ -29,8 +29,13 @@ fn resolved(path: &Path, root: &Path) -> PathBuf {
 
 /// Returns the files that may have credentials and be among the inputs of a tree.
 pub fn credentials(remote: Option<&RemoteTable>, root: &Path) -> Vec<PathBuf> {
-    let keys = remote.into_iter().flat_map(|remote| [&remote.key, &remote.certificate]).flatten();
-    keys.map(|path| resolved(path, root)).chain([root.join("runner.toml")]).collect()
+    let keys = remote
+        .into_iter()
+        .flat_map(|remote| [&remote.key, &remote.certificate])
+        .flatten();
+    keys.map(|path| resolved(path, root))
+        .chain([root.join("runner.toml")])
+        .collect()
 }
 
 impl Executors {
@@ -38,8 +43,18 @@ impl Executors {
     ///
     /// # Errors
     /// What is wrong with the settings.
-    pub fn of(launch: LaunchTable, remote: RemoteTable, root: &Path, program: &Path) -> Result<Self, String> {
-        let LaunchTable { commands, worker_binaries, ssh, slurm } = launch;
+    pub fn of(
+        launch: LaunchTable,
+        remote: RemoteTable,
+        root: &Path,
+        program: &Path,
+    ) -> Result<Self, String> {
+        let LaunchTable {
+            commands,
+            worker_binaries,
+            ssh,
+            slurm,
+        } = launch;
         let path = |path: &Path| resolved(path, root);
         let mut all = Self::default();
         for host in ssh.hosts {
@@ -57,31 +72,54 @@ impl Executors {
         }
         let pilots = u32::from(slurm.pilots);
         (1..=pilots).for_each(|number| {
-            all.add(&format!("slurm-{number}"), Reach::Worker(WorkerStart::Pilot(number)));
+            all.add(
+                &format!("slurm-{number}"),
+                Reach::Worker(WorkerStart::Pilot(number)),
+            );
         });
         if pilots > 0 {
-            if let Some(word) = slurm.args.iter().find(|word| SILENCING.contains(&word.as_str())) {
+            if let Some(word) = slurm
+                .args
+                .iter()
+                .find(|word| SILENCING.contains(&word.as_str()))
+            {
                 return Err(format!(
                     "--slurm-args cannot have {word}: runner needs the id of the job at once"
                 ));
             }
-            let directory = slurm.directory.as_deref().map(path).or_else(cache_directory);
+            let directory = slurm
+                .directory
+                .as_deref()
+                .map(path)
+                .or_else(cache_directory);
             all.launch.slurm = Some(SlurmOptions {
                 pilots,
                 args: slurm.args,
                 listen: slurm.listen.map(|address| address.value),
                 connect: slurm.connect,
-                directory: directory
-                    .ok_or("--slurm needs a directory that the nodes share: set launch.slurm.directory")?,
+                directory: directory.ok_or(
+                    "--slurm needs a directory that the nodes share: set launch.slurm.directory",
+                )?,
                 store: slurm.store,
             });
         }
         all.launch.program = program.into();
-        all.launch.ssh = SshOptions { program: ssh.program, args: ssh.args, store: ssh.store };
+        all.launch.ssh = SshOptions {
+            program: ssh.program,
+            args: ssh.args,
+            store: ssh.store,
+        };
         all.launch.binaries = worker_binaries.as_deref().map(path);
-        if let Some(dir) = all.launch.binaries.as_ref().filter(|dir| !all.targets.is_empty() && !dir.is_dir())
+        if let Some(dir) = all
+            .launch
+            .binaries
+            .as_ref()
+            .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
         {
-            return Err(format!("--worker-binaries: {} is not a directory", dir.display()));
+            return Err(format!(
+                "--worker-binaries: {} is not a directory",
+                dir.display()
+            ));
         }
         if let Some(url) = remote.url.clone() {
             all.add(&url.value.authority, Reach::Gateway);
@@ -91,10 +129,17 @@ impl Executors {
     }
 
     fn add(&mut self, name: &str, reach: Reach) {
-        let mut names = [name.to_owned()].into_iter().chain((2..).map(|number| format!("{name} ({number})")));
-        let name =
-            names.find(|name| self.targets.iter().all(|other| other.name != *name)).unwrap_or_default();
-        self.targets.push(Target { name, reach, key: None });
+        let mut names = [name.to_owned()]
+            .into_iter()
+            .chain((2..).map(|number| format!("{name} ({number})")));
+        let name = names
+            .find(|name| self.targets.iter().all(|other| other.name != *name))
+            .unwrap_or_default();
+        self.targets.push(Target {
+            name,
+            reach,
+            key: None,
+        });
     }
 }
 
@@ -118,10 +163,15 @@ fn gateway(
         return Err("remote.key needs remote.certificate".into());
     }
     if !url.tls && (ca.is_some() || certificate.is_some()) {
-        return Err("remote.ca and remote.certificate need an address that begins with grpcs://".into());
+        return Err(
+            "remote.ca and remote.certificate need an address that begins with grpcs://".into(),
+        );
     }
     if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
-        notice!("runner: warning: remote.headers go to {} unencrypted: use grpcs://", url.authority);
+        notice!(
+            "runner: warning: remote.headers go to {} unencrypted: use grpcs://",
+            url.authority
+        );
     }
     Ok(Arc::new(RemoteGateway::new(RemoteSettings {
         authority: url.authority,
@@ -151,7 +201,10 @@ fn is_loopback(authority: &str) -> bool {
         None => authority.split(':').next(),
     };
     host.is_some_and(|host| {
-        host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+        host == "localhost"
+            || host
+                .parse()
+                .is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
     })
 }
 

@@ -119,13 +119,18 @@ impl<T: FromStr> FromStr for Checked<T> {
     type Err = T::Err;
 
     fn from_str(text: &str) -> Result<Self, T::Err> {
-        Ok(Self { text: text.into(), value: text.parse()? })
+        Ok(Self {
+            text: text.into(),
+            value: text.parse()?,
+        })
     }
 }
 
 impl<'de, T: FromStr<Err: std::fmt::Display>> Deserialize<'de> for Checked<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -180,11 +185,14 @@ impl FromStr for RemoteUrl {
         if authority.contains('@') {
             return Err("credentials belong into remote.headers in runner.toml");
         }
-        let port = authority.rsplit_once(':').filter(|_| !authority.ends_with(']'));
+        let port = authority
+            .rsplit_once(':')
+            .filter(|_| !authority.ends_with(']'));
         let is_odd = |letter: char| !letter.is_ascii_graphic();
         if authority.is_empty()
             || text.contains(is_odd)
-            || port.is_some_and(|(host, port)| host.is_empty() || port.parse::<NonZeroU16>().is_err())
+            || port
+                .is_some_and(|(host, port)| host.is_empty() || port.parse::<NonZeroU16>().is_err())
         {
             return Err(EXPECTED);
         }
@@ -203,11 +211,23 @@ mod tests {
     #[test]
     fn an_address_has_a_scheme_a_host_and_an_instance() {
         let read = |text: &str| {
-            text.parse().map(|url: RemoteUrl| format!("{} {} {}", url.tls, url.authority, url.instance))
+            text.parse()
+                .map(|url: RemoteUrl| format!("{} {} {}", url.tls, url.authority, url.instance))
         };
-        assert_eq!(read("grpcs://a.b/projects/p/instances/i/").unwrap(), "true a.b projects/p/instances/i");
+        assert_eq!(
+            read("grpcs://a.b/projects/p/instances/i/").unwrap(),
+            "true a.b projects/p/instances/i"
+        );
         assert_eq!(read("grpc://[::1]").unwrap(), "false [::1] ");
-        for text in ["a:1", "http://a", "grpc://", "grpc://a:x", "grpc://:1", "grpc://a b", "grpc://u:p@a"] {
+        for text in [
+            "a:1",
+            "http://a",
+            "grpc://",
+            "grpc://a:x",
+            "grpc://:1",
+            "grpc://a b",
+            "grpc://u:p@a",
+        ] {
             assert!(read(text).is_err(), "{text}");
         }
     }

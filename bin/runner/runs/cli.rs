@@ -158,12 +158,18 @@ fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<u8, RunsError> {
         reader.check_ended()?;
         Ok(results)
     };
-    Ok(diff::print(&results(&args.old)?, &results(&args.new)?, args.json))
+    Ok(diff::print(
+        &results(&args.old)?,
+        &results(&args.new)?,
+        args.json,
+    ))
 }
 
 fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
     let mut reader = place.open(&args.run)?;
-    let number = reader.number().ok_or_else(|| RunsError::NotRecorded(reader.name()))?;
+    let number = reader
+        .number()
+        .ok_or_else(|| RunsError::NotRecorded(reader.name()))?;
     reader.play(&mut |_| ())?;
     reader.check_ended()?;
     let store = place.store()?;
@@ -175,21 +181,33 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
 fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {
     let mut reader = place.open(&RunRef::File(args.file))?;
     let number = record::import(&place.store()?, &mut reader)?;
-    let cut = if reader.state() == RunState::Cut { " It was killed, or its log is truncated." } else { "" };
+    let cut = if reader.state() == RunState::Cut {
+        " It was killed, or its log is truncated."
+    } else {
+        ""
+    };
     Console::monochrome().line(&format!("Imported as run {number}.{cut}"));
     Ok(0)
 }
 
 fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<u8, RunsError> {
-    let parts = args.runs.iter().map(|run| place.open(run)).collect::<Result<_, _>>()?;
+    let parts = args
+        .runs
+        .iter()
+        .map(|run| place.open(run))
+        .collect::<Result<_, _>>()?;
     let store = place.store()?;
     let number = record::merge(&store, parts)?;
-    let gaps = store.brief(number).and_then(|end| end.conclusion.incomplete_because());
+    let gaps = store
+        .brief(number)
+        .and_then(|end| end.conclusion.incomplete_because());
     let Some(gaps) = gaps else {
         Console::monochrome().line(&format!("Merged into run {number}."));
         return Ok(0);
     };
-    Console::monochrome()
-        .line(&format!("Merged into run {number}, which is incomplete: {}.", on_one_line(&gaps)));
+    Console::monochrome().line(&format!(
+        "Merged into run {number}, which is incomplete: {}.",
+        on_one_line(&gaps)
+    ));
     Ok(diff::INCOMPLETE)
 }

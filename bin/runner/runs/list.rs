@@ -26,11 +26,14 @@ options! {
 /// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
 pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
     let store = place.store()?;
-    let read =
-        |number| ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"));
+    let read = |number| {
+        ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"))
+    };
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
     if place.lacks_tree() {
-        notice!("runner: not in a test tree, so only imported runs are listed; name a tree with --root");
+        notice!(
+            "runner: not in a test tree, so only imported runs are listed; name a tree with --root"
+        );
     }
     if args.json {
         let all: Value = runs.iter().map(ListedRun::json).collect();
@@ -38,7 +41,12 @@ pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
     } else if runs.is_empty() {
         Console::monochrome().line("No recorded runs.");
     } else {
-        Console::monochrome().write(runs.iter().map(ListedRun::text).collect::<String>().as_bytes());
+        Console::monochrome().write(
+            runs.iter()
+                .map(ListedRun::text)
+                .collect::<String>()
+                .as_bytes(),
+        );
     }
     Ok(0)
 }
@@ -56,21 +64,42 @@ impl ListedRun {
         let mut reader = store.open(&RunRef::Number(number))?;
         let (end, state) = match store.brief(number) {
             Some(end) => (end, RunState::Finished),
-            None => (reader.play(&mut |_| ()).map(|()| reader.brief())?, reader.state()),
+            None => (
+                reader.play(&mut |_| ()).map(|()| reader.brief())?,
+                reader.state(),
+            ),
         };
-        Ok(Self { number, info: reader.info().clone(), started: reader.started().into(), state, end })
+        Ok(Self {
+            number,
+            info: reader.info().clone(),
+            started: reader.started().into(),
+            state,
+            end,
+        })
     }
 
     fn status(&self) -> &'static str {
-        if self.state == RunState::Running { "running" } else { self.end.conclusion.status.as_str() }
+        if self.state == RunState::Running {
+            "running"
+        } else {
+            self.end.conclusion.status.as_str()
+        }
     }
 
     /// Formats two lines: when it ran and with which verdicts; where, and what.
     fn text(&self) -> String {
-        let Self { number, info, end, .. } = self;
+        let Self {
+            number, info, end, ..
+        } = self;
         let started = crate::format::time(self.started);
-        let stopped = end.summary.stopped.filter(|_| self.state == RunState::Finished);
-        let counts = summary_line(&Summary { stopped, ..end.summary });
+        let stopped = end
+            .summary
+            .stopped
+            .filter(|_| self.state == RunState::Finished);
+        let counts = summary_line(&Summary {
+            stopped,
+            ..end.summary
+        });
         let peers = match &end.peers[..] {
             [] => String::new(),
             [peer] => format!(" and {}", untrusted_text(peer, NAME)),
@@ -83,7 +112,10 @@ impl ListedRun {
             (parts, _) => format!("merged from {parts} shards (first on {machine})"),
         };
         let words = info.argv.iter().skip(1).map(|word| os_string(word));
-        let command = untrusted_text(shell_words::words(["runner".into()].into_iter().chain(words)), SHORT);
+        let command = untrusted_text(
+            shell_words::words(["runner".into()].into_iter().chain(words)),
+            SHORT,
+        );
         let status = self.status().replace('_', " ");
         format!("{number:>4}  {started} UTC  {status:<10}  {counts}\n      {origin}: {command}\n")
     }

@@ -16,7 +16,9 @@ pub fn check_output(path: &Path) -> Result<(), RunsError> {
         "use /dev/stdout for standard output"
     } else if !matches!(RunRef::from(path.as_os_str().to_owned()), RunRef::File(_)) {
         "it is a run, not a file name"
-    } else if path.is_file() && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_))) {
+    } else if path.is_file()
+        && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_)))
+    {
         "it is a run's event log or export; name another file, or remove it first"
     } else {
         return Ok(());
@@ -34,7 +36,13 @@ pub fn write_file(
     if let Err(error) = write(files.file(path)?) {
         notice!("runner: {error}");
     }
-    Ok(if actix_rt::System::new().block_on(files.finish(interrupted())) { 0 } else { LOST_REPORT })
+    Ok(
+        if actix_rt::System::new().block_on(files.finish(interrupted())) {
+            0
+        } else {
+            LOST_REPORT
+        },
+    )
 }
 
 /// Returns the name of a run with its start: `run 12 of 2026-12-25 10:36:02 UTC`.

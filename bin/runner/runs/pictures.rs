@@ -10,7 +10,9 @@ use super::error::RunsError;
 use super::output::{title, write_file};
 use super::place::RecordPlace;
 use crate::record::{RunReader, RunRef, RunState, os_string};
-use crate::report::{self, AboutRun, Context, HtmlReport, PageChange, PageChanges, Scorer, Timeline};
+use crate::report::{
+    self, AboutRun, Context, HtmlReport, PageChange, PageChanges, Scorer, Timeline,
+};
 use crate::runner::diff::{ChangedTest, Difference, NamedTest, Results};
 
 options! {
@@ -44,7 +46,11 @@ options! {
 /// Writes the HTML report of a run.
 pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
     let mut reader = place.open(&args.run)?;
-    let against = args.against.as_ref().map(|run| place.open(run)).transpose()?;
+    let against = args
+        .against
+        .as_ref()
+        .map(|run| place.open(run))
+        .transpose()?;
     let cases = reader.cases();
     let labels = Box::new(move |test| cases.labels(test));
     let scorer = Scorer::of_record(reader.info(), labels);
@@ -54,10 +60,17 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
     let changes = match against {
         Some(earlier) => Some(changes(earlier, &results)?),
         None => predecessor(place, &reader).and_then(|earlier| {
-            changes(earlier, &results).inspect_err(|error| notice!("runner: warning: {error}")).ok()
+            changes(earlier, &results)
+                .inspect_err(|error| notice!("runner: warning: {error}"))
+                .ok()
         }),
     };
-    let about = AboutRun { title: title(&reader), facts: facts(&reader), state: reader.state(), changes };
+    let about = AboutRun {
+        title: title(&reader),
+        facts: facts(&reader),
+        state: reader.state(),
+        changes,
+    };
     // A log that was played has an end, if only one that says that it has none.
     let html = report.file(&*reader.cases(), about).unwrap_or_default();
     write_file(&args.html, |file| file.write(html.as_bytes()))
@@ -69,7 +82,9 @@ pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<u8, RunsError> {
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
     warn_if_unfinished(&reader);
-    write_file(&args.file, |file| file.write(report::trace(&timeline.tracks()).as_bytes()))
+    write_file(&args.file, |file| {
+        file.write(report::trace(&timeline.tracks()).as_bytes())
+    })
 }
 
 fn timeline(reader: &RunReader) -> Timeline {
@@ -86,13 +101,17 @@ fn warn_if_unfinished(reader: &RunReader) {
         RunState::Running => "is still running",
         RunState::Cut => "was killed, or its log is truncated",
     };
-    notice!("runner: warning: {} {what}: showing what was recorded", reader.name());
+    notice!(
+        "runner: warning: {} {what}: showing what was recorded",
+        reader.name()
+    );
 }
 
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
     let info = reader.info();
     let command = shell_words::words(info.argv.iter().map(|word| os_string(word)));
-    let merged = (info.merged > 1).then(|| ("Merged", format!("{} shards; the first one:", info.merged)));
+    let merged =
+        (info.merged > 1).then(|| ("Merged", format!("{} shards; the first one:", info.merged)));
     let own = [
         ("Command", String::from_utf8_lossy(&command).into_owned()),
         ("Tree", info.root.clone()),
@@ -105,11 +124,16 @@ fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
 
 /// Finds the run to compare with. The same command line comes first: runs in between often are of a few tests only.
 fn predecessor(place: &RecordPlace, reader: &RunReader) -> Option<RunReader> {
-    let own = reader.number().filter(|_| reader.state() == RunState::Finished)?;
+    let own = reader
+        .number()
+        .filter(|_| reader.state() == RunState::Finished)?;
     let store = place.store().ok()?;
     let info = reader.info();
-    let ended =
-        store.numbers().ok()?.into_iter().filter(|number| *number < own && store.brief(*number).is_some());
+    let ended = store
+        .numbers()
+        .ok()?
+        .into_iter()
+        .filter(|number| *number < own && store.brief(*number).is_some());
     ended
         .flat_map(|number| store.open(&RunRef::Number(number)))
         .filter(|other| {
@@ -121,19 +145,39 @@ fn predecessor(place: &RecordPlace, reader: &RunReader) -> Option<RunReader> {
 fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, RunsError> {
     let mut difference = Difference::between(&Results::of_run(&mut earlier)?, results);
     difference.still_failing.retain(|one| one.before != one.now);
-    let change = |test: NamedTest, before| PageChange { path: test.name, variation: test.variant, before };
-    let changed =
-        |tests: Vec<ChangedTest>| tests.into_iter().map(|one| change(one.test, one.before)).collect();
-    let named = |tests: Vec<NamedTest>| tests.into_iter().map(|test| change(test, String::new())).collect();
+    let change = |test: NamedTest, before| PageChange {
+        path: test.name,
+        variation: test.variant,
+        before,
+    };
+    let changed = |tests: Vec<ChangedTest>| {
+        tests
+            .into_iter()
+            .map(|one| change(one.test, one.before))
+            .collect()
+    };
+    let named = |tests: Vec<NamedTest>| {
+        tests
+            .into_iter()
+            .map(|test| change(test, String::new()))
+            .collect()
+    };
     let lists = vec![
         ("newly failing", changed(difference.newly_failing)),
         ("newly passing", changed(difference.newly_passing)),
-        ("no longer expected", changed(difference.not_expected_any_more)),
+        (
+            "no longer expected",
+            changed(difference.not_expected_any_more),
+        ),
         ("now expected", changed(difference.expected_now)),
         ("failing differently", changed(difference.still_failing)),
         ("now skipped", changed(difference.skipped_now)),
         ("no longer run", named(difference.not_run_any_more)),
         ("new", named(difference.new_tests)),
     ];
-    Ok(PageChanges { against: title(&earlier), lists, notes: difference.notes })
+    Ok(PageChanges {
+        against: title(&earlier),
+        lists,
+        notes: difference.notes,
+    })
 }

@@ -57,12 +57,18 @@ impl RecordPlace {
             return Ok(store.clone());
         }
         let history = self.history()?.ok_or(AppError::NoRecords)?;
-        Ok(self.found.get_or_init(|| RecordStore::beside(&history)).clone())
+        Ok(self
+            .found
+            .get_or_init(|| RecordStore::beside(&history))
+            .clone())
     }
 
     /// Whether there is no tree, so that only imported runs are found.
     pub fn lacks_tree(&self) -> bool {
-        matches!(opening::root(self.root.as_deref(), self.test_root.is_some()), Err(AppError::NoRoot))
+        matches!(
+            opening::root(self.root.as_deref(), self.test_root.is_some()),
+            Err(AppError::NoRoot)
+        )
     }
 
     fn history(&self) -> Result<Option<PathBuf>, AppError> {
@@ -86,7 +92,11 @@ impl RecordPlace {
             ..Cli::parse_from(["runner"])
         };
         let settings = app::settings(&mut cli, &root)?;
-        opening::history_file(&self.builds, &settings, &*opening::tree_root(&root, &cli, &settings)?)
+        opening::history_file(
+            &self.builds,
+            &settings,
+            &*opening::tree_root(&root, &cli, &settings)?,
+        )
     }
 
     /// Opens a run. A file needs no tree.

@@ -101,7 +101,9 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
     let mut reader = loop {
         match place.open(&args.run) {
             // Its first line is not written yet.
-            Err(RunsError::Record(RecordError::Running(_))) if args.follow => std::thread::sleep(LOOK),
+            Err(RunsError::Record(RecordError::Running(_))) if args.follow => {
+                std::thread::sleep(LOOK)
+            }
             reader => break reader?,
         }
     };
@@ -122,7 +124,11 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
             break;
         }
         let status = reader.status(SystemTime::now());
-        reporters.first.iter_mut().filter(|one| one.wants_ticks()).for_each(|one| one.tick(&status));
+        reporters
+            .first
+            .iter_mut()
+            .filter(|one| one.wants_ticks())
+            .for_each(|one| one.tick(&status));
         std::thread::sleep(LOOK);
     }
     reader.check_ended()?;
@@ -131,10 +137,17 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
     }
     if let Some(end) = reader.missing_end() {
         reporters.event(&end, &reader);
-        notice!("runner: {} was killed, or its log is truncated", reader.name());
+        notice!(
+            "runner: {} was killed, or its log is truncated",
+            reader.name()
+        );
     }
     let all_written = actix_rt::System::new().block_on(files.finish(reporters::interrupted()));
-    Ok(if all_written { reader.brief().conclusion.exit_code } else { LOST_REPORT })
+    Ok(if all_written {
+        reader.brief().conclusion.exit_code
+    } else {
+        LOST_REPORT
+    })
 }
 
 /// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
@@ -157,11 +170,15 @@ struct ReplayReporters {
 
 impl ReplayReporters {
     fn event(&mut self, event: &Event, reader: &RunReader) {
-        self.first.iter_mut().for_each(|reporter| reporter.event(event));
+        self.first
+            .iter_mut()
+            .for_each(|reporter| reporter.event(event));
         if let EventKind::RunFinished(_) = event.kind {
             left_out::not_understood(reader.not_understood());
         }
-        self.last.iter_mut().for_each(|reporter| reporter.event(event));
+        self.last
+            .iter_mut()
+            .for_each(|reporter| reporter.event(event));
     }
 }
 
@@ -206,28 +223,59 @@ impl ReplayArgs {
         (settings, control)
     }
 
-    fn reporters(&self, reader: &RunReader, files: &mut ReportFiles) -> Result<ReplayReporters, RunsError> {
+    fn reporters(
+        &self,
+        reader: &RunReader,
+        files: &mut ReportFiles,
+    ) -> Result<ReplayReporters, RunsError> {
         let (settings, control) = &self.of_run();
         let special = &Special::default();
         let repeats = repeats(reader.header().rounds);
         let (shows, reported) = reporters::shown(settings, repeats);
-        let context = &Context { shows, reported, ..Context::of_record(reader) };
+        let context = &Context {
+            shows,
+            reported,
+            ..Context::of_record(reader)
+        };
         let cases: Arc<dyn Cases> = reader.cases();
 
         let mut first = reporters::of_header(settings, true);
-        first.extend(reporters::of_console(settings, special, self.verbose, context, Arc::clone(&cases)));
-        first.extend(reporters::of_special_runs(settings, special, repeats, context, files));
+        first.extend(reporters::of_console(
+            settings,
+            special,
+            self.verbose,
+            context,
+            Arc::clone(&cases),
+        ));
+        first.extend(reporters::of_special_runs(
+            settings, special, repeats, context, files,
+        ));
         let recorded = reader.cases();
-        if let Some(scorer) = Scorer::of_record(reader.info(), Box::new(move |test| recorded.labels(test))) {
-            let file = self.conformance.as_ref().map(|path| files.file(path)).transpose()?;
-            first.push(Box::new(Conformance::new(reporters::console(settings), file, scorer)));
+        if let Some(scorer) =
+            Scorer::of_record(reader.info(), Box::new(move |test| recorded.labels(test)))
+        {
+            let file = self
+                .conformance
+                .as_ref()
+                .map(|path| files.file(path))
+                .transpose()?;
+            first.push(Box::new(Conformance::new(
+                reporters::console(settings),
+                file,
+                scorer,
+            )));
         } else if self.conformance.is_some() {
             return Err(AppError::NoConformance.into());
         }
 
         let mut last = Vec::from_iter(reporters::of_github(settings, control, context, files));
         let rerun = reader.info().rerun.clone().map(Into::into);
-        last.push(reporters::of_ending(settings, repeats, Arc::clone(&cases), rerun));
+        last.push(reporters::of_ending(
+            settings,
+            repeats,
+            Arc::clone(&cases),
+            rerun,
+        ));
         for reporter in reporters::of_files(settings, control, context, &cases, files) {
             last.push(reporter?);
         }
@@ -237,7 +285,12 @@ impl ReplayArgs {
             }
             let old = OldList::replaced(path, context);
             let find = Box::new(|_: &_| BTreeMap::new());
-            last.push(Box::new(Expectations::new(files.file(path)?, old, find, cases)));
+            last.push(Box::new(Expectations::new(
+                files.file(path)?,
+                old,
+                find,
+                cases,
+            )));
         }
         last.extend(reporters::of_logs(settings, control, false, files)?);
         Ok(ReplayReporters { first, last })

@@ -24,7 +24,12 @@ pub fn verify(products: &Products, options: &Options) -> Result<u8, OwnRunnerErr
     for tree in products.trees() {
         let listing = tree.own_listing()?;
         let conditions = Conditions::new(&options.root, tree.keeps_lang());
-        let mut comparison = Comparison { tree, options, conditions, findings: Findings::default() };
+        let mut comparison = Comparison {
+            tree,
+            options,
+            conditions,
+            findings: Findings::default(),
+        };
         comparison.compare(&listing)?;
         if products.trees().count() > 1
             && let Some(dir) = tree.description().build_dir
@@ -59,11 +64,16 @@ impl Comparison<'_> {
         // Name and variant do not tell all tests apart: test262 has strict and sloppy ones, Node `.js` and `.mjs`.
         let mut ours: BTreeMap<(String, String), Vec<OurTest>> = BTreeMap::new();
         for listed in self.tree.listing() {
-            let Some(name) = self.tree.name_of(listed.id) else { continue };
+            let Some(name) = self.tree.name_of(listed.id) else {
+                continue;
+            };
             if !listing.left_out.contains_key(&name.suite) {
                 ours.entry((name.path(), name.variant))
                     .or_default()
-                    .push(OurTest { listed, is_paired: false });
+                    .push(OurTest {
+                        listed,
+                        is_paired: false,
+                    });
             }
         }
         for own in listing.tests() {
@@ -71,13 +81,23 @@ impl Comparison<'_> {
             self.findings.unjudged += u64::from(!own.facts.contains_key(EXPECTED_FILE));
             let key = (own.name.clone(), own.variant.clone());
             // A test that is skipped before it gets variants is listed without one.
-            let key = if ours.contains_key(&key) { key } else { (key.0, String::new()) };
-            let namesakes = ours.get_mut(&key).map(Vec::as_mut_slice).unwrap_or_default();
+            let key = if ours.contains_key(&key) {
+                key
+            } else {
+                (key.0, String::new())
+            };
+            let namesakes = ours
+                .get_mut(&key)
+                .map(Vec::as_mut_slice)
+                .unwrap_or_default();
             let (differences, rule) = self.pair(&own, namesakes);
             self.add(&own.name, &own.variant, differences, &rule);
         }
         for ((name, variant), namesakes) in &ours {
-            for _ in namesakes.iter().filter(|test| !test.is_paired && test.listed.skipped.is_none()) {
+            for _ in namesakes
+                .iter()
+                .filter(|test| !test.is_paired && test.listed.skipped.is_none())
+            {
                 self.add(name, variant, vec![TestDifference::OnlyOurs], "");
             }
         }
@@ -97,9 +117,15 @@ impl Comparison<'_> {
             match self.tree.case(test.listed.id) {
                 Ok(case) if !test.is_paired => {
                     let differences = self.conditions.differences(&case, own);
-                    candidates.push((test, differences, case.expectation.reason.unwrap_or_default()));
+                    candidates.push((
+                        test,
+                        differences,
+                        case.expectation.reason.unwrap_or_default(),
+                    ));
                 }
-                Ok(case) if self.conditions.argv(&case) == own.argv => lack = TestDifference::Repeated,
+                Ok(case) if self.conditions.argv(&case) == own.argv => {
+                    lack = TestDifference::Repeated
+                }
                 Ok(_) => {}
                 Err(unrunnable) => {
                     test.is_paired = true;
@@ -107,7 +133,10 @@ impl Comparison<'_> {
                 }
             }
         }
-        match candidates.into_iter().min_by_key(|(_, differences, _)| differences.len()) {
+        match candidates
+            .into_iter()
+            .min_by_key(|(_, differences, _)| differences.len())
+        {
             Some((test, differences, rule)) => {
                 test.is_paired = true;
                 (differences, rule)
@@ -124,14 +153,23 @@ impl Comparison<'_> {
         }
         let mut differs = false;
         for difference in differences {
-            if let Some(intention) = intention(&difference, name, rule, &self.conditions, self.options) {
+            if let Some(intention) =
+                intention(&difference, name, rule, &self.conditions, self.options)
+            {
                 *findings.intended.entry(intention).or_default() += 1;
                 continue;
             }
             differs = true;
-            let first =
-                || CauseGroup { count: 0, example: format!("{name} ({variant})"), sides: difference.sides() };
-            findings.causes.entry(difference.cause()).or_insert_with(first).count += 1;
+            let first = || CauseGroup {
+                count: 0,
+                example: format!("{name} ({variant})"),
+                sides: difference.sides(),
+            };
+            findings
+                .causes
+                .entry(difference.cause())
+                .or_insert_with(first)
+                .count += 1;
         }
         findings.different += u64::from(differs);
     }
@@ -167,10 +205,22 @@ impl Findings {
         let mut causes = Vec::from_iter(&self.causes);
         causes.sort_by_key(|(_, group)| Reverse(group.count));
         let mut lines = Vec::new();
-        for (cause, CauseGroup { count, example, sides: [ours, theirs] }) in causes.iter().take(MAX_CAUSES) {
+        for (
+            cause,
+            CauseGroup {
+                count,
+                example,
+                sides: [ours, theirs],
+            },
+        ) in causes.iter().take(MAX_CAUSES)
+        {
             lines.push(format!("{}: {cause}", tests(*count)));
             lines.push(format!("    for example {example}"));
-            lines.push(format!("    {:>width$}: {ours}", "runner", width = runner.len()));
+            lines.push(format!(
+                "    {:>width$}: {ours}",
+                "runner",
+                width = runner.len()
+            ));
             lines.push(format!("    {runner}: {theirs}"));
         }
         if causes.len() > MAX_CAUSES {
@@ -186,18 +236,29 @@ impl Findings {
             ));
         }
         for (intention, count) in &self.intended {
-            lines.push(format!("Intended difference in {}: {intention}", tests(*count)));
+            lines.push(format!(
+                "Intended difference in {}: {intention}",
+                tests(*count)
+            ));
         }
         lines.push(match self.different {
             0 => format!("{}: the same as {runner}", tests(self.tests)),
-            different => format!("{} of {}: different from {runner}", grouped(different), tests(self.tests)),
+            different => format!(
+                "{} of {}: different from {runner}",
+                grouped(different),
+                tests(self.tests)
+            ),
         });
         lines
     }
 }
 
 fn tests(count: u64) -> String {
-    if count == 1 { "1 test".into() } else { format!("{} tests", grouped(count)) }
+    if count == 1 {
+        "1 test".into()
+    } else {
+        format!("{} tests", grouped(count))
+    }
 }
 
 /// Formats a number with commas between its thousands.

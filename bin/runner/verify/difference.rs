@@ -29,11 +29,22 @@ pub enum TestDifference {
     /// The tree's runner would run it more than once.
     Repeated,
     /// The commands differ.
-    Arguments { ours: Vec<String>, theirs: Vec<String> },
+    Arguments {
+        ours: Vec<String>,
+        theirs: Vec<String>,
+    },
     /// An environment variable differs; `None` if it is not set.
-    Variable { name: String, ours: Option<String>, theirs: Option<String> },
+    Variable {
+        name: String,
+        ours: Option<String>,
+        theirs: Option<String>,
+    },
     /// One of [`OwnTest::facts`] differs.
-    Fact { name: String, ours: Value, theirs: Value },
+    Fact {
+        name: String,
+        ours: Value,
+        theirs: Value,
+    },
 }
 
 impl TestDifference {
@@ -54,7 +65,8 @@ impl TestDifference {
 
     /// Returns what `runner` and what the tree's runner would do, in this order.
     pub fn sides(&self) -> [String; 2] {
-        let command = |words: &[String]| String::from_utf8_lossy(&shell_words::words(words)).into_owned();
+        let command =
+            |words: &[String]| String::from_utf8_lossy(&shell_words::words(words)).into_owned();
         match self {
             Self::OnlyOurs => ["runs it".into(), "does not run it".into()],
             Self::OnlyTheirs(reason) => [reason.clone(), "runs it".into()],
@@ -73,10 +85,15 @@ impl TestDifference {
 
 fn cause_of_arguments(ours: &[String], theirs: &[String]) -> String {
     let mut causes = Vec::new();
-    for (verb, words) in [("adds", without(ours, theirs)), ("lacks", without(theirs, ours))] {
+    for (verb, words) in [
+        ("adds", without(ours, theirs)),
+        ("lacks", without(theirs, ours)),
+    ] {
         // Files differ from test to test, so their names would make a cause of each test.
-        let words: BTreeSet<&str> =
-            words.into_iter().map(|word| if word.starts_with('-') { word } else { "FILE" }).collect();
+        let words: BTreeSet<&str> = words
+            .into_iter()
+            .map(|word| if word.starts_with('-') { word } else { "FILE" })
+            .collect();
         if !words.is_empty() {
             causes.push(format!("{verb} {}", Vec::from_iter(words).join(" ")));
         }
@@ -127,12 +144,19 @@ impl<'a> Conditions<'a> {
                 .map(|(name, value)| (text(name), text(value)))
                 .collect()
         };
-        Self { root, inherited: variables(true), lang: variables(keeps_lang).remove("LANG") }
+        Self {
+            root,
+            inherited: variables(true),
+            lang: variables(keeps_lang).remove("LANG"),
+        }
     }
 
     /// Returns the command of a case.
     pub fn argv(&self, case: &TestCase) -> Vec<String> {
-        case.argv(self.root, &["runner".into(), "shell".into()], None).into_iter().map(text).collect()
+        case.argv(self.root, &["runner".into(), "shell".into()], None)
+            .into_iter()
+            .map(text)
+            .collect()
     }
 
     /// Returns all ways in which a case differs from the test of the tree's runner.
@@ -140,20 +164,32 @@ impl<'a> Conditions<'a> {
         let mut found = Vec::new();
         let argv = self.argv(case);
         if argv != own.argv {
-            found.push(TestDifference::Arguments { ours: argv, theirs: own.argv.clone() });
+            found.push(TestDifference::Arguments {
+                ours: argv,
+                theirs: own.argv.clone(),
+            });
         }
         let env = self.env(case);
         for name in env.keys().chain(own.env.keys()).collect::<BTreeSet<_>>() {
             let inherited = || self.inherited.get(name).cloned();
-            let [ours, theirs] = [&env, &own.env].map(|env| env.get(name).cloned().unwrap_or_else(inherited));
+            let [ours, theirs] =
+                [&env, &own.env].map(|env| env.get(name).cloned().unwrap_or_else(inherited));
             if ours != theirs {
-                found.push(TestDifference::Variable { name: name.clone(), ours, theirs });
+                found.push(TestDifference::Variable {
+                    name: name.clone(),
+                    ours,
+                    theirs,
+                });
             }
         }
         // Each runner only states the facts that the kind of test has.
         for (name, ours) in self.facts(case) {
             if let Some(theirs) = own.facts.get(name).filter(|theirs| **theirs != ours) {
-                found.push(TestDifference::Fact { name: name.into(), ours, theirs: theirs.clone() });
+                found.push(TestDifference::Fact {
+                    name: name.into(),
+                    ours,
+                    theirs: theirs.clone(),
+                });
             }
         }
         found
@@ -163,7 +199,11 @@ impl<'a> Conditions<'a> {
     fn env(&self, case: &TestCase) -> BTreeMap<String, Option<String>> {
         let mut env = BTreeMap::from([("LANG".to_owned(), self.lang.clone())]);
         env.extend(case.unset_env.iter().map(|name| (name.clone(), None)));
-        env.extend(case.env.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+        env.extend(
+            case.env
+                .iter()
+                .map(|(name, value)| (name.clone(), Some(value.clone()))),
+        );
         let supplied = case.process.iter().flat_map(|process| &process.supplied);
         env.extend(supplied.map(|(name, _)| (name.clone(), Some(SUPPLIED.into()))));
         env
@@ -171,8 +211,12 @@ impl<'a> Conditions<'a> {
 
     /// Returns what [`OwnTest::facts`] are for the tree's runner.
     fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
-        let mut outcomes: Vec<&str> =
-            case.expectation.outcomes.iter().map(|outcome| outcome.as_str()).collect();
+        let mut outcomes: Vec<&str> = case
+            .expectation
+            .outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect();
         outcomes.sort_unstable();
         let mut facts = vec![
             (TIME_LIMIT, json!(case.timeout.as_secs_f64())),
@@ -186,9 +230,17 @@ impl<'a> Conditions<'a> {
         match &case.judge {
             // V8's runner replaces the judges of a predictable build only when their tests start.
             Judge::Allocations { .. } => return facts,
-            Judge::Template { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
-            Judge::FileCheck { fails, .. } => facts.push(("expected exit with an error", json!(fails))),
-            Judge::Exception { expected, negative, must_complete } => {
+            Judge::Template { fails, .. } => {
+                facts.push(("expected exit with an error", json!(fails)))
+            }
+            Judge::FileCheck { fails, .. } => {
+                facts.push(("expected exit with an error", json!(fails)))
+            }
+            Judge::Exception {
+                expected,
+                negative,
+                must_complete,
+            } => {
                 is_inverted = *negative;
                 facts.push(("expected exception", json!(expected)));
                 facts.push(("expected report of completion", json!(must_complete)));
@@ -196,12 +248,18 @@ impl<'a> Conditions<'a> {
             Judge::Node(judge) => is_inverted = judge.negative,
             _ => {}
         }
-        let expected_file = case.expected_file.as_ref().map(|file| text(file.resolve(self.root)));
+        let expected_file = case
+            .expected_file
+            .as_ref()
+            .map(|file| text(file.resolve(self.root)));
         facts.push((EXPECTED_FILE, json!(expected_file)));
         facts.push(("inverted outcome", json!(is_inverted)));
         if let Some(process) = &case.process {
             facts.extend([
-                ("terminal", json!(matches!(process.streams, Streams::Terminal { .. }))),
+                (
+                    "terminal",
+                    json!(matches!(process.streams, Streams::Terminal { .. })),
+                ),
                 ("input", json!(process.input().is_some())),
                 ("address space", json!(process.address_space)),
                 ("ban on core files", json!(process.no_core)),

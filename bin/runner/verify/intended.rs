@@ -28,18 +28,29 @@ pub fn intention(
         }
         TestDifference::OnlyTheirs(reason) if is_root_rule(reason) => Some(ROOT_STATUS),
         TestDifference::Arguments { ours, theirs } => of_command(ours, theirs, options),
-        TestDifference::Variable { name: variable, ours, theirs } => match variable.as_str() {
+        TestDifference::Variable {
+            name: variable,
+            ours,
+            theirs,
+        } => match variable.as_str() {
             "NODE_TEST_DIR" => Some("runner always sets NODE_TEST_DIR"),
-            "LC_ALL" if theirs.is_none() && !name.starts_with("intl/") => Some("only intl tests lose LC_ALL"),
+            "LC_ALL" if theirs.is_none() && !name.starts_with("intl/") => {
+                Some("only intl tests lose LC_ALL")
+            }
             variable if SANITIZER_OPTIONS.contains(&variable) => {
-                let is_adapted = words(ours.as_deref()?) == adapted(variable, theirs.as_deref()?, conditions);
+                let is_adapted =
+                    words(ours.as_deref()?) == adapted(variable, theirs.as_deref()?, conditions);
                 is_adapted.then_some(
                     "sanitizers get your options too, and only files that exist, by relative paths",
                 )
             }
             _ => None,
         },
-        TestDifference::Fact { name: fact, ours, theirs } if fact == OUTCOMES => {
+        TestDifference::Fact {
+            name: fact,
+            ours,
+            theirs,
+        } if fact == OUTCOMES => {
             if *theirs == json!([]) && *ours == json!(["PASS"]) {
                 return Some("a test for which no outcome is expected must pass");
             }
@@ -53,14 +64,17 @@ fn of_command(ours: &[String], theirs: &[String], options: &Options) -> Option<&
     if let [_python, wrapper, rest @ ..] = theirs
         && wrapper.ends_with("/predictable_wrapper.py")
     {
-        let same =
-            (ours == rest).then_some("runner repeats the tests of a predictable build without a wrapper");
+        let same = (ours == rest)
+            .then_some("runner repeats the tests of a predictable build without a wrapper");
         return same.or_else(|| of_command(ours, rest, options));
     }
-    let mut different = ours.iter().zip(theirs).filter(|(ours, theirs)| ours != theirs);
+    let mut different = ours
+        .iter()
+        .zip(theirs)
+        .filter(|(ours, theirs)| ours != theirs);
     let (_, program) = different.next()?;
-    let is_chosen =
-        options.shell_dir.is_some() || matches!(options.shell, Shell::Path(_)) && program.ends_with("/d8");
+    let is_chosen = options.shell_dir.is_some()
+        || matches!(options.shell, Shell::Path(_)) && program.ends_with("/d8");
     let is_only_one = ours.len() == theirs.len() && different.next().is_none();
     (is_chosen && is_only_one && !program.starts_with('-'))
         .then_some("--shell and --shell-dir choose the program")
@@ -74,10 +88,20 @@ fn adapted(variable: &str, theirs: &str, conditions: &Conditions<'_>) -> Vec<Str
         Some(("external_symbolizer_path" | "suppressions", file)) => root.join(file).is_file(),
         _ => true,
     });
-    adapted.extend(conditions.inherited.get(variable).into_iter().flat_map(|own| words(own)));
+    adapted.extend(
+        conditions
+            .inherited
+            .get(variable)
+            .into_iter()
+            .flat_map(|own| words(own)),
+    );
     adapted
 }
 
 fn words(options: &str) -> Vec<String> {
-    options.split([':', ' ']).filter(|word| !word.is_empty()).map(String::from).collect()
+    options
+        .split([':', ' '])
+        .filter(|word| !word.is_empty())
+        .map(String::from)
+        .collect()
 }

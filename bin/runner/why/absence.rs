@@ -20,14 +20,29 @@ pub fn cause(
 ) -> Option<String> {
     let info = run.info();
     let builds = run.header().builds;
-    let Some(build) = builds.first() else { return Some("the run ended before any test started".into()) };
-    if let Some(variant) = test.variation.as_ref().and_then(|variation| variation.split(',').next())
-        && !builds.iter().flat_map(|build| &build.variants).any(|selected| selected == variant)
+    let Some(build) = builds.first() else {
+        return Some("the run ended before any test started".into());
+    };
+    if let Some(variant) = test
+        .variation
+        .as_ref()
+        .and_then(|variation| variation.split(',').next())
+        && !builds
+            .iter()
+            .flat_map(|build| &build.variants)
+            .any(|selected| selected == variant)
     {
-        return Some(format!("the run did not select this variant, only {}", build.variants.join(", ")));
+        return Some(format!(
+            "the run did not select this variant, only {}",
+            build.variants.join(", ")
+        ));
     }
     // The tree's part of the answer explains a test that no run would have.
-    let tree = tree.filter(|tree| tree.answers(test).iter().any(|one| !one.test.instances.is_empty()))?;
+    let tree = tree.filter(|tree| {
+        tree.answers(test)
+            .iter()
+            .any(|one| !one.test.instances.is_empty())
+    })?;
     // A merged run has only the command line of its first part.
     let cli = Cli::try_parse_from(info.argv.iter().map(|word| os_string(word)))
         .ok()
@@ -36,18 +51,30 @@ pub fn cause(
     if selects(&cli.tests) == Some(false) {
         return Some("the run selected other tests".into());
     }
-    if let Some(text) = cli.choosing.exclude.chunks(1).find(|text| selects(text) == Some(true)) {
+    if let Some(text) = cli
+        .choosing
+        .exclude
+        .chunks(1)
+        .find(|text| selects(text) == Some(true))
+    {
         return Some(format!(
             "it was left out by --exclude {}",
             String::from_utf8_lossy(&shell_words::words(text))
         ));
     }
     let possible = [
-        info.shard.as_ref().map(|shard| format!("it is not in shard {} of {}", shard.number, shard.count)),
+        info.shard
+            .as_ref()
+            .map(|shard| format!("it is not in shard {} of {}", shard.number, shard.count)),
         (!cli.choosing.filter.is_empty()).then(|| "--filter did not select it".into()),
-        cli.control.rerun_failed.map(|_| "--rerun-failed did not select it".into()),
+        cli.control
+            .rerun_failed
+            .map(|_| "--rerun-failed did not select it".into()),
         (state == RunState::Running).then(|| "the run has not reached it yet".into()),
         (state == RunState::Cut).then(|| "the log ends before the run reached it".into()),
     ];
-    possible.into_iter().flatten().reduce(|all, one| format!("{all}, or {one}"))
+    possible
+        .into_iter()
+        .flatten()
+        .reduce(|all, one| format!("{all}, or {one}"))
 }

@@ -39,8 +39,17 @@ options! {
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.
-const VISIBLE: [&str; 9] =
-    ["peers", "json", "root", "outdir", "arch", "mode", "shell", "variants", "expectations"];
+const VISIBLE: [&str; 9] = [
+    "peers",
+    "json",
+    "root",
+    "outdir",
+    "arch",
+    "mode",
+    "shell",
+    "variants",
+    "expectations",
+];
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
@@ -78,10 +87,17 @@ pub fn main(words: Vec<OsString>) -> u8 {
     let place = RecordPlace::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
     let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
         command()
-            .error(ErrorKind::WrongNumberOfValues, "expected one TEST or --peers, and at most one RUN")
+            .error(
+                ErrorKind::WrongNumberOfValues,
+                "expected one TEST or --peers, and at most one RUN",
+            )
             .exit()
     };
-    let inquiry = Inquiry { given, place, run: run.first().cloned().map(RunRef::from) };
+    let inquiry = Inquiry {
+        given,
+        place,
+        run: run.first().cloned().map(RunRef::from),
+    };
     match inquiry.print(test, json) {
         Ok(()) => 0,
         // The reader has closed the pipe.
@@ -104,12 +120,12 @@ struct Inquiry {
 impl Inquiry {
     fn print(&self, test: &[OsString], as_json: bool) -> Result<(), RunsError> {
         let (text, json) = match opening::texts("TEST", test)?.first() {
-            Some(test) => {
-                self.about_test(test).map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?
-            }
-            None => {
-                self.about_machines().map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?
-            }
+            Some(test) => self
+                .about_test(test)
+                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
+            None => self
+                .about_machines()
+                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
         };
         let shown = if as_json {
             printable_json(&json.map_err(io::Error::from)?) + "\n"
@@ -127,31 +143,53 @@ impl Inquiry {
         let mut reader = self.named_or_last()?;
         let mut machines = MachineParts::default();
         reader.play(&mut |event| machines.event(event))?;
-        Ok(MachinesAnswer { run: records::label(&reader), machines })
+        Ok(MachinesAnswer {
+            run: records::label(&reader),
+            machines,
+        })
     }
 
     fn about_test(&self, text: &str) -> Result<TestAnswer, RunsError> {
         let store = self.place.store();
-        let mut reader =
-            if self.run.is_some() { Some(self.named_or_last()?) } else { self.named_or_last().ok() };
+        let mut reader = if self.run.is_some() {
+            Some(self.named_or_last()?)
+        } else {
+            self.named_or_last().ok()
+        };
         let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
-        let test = asked_test(text, &tree.as_ref().map(TodaysTree::names).unwrap_or_default())?;
-        let mut answer = TestAnswer { test: test.path.clone(), asked: test.name(), ..TestAnswer::default() };
+        let test = asked_test(
+            text,
+            &tree.as_ref().map(TodaysTree::names).unwrap_or_default(),
+        )?;
+        let mut answer = TestAnswer {
+            test: test.path.clone(),
+            asked: test.name(),
+            ..TestAnswer::default()
+        };
         let mentions = store
             .as_ref()
             .map(|store| records::mentions(store, &test, &mut answer.notes))
             .unwrap_or_default();
         let last = reader.as_ref().and_then(RunReader::number);
-        let best =
-            mentions.iter().max_by_key(|one| (!one.findings.is_empty(), one.number)).map(|one| one.number);
+        let best = mentions
+            .iter()
+            .max_by_key(|one| (!one.findings.is_empty(), one.number))
+            .map(|one| one.number);
         if self.run.is_none() && best != last {
             let lacking = mentions.iter().find(|one| Some(one.number) == last);
-            answer.notes.extend(lacking.zip(reader.as_ref()).map(|(last, run)| {
-                let cause = absence::cause(run, last.state, &test, tree.as_ref().ok());
-                let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-                format!("The last run ({}) does not have this test{cause}.", last.number)
-            }));
-            reader = best.map(|number| self.place.open(&RunRef::Number(number))).transpose()?;
+            answer
+                .notes
+                .extend(lacking.zip(reader.as_ref()).map(|(last, run)| {
+                    let cause = absence::cause(run, last.state, &test, tree.as_ref().ok());
+                    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                    format!(
+                        "The last run ({}) does not have this test{cause}.",
+                        last.number
+                    )
+                }));
+            reader = best
+                .map(|number| self.place.open(&RunRef::Number(number)))
+                .transpose()?;
             tree = TodaysTree::open(&self.given, reader.as_ref(), text);
         }
         match reader {
@@ -165,7 +203,12 @@ impl Inquiry {
                     && run.is_own()
                     && run.number() == best
                 {
-                    match records::older_changes(store, &run.info().configuration, &test, &answer.results) {
+                    match records::older_changes(
+                        store,
+                        &run.info().configuration,
+                        &test,
+                        &answer.results,
+                    ) {
                         Ok(changes) => answer.history = changes,
                         Err(error) => answer.notes.push(format!("Left out: {error}")),
                     }
@@ -176,11 +219,18 @@ impl Inquiry {
         for warning in tree.iter().flat_map(TodaysTree::warnings) {
             notice!("runner: warning: {warning}");
         }
-        answer.today = tree.as_ref().map(|tree| tree.answers(&test)).unwrap_or_default();
+        answer.today = tree
+            .as_ref()
+            .map(|tree| tree.answers(&test))
+            .unwrap_or_default();
         match tree {
             _ if !answer.today.is_empty() => {}
-            tree if answer.results.is_empty() => return Err(self.no_such_test(text, &test, tree).into()),
-            Ok(_) => answer.notes.push("The current tree does not have this test.".into()),
+            tree if answer.results.is_empty() => {
+                return Err(self.no_such_test(text, &test, tree).into());
+            }
+            Ok(_) => answer
+                .notes
+                .push("The current tree does not have this test.".into()),
             Err(error) => answer.notes.push(format!(
                 "Nothing from the current tree: {}",
                 error.to_string().lines().next().unwrap_or_default()
@@ -189,12 +239,23 @@ impl Inquiry {
         Ok(answer)
     }
 
-    fn no_such_test(&self, text: &str, test: &AskedTest, tree: Result<TodaysTree, AppError>) -> AppError {
+    fn no_such_test(
+        &self,
+        text: &str,
+        test: &AskedTest,
+        tree: Result<TodaysTree, AppError>,
+    ) -> AppError {
         let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
-        let message = |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
+        let message =
+            |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
         AppError::Unmatched(match tree {
-            Ok(tree) if tree.names().is_empty() => tree.misspelt().unwrap_or_else(|| message(recorded())),
-            Ok(_) => format!("no test matches '{text}': {} has no such variant", test.path),
+            Ok(tree) if tree.names().is_empty() => {
+                tree.misspelt().unwrap_or_else(|| message(recorded()))
+            }
+            Ok(_) => format!(
+                "no test matches '{text}': {} has no such variant",
+                test.path
+            ),
             Err(error) => match recorded().filter(|_| error.exit_code() == 2) {
                 None => return error,
                 near => message(near),
@@ -223,7 +284,10 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
             )));
         }
     };
-    Ok(AskedTest { path, variation: printed.map(|printed| printed.variation.to_owned()) })
+    Ok(AskedTest {
+        path,
+        variation: printed.map(|printed| printed.variation.to_owned()),
+    })
 }
 
 /// Adds what a run says, compared with the runs of its configuration before it.
@@ -235,7 +299,9 @@ fn add_run(
 ) -> Result<(), RunsError> {
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
-    results.iter_mut().for_each(|finding| finding.recall(&earlier));
+    results
+        .iter_mut()
+        .for_each(|finding| finding.recall(&earlier));
     answer.run = Some(records::label(reader));
     answer.results = results;
     answer.machines = Some(machines);

@@ -31,11 +31,16 @@ pub struct Mention {
 /// Looks for a test in all runs of a store, and returns them in the order of their starts. Those that cannot be read
 /// get a note instead.
 pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) -> Vec<Mention> {
-    let name = test.path.split_once('/').map_or(test.path.as_str(), |(_, name)| name);
+    let name = test
+        .path
+        .split_once('/')
+        .map_or(test.path.as_str(), |(_, name)| name);
     let read = |number| {
         let mut reader = store.open(&RunRef::Number(number))?.only_lines_with(name);
         let (findings, _) = search(&mut reader, test)?;
-        let state = store.brief(number).map_or(reader.state(), |_| RunState::Finished);
+        let state = store
+            .brief(number)
+            .map_or(reader.state(), |_| RunState::Finished);
         let configuration = reader.info().configuration.clone();
         Ok(Mention {
             number,
@@ -48,8 +53,10 @@ pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) 
     };
     let mut note = |error: RecordError| notes.push(format!("Left out: {error}"));
     let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
-    let mut all: Vec<_> =
-        numbers.into_iter().filter_map(|number| read(number).map_err(&mut note).ok()).collect();
+    let mut all: Vec<_> = numbers
+        .into_iter()
+        .filter_map(|number| read(number).map_err(&mut note).ok())
+        .collect();
     // An imported run has a new number, however old it is.
     all.sort_by_key(|mention| mention.started);
     all
@@ -62,16 +69,30 @@ fn is_copy(run: &RunReader) -> bool {
 /// Returns the findings of the runs of the same configuration before `run`, which has `results`; a file has none before
 /// it. What imported or merged runs repeat counts once.
 pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
-    all.truncate(all.iter().position(|one| Some(one.number) == run.number()).unwrap_or(0));
+    all.truncate(
+        all.iter()
+            .position(|one| Some(one.number) == run.number())
+            .unwrap_or(0),
+    );
     all.retain(|one| one.configuration == run.info().configuration);
     let key = |finding: &Finding, started: SystemTime| {
         let (name, duration) = finding.signature();
         (name, duration.ok_or(started))
     };
-    let mut seen: HashMap<_, _> = results.iter().map(|one| (key(one, run.started()), is_copy(run))).collect();
-    for Mention { findings, started, is_copy, .. } in &mut all {
+    let mut seen: HashMap<_, _> = results
+        .iter()
+        .map(|one| (key(one, run.started()), is_copy(run)))
+        .collect();
+    for Mention {
+        findings,
+        started,
+        is_copy,
+        ..
+    } in &mut all
+    {
         findings.retain(|one| {
-            seen.insert(key(one, *started), *is_copy).is_none_or(|was_copy| !was_copy && !*is_copy)
+            seen.insert(key(one, *started), *is_copy)
+                .is_none_or(|was_copy| !was_copy && !*is_copy)
         });
     }
     all.into_iter().map(|one| one.findings).collect()
@@ -84,25 +105,47 @@ pub fn older_changes(
     test: &AskedTest,
     results: &[Finding],
 ) -> Result<Vec<String>, DatabaseError> {
-    let Some(history) = HistoryReader::open(&store.history())? else { return Ok(Vec::new()) };
-    let line = |KeptTest { id, variation, record }: KeptTest| {
+    let Some(history) = HistoryReader::open(&store.history())? else {
+        return Ok(Vec::new());
+    };
+    let line = |KeptTest {
+                    id,
+                    variation,
+                    record,
+                }: KeptTest| {
         let variation = variation.unwrap_or_else(|| Name::of(&id).variation());
         let is_news = results.is_empty()
-            || results.iter().any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
-        let before = record.changed_from.filter(|_| is_news && test.includes(&variation))?;
+            || results
+                .iter()
+                .any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
+        let before = record
+            .changed_from
+            .filter(|_| is_news && test.includes(&variation))?;
         let now = record.last.outcome;
         let since = date(record.last_change);
-        Some(format!("({variation}) {now} since {since}, {before} before that (from the history)"))
+        Some(format!(
+            "({variation}) {now} since {since}, {before} before that (from the history)"
+        ))
     };
     let kept = history.tests(configuration, |kept| Name::of(&kept.id).path == test.path)?;
-    Ok(Vec::from_iter(kept.into_iter().filter_map(line).collect::<BTreeSet<_>>()))
+    Ok(Vec::from_iter(
+        kept.into_iter().filter_map(line).collect::<BTreeSet<_>>(),
+    ))
 }
 
 /// Reads a run to its end, and returns what it says about a test and about its machines.
-pub fn search(reader: &mut RunReader, test: &AskedTest) -> Result<(Vec<Finding>, MachineParts), RecordError> {
+pub fn search(
+    reader: &mut RunReader,
+    test: &AskedTest,
+) -> Result<(Vec<Finding>, MachineParts), RecordError> {
     let run = label(reader);
     let cases = reader.cases();
-    let mut search = TestSearch::new(test, &run.name, run.commit.as_deref(), deciding_options(reader));
+    let mut search = TestSearch::new(
+        test,
+        &run.name,
+        run.commit.as_deref(),
+        deciding_options(reader),
+    );
     reader.play(&mut |event| search.event(event, &*cases))?;
     Ok(search.finish())
 }
@@ -110,10 +153,18 @@ pub fn search(reader: &mut RunReader, test: &AskedTest) -> Result<(Vec<Finding>,
 /// Describes a run. Whether it is complete is known only once it is read.
 pub fn label(reader: &RunReader) -> RunLabel {
     let info = reader.info();
-    let words = ["runner".into()].into_iter().chain(info.argv.iter().skip(1).map(|word| os_string(word)));
+    let words = ["runner".into()]
+        .into_iter()
+        .chain(info.argv.iter().skip(1).map(|word| os_string(word)));
     RunLabel {
-        name: reader.number().map_or_else(|| reader.name(), |number| number.to_string()),
-        started: reader.started().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+        name: reader
+            .number()
+            .map_or_else(|| reader.name(), |number| number.to_string()),
+        started: reader
+            .started()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs(),
         machine: info.machine.clone(),
         commit: info.commit.clone(),
         command: String::from_utf8_lossy(&shell_words::words(words)).into_owned(),
@@ -133,8 +184,16 @@ pub fn nearest_test(mut reader: RunReader, text: &str) -> Option<String> {
             names.insert(report.name.path());
         }
     }
-    names.extend(reader.cases().skipped_tests().map(|skipped| skipped.name.path()));
+    names.extend(
+        reader
+            .cases()
+            .skipped_tests()
+            .map(|skipped| skipped.name.path()),
+    );
     let names = || names.iter().map(String::as_str);
     let end = format!("/{text}");
-    names().find(|name| name.ends_with(&end)).or_else(|| nearest(text, names())).map(String::from)
+    names()
+        .find(|name| name.ends_with(&end))
+        .or_else(|| nearest(text, names()))
+        .map(String::from)
 }

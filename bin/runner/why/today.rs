@@ -23,8 +23,14 @@ use crate::runner::printed_names::PrintedNames;
 use crate::runner::{app, left_out, opening, rerun};
 
 /// The headings of options that change nothing that a tree says about a test.
-const OTHER_HEADINGS: [&str; 6] =
-    ["Repeats and reruns", "Listing", "Reports", "Special runs", "Output", "Other machines"];
+const OTHER_HEADINGS: [&str; 6] = [
+    "Repeats and reruns",
+    "Listing",
+    "Reports",
+    "Special runs",
+    "Output",
+    "Other machines",
+];
 /// Further such options, and those that would hide the test, by their ids.
 const OTHER_OPTIONS: [&str; 17] = [
     "root",
@@ -47,8 +53,14 @@ const OTHER_OPTIONS: [&str; 17] = [
 ];
 
 /// Options that choose which tests run or where the build is, but change no outcome.
-const CHOOSING_OPTIONS: [&str; 6] =
-    ["variants", "no_variants", "exhaustive_variants", "outdir", "arch", "mode"];
+const CHOOSING_OPTIONS: [&str; 6] = [
+    "variants",
+    "no_variants",
+    "exhaustive_variants",
+    "outdir",
+    "arch",
+    "mode",
+];
 
 /// The tree, opened for the tests that a text selects.
 pub struct TodaysTree {
@@ -72,26 +84,40 @@ impl TodaysTree {
     /// # Errors
     /// It cannot be opened even without any of the run's.
     pub fn open(given: &ArgMatches, run: Option<&RunReader>, text: &str) -> Result<Self, AppError> {
-        let options = run.map(|run| options_of(run, &|arg| !is_given(arg, given))).unwrap_or_default();
+        let options = run
+            .map(|run| options_of(run, &|arg| !is_given(arg, given)))
+            .unwrap_or_default();
         let cli = Cli::command();
         let typed = cli.get_arguments().filter(|arg| is_given(arg, given));
         let typed: Vec<OsString> = typed.flat_map(|arg| rerun::option(arg, given)).collect();
         let attempt = |takes: &dyn Fn(&RunOption) -> bool| {
             let words = |taken| {
-                options.iter().filter(move |one| takes(one) == taken).flat_map(|one| one.words.clone())
+                options
+                    .iter()
+                    .filter(move |one| takes(one) == taken)
+                    .flat_map(|one| one.words.clone())
             };
-            let cli =
-                Cli::try_parse_from(["runner".into()].into_iter().chain(words(true)).chain(typed.clone()));
+            let cli = Cli::try_parse_from(
+                ["runner".into()]
+                    .into_iter()
+                    .chain(words(true))
+                    .chain(typed.clone()),
+            );
             let cli = cli.map_err(|error| AppError::Unmatched(error.to_string()))?;
             let may_run_commands = options.iter().all(|one| one.is_harmless || !takes(one));
             let (products, options) = open(cli, text, may_run_commands)?;
-            Ok(Self { products, options, taken: words(true).collect(), dropped: words(false).collect() })
+            Ok(Self {
+                products,
+                options,
+                taken: words(true).collect(),
+                dropped: words(false).collect(),
+            })
         };
         let is_own = run.is_some_and(RunReader::is_own);
         let any = |harmless| options.iter().any(|one| one.is_harmless == harmless);
         // Tests in the sandbox can change the record.
-        let is_sandboxed =
-            options.iter().any(|one| one.words == ["--sandbox"]) || typed.iter().any(|it| it == "--sandbox");
+        let is_sandboxed = options.iter().any(|one| one.words == ["--sandbox"])
+            || typed.iter().any(|it| it == "--sandbox");
         if is_own
             && !is_sandboxed
             && any(false)
@@ -110,7 +136,11 @@ impl TodaysTree {
 
     /// Returns the full names of the tests that the text selects.
     pub fn names(&self) -> Vec<String> {
-        let names: BTreeSet<String> = self.products.trees().flat_map(|tree| tree.selected_names()).collect();
+        let names: BTreeSet<String> = self
+            .products
+            .trees()
+            .flat_map(|tree| tree.selected_names())
+            .collect();
         names.into_iter().collect()
     }
 
@@ -121,25 +151,37 @@ impl TodaysTree {
 
     /// Whether TESTS that were typed in the directory `here` select a test; `None` if there are none, or they are invalid.
     pub fn selects(&self, texts: &[OsString], here: PathBuf, path: &str) -> Option<bool> {
-        let texts = opening::texts("TESTS", texts).ok().filter(|texts| !texts.is_empty())?;
-        let options =
-            Options { tests: PrintedNames::selectors(&texts), here: Some(here), ..self.options.clone() };
+        let texts = opening::texts("TESTS", texts)
+            .ok()
+            .filter(|texts| !texts.is_empty())?;
+        let options = Options {
+            tests: PrintedNames::selectors(&texts),
+            here: Some(here),
+            ..self.options.clone()
+        };
         Some(Wanted::read(&options).ok()?.takes(path, |_| ()))
     }
 
     /// Returns the message for a text that selects nothing, if the tree has a similar name.
     pub fn misspelt(&self) -> Option<String> {
-        self.products.unmatched().iter().rfind(|one| one.nearest.is_some()).map(left_out::no_test)
+        self.products
+            .unmatched()
+            .iter()
+            .rfind(|one| one.nearest.is_some())
+            .map(left_out::no_test)
     }
 
     /// Returns what the tree says about a test, for each build that has it.
     pub fn answers(&self, asked: &AskedTest) -> Vec<TreeAnswer> {
         let text = |words: &[OsString]| {
-            (!words.is_empty()).then(|| String::from_utf8_lossy(&shell_words::words(words)).into_owned())
+            (!words.is_empty())
+                .then(|| String::from_utf8_lossy(&shell_words::words(words)).into_owned())
         };
         let answers = self.products.trees().filter_map(|tree| {
             let description = tree.description();
-            let product = description.has_product.then(|| description.product() + ", ");
+            let product = description
+                .has_product
+                .then(|| description.product() + ", ");
             Some(TreeAnswer {
                 test: asked.narrow(tree.provenance(&asked.path)?)?,
                 build: product.unwrap_or_default() + &description.engine,
@@ -152,19 +194,27 @@ impl TodaysTree {
 }
 
 fn is_given(arg: &Arg, matches: &ArgMatches) -> bool {
-    !arg.is_positional() && matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+    !arg.is_positional()
+        && matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
 }
 
 /// Returns the options of a run that can change an outcome, each with its value.
 pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
-    let options = options_of(run, &|arg| !CHOOSING_OPTIONS.contains(&arg.get_id().as_str()));
-    options.iter().map(|one| String::from_utf8_lossy(&shell_words::words(&one.words)).into_owned()).collect()
+    let options = options_of(run, &|arg| {
+        !CHOOSING_OPTIONS.contains(&arg.get_id().as_str())
+    });
+    options
+        .iter()
+        .map(|one| String::from_utf8_lossy(&shell_words::words(&one.words)).into_owned())
+        .collect()
 }
 
 /// Returns the `wanted` ones among the options of a run that shape tests.
 fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> {
     let argv = run.info().argv.iter().map(|word| os_string(word));
-    let Ok(matches) = Cli::command().try_get_matches_from(argv) else { return Vec::new() };
+    let Ok(matches) = Cli::command().try_get_matches_from(argv) else {
+        return Vec::new();
+    };
     let shapes = |arg: &Arg| {
         !OTHER_HEADINGS.contains(&arg.get_help_heading().unwrap_or_default())
             && !OTHER_OPTIONS.contains(&arg.get_id().as_str())
@@ -172,10 +222,16 @@ fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> 
     let declared = all(Cli::OPTIONS);
     let option = |arg: &Arg| RunOption {
         words: rerun::option(arg, &matches),
-        is_harmless: declared.iter().any(|one| arg.get_id() == one.field && one.class == Class::Harmless),
+        is_harmless: declared
+            .iter()
+            .any(|one| arg.get_id() == one.field && one.class == Class::Harmless),
     };
     let counts = |arg: &&Arg| shapes(arg) && is_given(arg, &matches) && wanted(arg);
-    Cli::command().get_arguments().filter(counts).map(option).collect()
+    Cli::command()
+        .get_arguments()
+        .filter(counts)
+        .map(option)
+        .collect()
 }
 
 fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, Options), AppError> {
@@ -192,8 +248,14 @@ fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, O
         ..opening::options_of_run(&cli, &settings, &root)?
     };
     options.listings.runner.take_if(|_| !may_run_commands);
-    let products = opening::open(&cli.builds.choose(&settings, &root)?, &options, cli.special.repeats(None))?;
-    products.find_tests().map_err(|error| AppError::Unreadable(error.to_string()))?;
+    let products = opening::open(
+        &cli.builds.choose(&settings, &root)?,
+        &options,
+        cli.special.repeats(None),
+    )?;
+    products
+        .find_tests()
+        .map_err(|error| AppError::Unreadable(error.to_string()))?;
     Ok((products, options))
 }
 
@@ -204,9 +266,14 @@ mod tests {
     #[test]
     fn the_headings_and_options_that_are_left_out_exist() {
         let cli = Cli::command();
-        for name in OTHER_HEADINGS.into_iter().chain(OTHER_OPTIONS).chain(CHOOSING_OPTIONS) {
+        for name in OTHER_HEADINGS
+            .into_iter()
+            .chain(OTHER_OPTIONS)
+            .chain(CHOOSING_OPTIONS)
+        {
             assert!(
-                cli.get_arguments().any(|arg| arg.get_id() == name || arg.get_help_heading() == Some(name)),
+                cli.get_arguments()
+                    .any(|arg| arg.get_id() == name || arg.get_help_heading() == Some(name)),
                 "{name}"
             );
         }

@@ -34,7 +34,9 @@ impl Ord for Digest {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         let start = |digest: &Self| digest.0.first_chunk().copied().map(u64::from_be_bytes);
-        start(self).cmp(&start(other)).then_with(|| self.0.cmp(&other.0))
+        start(self)
+            .cmp(&start(other))
+            .then_with(|| self.0.cmp(&other.0))
     }
 }
 

@@ -122,9 +122,16 @@ impl Directory {
         }
         let mut pairs = entries.iter().zip(entries.iter().skip(1));
         if let Some((entry, _)) = pairs.find(|(a, b)| a.name == b.name) {
-            return Err(DirectoryError::Order(entry.name.to_string_lossy().into_owned()));
+            return Err(DirectoryError::Order(
+                entry.name.to_string_lossy().into_owned(),
+            ));
         }
-        let size = MAGIC.len() + 4 + entries.iter().map(DirectoryEntry::encoded_size).sum::<usize>();
+        let size = MAGIC.len()
+            + 4
+            + entries
+                .iter()
+                .map(DirectoryEntry::encoded_size)
+                .sum::<usize>();
         if size > LARGEST_DIRECTORY {
             return Err(DirectoryError::TooLarge(size));
         }
@@ -138,7 +145,10 @@ impl Directory {
 
     /// The entry with this name.
     pub fn get(&self, name: &[u8]) -> Option<&DirectoryEntry> {
-        let at = self.entries.binary_search_by(|entry| entry.name.as_bytes().cmp(name)).ok()?;
+        let at = self
+            .entries
+            .binary_search_by(|entry| entry.name.as_bytes().cmp(name))
+            .ok()?;
         self.entries.get(at)
     }
 
@@ -197,7 +207,9 @@ impl Directory {
         for _ in 0..count {
             let entry = DirectoryEntry::read(&mut reader)?;
             if entries.last().is_some_and(|last| last.name >= entry.name) {
-                return Err(DirectoryError::Order(entry.name.to_string_lossy().into_owned()));
+                return Err(DirectoryError::Order(
+                    entry.name.to_string_lossy().into_owned(),
+                ));
             }
             entries.push(entry);
         }
@@ -216,12 +228,20 @@ impl DirectoryEntry {
         let node = match kind {
             FILE | EXECUTABLE | FILE_WITH_MODE => {
                 let size = reader.u64()?;
-                EntryKind::File { digest: Digest(reader.array()?), size, mode: read_mode(kind, reader)? }
+                EntryKind::File {
+                    digest: Digest(reader.array()?),
+                    size,
+                    mode: read_mode(kind, reader)?,
+                }
             }
-            DIRECTORY => EntryKind::Directory { digest: Digest(reader.array()?) },
+            DIRECTORY => EntryKind::Directory {
+                digest: Digest(reader.array()?),
+            },
             SYMLINK => {
                 let length = reader.u16()?;
-                EntryKind::Symlink { target: Target::new(reader.take(length.into())?)? }
+                EntryKind::Symlink {
+                    target: Target::new(reader.take(length.into())?)?,
+                }
             }
             other => return Err(DirectoryError::Kind(other)),
         };
@@ -230,7 +250,9 @@ impl DirectoryEntry {
 
     fn encoded_size(&self) -> usize {
         let node = match &self.node {
-            EntryKind::File { mode, .. } if file_kind(*mode) == FILE_WITH_MODE => 8 + Digest::SIZE + 2,
+            EntryKind::File { mode, .. } if file_kind(*mode) == FILE_WITH_MODE => {
+                8 + Digest::SIZE + 2
+            }
             EntryKind::File { .. } => 8 + Digest::SIZE,
             EntryKind::Directory { .. } => Digest::SIZE,
             EntryKind::Symlink { target } => 2 + target.as_bytes().len(),
@@ -254,7 +276,11 @@ fn read_mode(kind: u8, reader: &mut Reader<'_>) -> Result<FileMode, DirectoryErr
         _ => reader.u16()?,
     };
     let mode = FileMode::of(bits.into());
-    if mode.bits() == bits && file_kind(mode) == kind { Ok(mode) } else { Err(DirectoryError::Mode(bits)) }
+    if mode.bits() == bits && file_kind(mode) == kind {
+        Ok(mode)
+    } else {
+        Err(DirectoryError::Mode(bits))
+    }
 }
 
 #[cfg(test)]
@@ -268,19 +294,28 @@ mod tests {
         let mode = prop_oneof![Just(0o644), Just(0o755), any::<u32>()];
         prop_oneof![
             (any::<[u8; 32]>(), any::<u64>(), mode).prop_map(|(digest, size, mode)| {
-                EntryKind::File { digest: Digest(digest), size, mode: FileMode::of(mode) }
+                EntryKind::File {
+                    digest: Digest(digest),
+                    size,
+                    mode: FileMode::of(mode),
+                }
             }),
-            any::<[u8; 32]>().prop_map(|digest| EntryKind::Directory { digest: Digest(digest) }),
-            "(\\.\\./){0,3}[a-z]{1,9}(/[a-z]{1,3}){0,3}"
-                .prop_map(|text| EntryKind::Symlink { target: Target::new(text.as_bytes()).unwrap() }),
+            any::<[u8; 32]>().prop_map(|digest| EntryKind::Directory {
+                digest: Digest(digest)
+            }),
+            "(\\.\\./){0,3}[a-z]{1,9}(/[a-z]{1,3}){0,3}".prop_map(|text| EntryKind::Symlink {
+                target: Target::new(text.as_bytes()).unwrap()
+            }),
         ]
     }
 
     fn directory() -> impl Strategy<Value = Directory> {
         proptest::collection::btree_map(vec(any::<u8>(), 1..9), node(), 0..9).prop_map(|map| {
-            let named = map
-                .into_iter()
-                .filter_map(|(name, node)| Name::new(&name).ok().map(|name| DirectoryEntry { name, node }));
+            let named = map.into_iter().filter_map(|(name, node)| {
+                Name::new(&name)
+                    .ok()
+                    .map(|name| DirectoryEntry { name, node })
+            });
             Directory::new(named.rev().collect()).unwrap()
         })
     }
@@ -298,16 +333,26 @@ mod tests {
         let entries = vec![
             DirectoryEntry {
                 name: Name::new(b"z").unwrap(),
-                node: EntryKind::Directory { digest: Digest([7; 32]) },
+                node: EntryKind::Directory {
+                    digest: Digest([7; 32]),
+                },
             },
             DirectoryEntry {
                 name: Name::new(b"d8").unwrap(),
-                node: EntryKind::File { digest: Digest([9; 32]), size: 258, mode: FileMode::EXECUTABLE },
+                node: EntryKind::File {
+                    digest: Digest([9; 32]),
+                    size: 258,
+                    mode: FileMode::EXECUTABLE,
+                },
             },
         ];
-        let bytes =
-            [&b"FLD\x01\0\0\0\x02\x01\x02d8\0\0\0\0\0\0\x01\x02"[..], &[9; 32], b"\x02\x01z", &[7; 32]]
-                .concat();
+        let bytes = [
+            &b"FLD\x01\0\0\0\x02\x01\x02d8\0\0\0\0\0\0\x01\x02"[..],
+            &[9; 32],
+            b"\x02\x01z",
+            &[7; 32],
+        ]
+        .concat();
         assert_eq!(Directory::new(entries).unwrap().encode(), bytes);
     }
 
@@ -316,38 +361,74 @@ mod tests {
         assert!(Directory::decode(&blob(2, &[link(b"a"), link(b"b")])).is_ok());
         for names in [[b"b", b"a"], [b"a", b"a"]] {
             let bytes = blob(2, &names.map(|name| link(name)));
-            assert_eq!(Directory::decode(&bytes), Err(DirectoryError::Order("a".into())));
+            assert_eq!(
+                Directory::decode(&bytes),
+                Err(DirectoryError::Order("a".into()))
+            );
         }
         let twice = || DirectoryEntry {
             name: Name::new(b"a").unwrap(),
-            node: EntryKind::Directory { digest: Digest([0; 32]) },
+            node: EntryKind::Directory {
+                digest: Digest([0; 32]),
+            },
         };
-        assert_eq!(Directory::new(vec![twice(), twice()]), Err(DirectoryError::Order("a".into())));
+        assert_eq!(
+            Directory::new(vec![twice(), twice()]),
+            Err(DirectoryError::Order("a".into()))
+        );
     }
 
     #[test]
     fn a_claimed_count_allocates_nothing() {
-        assert_eq!(Directory::decode(&blob(u32::MAX, &[])), Err(DirectoryError::TooMany(u32::MAX as usize)));
-        assert_eq!(Directory::decode(&blob(MAX_ENTRIES as u32, &[link(b"a")])), Err(DirectoryError::Ended));
+        assert_eq!(
+            Directory::decode(&blob(u32::MAX, &[])),
+            Err(DirectoryError::TooMany(u32::MAX as usize))
+        );
+        assert_eq!(
+            Directory::decode(&blob(MAX_ENTRIES as u32, &[link(b"a")])),
+            Err(DirectoryError::Ended)
+        );
     }
 
     #[test]
     fn hostile_entries_are_refused() {
         let one = |entry: Vec<u8>| Directory::decode(&blob(1, &[entry]));
         assert_eq!(one(link(b"..")), Err(DirectoryError::Name(NameError::Dots)));
-        assert_eq!(one(link(b"a/b")), Err(DirectoryError::Name(NameError::Separator)));
-        assert_eq!(one(link(b"")), Err(DirectoryError::Ended), "too short to be any entry");
-        assert_eq!(one([link(b""), vec![0; 9]].concat()), Err(DirectoryError::Name(NameError::Empty)));
+        assert_eq!(
+            one(link(b"a/b")),
+            Err(DirectoryError::Name(NameError::Separator))
+        );
+        assert_eq!(
+            one(link(b"")),
+            Err(DirectoryError::Ended),
+            "too short to be any entry"
+        );
+        assert_eq!(
+            one([link(b""), vec![0; 9]].concat()),
+            Err(DirectoryError::Name(NameError::Empty))
+        );
         assert_eq!(
             one([&[SYMLINK, 1, b'a', 0, 2][..], b"/x"].concat()),
             Err(DirectoryError::Target(TargetError::Absolute))
         );
-        assert_eq!(one([&[5, 1, b'a'][..], &[0; 40]].concat()), Err(DirectoryError::Kind(5)));
-        assert_eq!(one([link(b"a"), vec![0]].concat()), Err(DirectoryError::Trailing(1)));
-        assert_eq!(Directory::decode(b"FLD\x02\0\0\0\0"), Err(DirectoryError::Magic));
+        assert_eq!(
+            one([&[5, 1, b'a'][..], &[0; 40]].concat()),
+            Err(DirectoryError::Kind(5))
+        );
+        assert_eq!(
+            one([link(b"a"), vec![0]].concat()),
+            Err(DirectoryError::Trailing(1))
+        );
+        assert_eq!(
+            Directory::decode(b"FLD\x02\0\0\0\0"),
+            Err(DirectoryError::Magic)
+        );
         assert_eq!(Directory::decode(b""), Err(DirectoryError::Ended));
         let large = vec![0; LARGEST_DIRECTORY + 1];
-        assert_eq!(Directory::decode(&large), Err(DirectoryError::TooLarge(large.len())));
+        assert_eq!(
+            Directory::decode(&large),
+            Err(DirectoryError::TooLarge(large.len()))
+        );
     }
 
     #[test]
@@ -355,7 +436,11 @@ mod tests {
         let file = |bits: u16| {
             Directory::decode(&blob(
                 1,
-                &[vec![FILE_WITH_MODE, 1, b'a'], vec![0; 40], bits.to_be_bytes().into()],
+                &[
+                    vec![FILE_WITH_MODE, 1, b'a'],
+                    vec![0; 40],
+                    bits.to_be_bytes().into(),
+                ],
             ))
         };
         assert!(file(0o700).is_ok());

@@ -24,8 +24,12 @@ mod reader;
 mod survey;
 
 pub use digest::{Digest, DigestError, Hasher};
-pub use directory::{Directory, DirectoryEntry, DirectoryError, EntryKind, LARGEST_DIRECTORY, MAX_ENTRIES};
+pub use directory::{
+    Directory, DirectoryEntry, DirectoryError, EntryKind, LARGEST_DIRECTORY, MAX_ENTRIES,
+};
 pub use mode::FileMode;
 pub use name::{LONGEST_NAME, LONGEST_TARGET, Name, NameError, Target, TargetError};
-pub use pack::{Effort, LARGEST_PACK, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer, Unpacked};
+pub use pack::{
+    Effort, LARGEST_PACK, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer, Unpacked,
+};
 pub use survey::{Survey, SurveyError, SurveyedDirectory, TreeLimits, survey};

@@ -117,7 +117,9 @@ impl Target {
     /// The number of directories it goes up from the one that contains the link. Valid only for a link at least that
     /// deep in the tree.
     pub fn climbs(&self) -> usize {
-        components(&self.0).take_while(|part| *part == b"..").count()
+        components(&self.0)
+            .take_while(|part| *part == b"..")
+            .count()
     }
 
     /// The bytes of the target.
@@ -139,7 +141,8 @@ impl fmt::Debug for Target {
 
 /// The components that matter: not the empty ones between two `/`, and not `.`.
 fn components(path: &[u8]) -> impl Iterator<Item = &[u8]> {
-    path.split(|byte| *byte == b'/').filter(|part| !part.is_empty() && *part != b".")
+    path.split(|byte| *byte == b'/')
+        .filter(|part| !part.is_empty() && *part != b".")
 }
 
 #[cfg(test)]

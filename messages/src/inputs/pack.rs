@@ -135,9 +135,14 @@ impl Pack {
         body.clear();
         body.reserve_exact(claimed as usize);
         let mut decompressor = zstd::bulk::Decompressor::new().map_err(PackError::Zstd)?;
-        decompressor.decompress_to_buffer(&self.data, &mut body).map_err(PackError::Zstd)?;
+        decompressor
+            .decompress_to_buffer(&self.data, &mut body)
+            .map_err(PackError::Zstd)?;
         if body.len() != claimed as usize {
-            return Err(PackError::Size { claimed, actual: body.len() });
+            return Err(PackError::Size {
+                claimed,
+                actual: body.len(),
+            });
         }
         if body.is_empty() {
             return Err(PackError::Empty);
@@ -152,7 +157,12 @@ impl Pack {
             let offset = reader.u64()?;
             let length = reader.u32()? as usize;
             let start = body.len() - reader.left();
-            let part = PackPart { digest, total, offset, bytes: reader.take(length)? };
+            let part = PackPart {
+                digest,
+                total,
+                offset,
+                bytes: reader.take(length)?,
+            };
             part.check()?;
             if digest == OMITTED && part.is_whole() {
                 digest = Digest::of(part.bytes);
@@ -162,15 +172,27 @@ impl Pack {
             if !seen.insert(digest) {
                 return Err(PackError::Twice(digest));
             }
-            parts.push(PartRange { digest, total, offset, range: start..start + length });
+            parts.push(PartRange {
+                digest,
+                total,
+                offset,
+                range: start..start + length,
+            });
         }
-        Ok(Unpacked { body, parts, states_digests })
+        Ok(Unpacked {
+            body,
+            parts,
+            states_digests,
+        })
     }
 }
 
 impl fmt::Debug for Pack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pack").field("unpacked", &self.unpacked).field("data", &self.data.len()).finish()
+        f.debug_struct("Pack")
+            .field("unpacked", &self.unpacked)
+            .field("data", &self.data.len())
+            .finish()
     }
 }
 
@@ -195,8 +217,17 @@ impl PackPart<'_> {
 
 impl fmt::Debug for PackPart<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { digest, total, offset, bytes } = self;
-        write!(f, "{digest}: {} bytes from {offset} of {total}", bytes.len())
+        let Self {
+            digest,
+            total,
+            offset,
+            bytes,
+        } = self;
+        write!(
+            f,
+            "{digest}: {} bytes from {offset} of {total}",
+            bytes.len()
+        )
     }
 }
 
@@ -225,19 +256,36 @@ impl Unpacked {
 
     /// The part with this index.
     pub fn part(&self, place: usize) -> Option<PackPart<'_>> {
-        let PartRange { digest, total, offset, range } = self.parts.get(place)?;
-        Some(PackPart { digest: *digest, total: *total, offset: *offset, bytes: &self.body[range.clone()] })
+        let PartRange {
+            digest,
+            total,
+            offset,
+            range,
+        } = self.parts.get(place)?;
+        Some(PackPart {
+            digest: *digest,
+            total: *total,
+            offset: *offset,
+            bytes: &self.body[range.clone()],
+        })
     }
 
     /// The parts in the order in which they were added; each blob occurs once.
     pub fn parts(&self) -> impl ExactSizeIterator<Item = PackPart<'_>> {
-        self.parts.iter().map(|PartRange { digest, total, offset, range }| PackPart {
-            digest: *digest,
-            total: *total,
-            offset: *offset,
-            // The ranges were taken from this body.
-            bytes: &self.body[range.clone()],
-        })
+        self.parts.iter().map(
+            |PartRange {
+                 digest,
+                 total,
+                 offset,
+                 range,
+             }| PackPart {
+                digest: *digest,
+                total: *total,
+                offset: *offset,
+                // The ranges were taken from this body.
+                bytes: &self.body[range.clone()],
+            },
+        )
     }
 }
 
@@ -264,7 +312,13 @@ impl Packer {
     pub fn new() -> Result<Self, PackError> {
         let effort = Effort::Medium;
         let compressor = zstd::bulk::Compressor::new(effort as i32).map_err(PackError::Zstd)?;
-        Ok(Self { body: Vec::new(), seen: BTreeSet::new(), compressor, effort, omits_digests: false })
+        Ok(Self {
+            body: Vec::new(),
+            seen: BTreeSet::new(),
+            compressor,
+            effort,
+            omits_digests: false,
+        })
     }
 
     /// Omits the digests of whole blobs from now on. The receiver must have [`OMITTED_DIGESTS_VERSION`].
@@ -297,13 +351,20 @@ impl Packer {
     pub fn add(&mut self, part: PackPart<'_>) -> Result<(), PackError> {
         let size = part.bytes.len();
         if self.room().is_none_or(|room| size > room) {
-            return Err(PackError::Full { size, room: self.room().unwrap_or(0) });
+            return Err(PackError::Full {
+                size,
+                room: self.room().unwrap_or(0),
+            });
         }
         part.check()?;
         if !self.seen.insert(part.digest) {
             return Err(PackError::Twice(part.digest));
         }
-        let stated = if self.omits_digests && part.is_whole() { OMITTED } else { part.digest };
+        let stated = if self.omits_digests && part.is_whole() {
+            OMITTED
+        } else {
+            part.digest
+        };
         self.body.extend_from_slice(&stated.0);
         self.body.extend_from_slice(&part.total.to_be_bytes());
         self.body.extend_from_slice(&part.offset.to_be_bytes());
@@ -321,8 +382,13 @@ impl Packer {
         if self.body.is_empty() {
             return Err(PackError::Empty);
         }
-        self.compressor.set_compression_level(self.effort as i32).map_err(PackError::Zstd)?;
-        let data = self.compressor.compress(&self.body).map_err(PackError::Zstd)?;
+        self.compressor
+            .set_compression_level(self.effort as i32)
+            .map_err(PackError::Zstd)?;
+        let data = self
+            .compressor
+            .compress(&self.body)
+            .map_err(PackError::Zstd)?;
         // At most LARGEST_PACK.
         let unpacked = self.body.len() as u32;
         self.body.clear();
@@ -333,7 +399,10 @@ impl Packer {
 
 impl fmt::Debug for Packer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Packer").field("bytes", &self.body.len()).field("parts", &self.seen.len()).finish()
+        f.debug_struct("Packer")
+            .field("bytes", &self.body.len())
+            .field("parts", &self.seen.len())
+            .finish()
     }
 }
 
@@ -345,7 +414,12 @@ mod tests {
     use super::*;
 
     fn whole(bytes: &[u8]) -> PackPart<'_> {
-        PackPart { digest: Digest::of(bytes), total: bytes.len() as u64, offset: 0, bytes }
+        PackPart {
+            digest: Digest::of(bytes),
+            total: bytes.len() as u64,
+            offset: 0,
+            bytes,
+        }
     }
 
     fn pack(parts: &[PackPart<'_>]) -> Pack {
@@ -357,7 +431,10 @@ mod tests {
     /// A correctly compressed pack with any body.
     fn raw(body: &[u8]) -> Pack {
         let data = zstd::bulk::compress(body, 1).unwrap();
-        Pack { unpacked: body.len() as u32, data }
+        Pack {
+            unpacked: body.len() as u32,
+            data,
+        }
     }
 
     #[test]
@@ -373,9 +450,15 @@ mod tests {
         assert!(omitting(&parts).data.len() + 90 * Digest::SIZE < pack(&parts).data.len());
         assert!(pack(&parts).unpack().unwrap().states_digests());
         for has_piece in [false, true] {
-            parts.extend(has_piece.then_some(PackPart { total: 9, ..whole(b"piece") }));
+            parts.extend(has_piece.then_some(PackPart {
+                total: 9,
+                ..whole(b"piece")
+            }));
             let unpacked = omitting(&parts).unpack().unwrap();
-            assert_eq!((unpacked.parts().collect(), unpacked.states_digests()), (parts.clone(), has_piece));
+            assert_eq!(
+                (unpacked.parts().collect(), unpacked.states_digests()),
+                (parts.clone(), has_piece)
+            );
         }
         let twice = [&header(OMITTED, 1, 0, 1)[..], b"x"].concat().repeat(2);
         assert!(matches!(raw(&twice).unpack(), Err(PackError::Twice(_))));
@@ -393,12 +476,21 @@ mod tests {
     }
 
     fn header(digest: Digest, total: u64, offset: u64, length: u32) -> Vec<u8> {
-        [&digest.0[..], &total.to_be_bytes(), &offset.to_be_bytes(), &length.to_be_bytes()].concat()
+        [
+            &digest.0[..],
+            &total.to_be_bytes(),
+            &offset.to_be_bytes(),
+            &length.to_be_bytes(),
+        ]
+        .concat()
     }
 
     #[test]
     fn a_claimed_size_allocates_nothing() {
-        let pack = Pack { unpacked: u32::MAX, data: vec![0; 6] };
+        let pack = Pack {
+            unpacked: u32::MAX,
+            data: vec![0; 6],
+        };
         assert!(matches!(pack.unpack(), Err(PackError::TooLarge(u32::MAX))));
     }
 
@@ -413,9 +505,19 @@ mod tests {
     #[test]
     fn a_size_that_is_not_the_claimed_one_is_refused() {
         let good = pack(&[whole(b"abc")]);
-        let claims = |unpacked| Pack { unpacked, ..good.clone() }.unpack().map(|_| ());
+        let claims = |unpacked| {
+            Pack {
+                unpacked,
+                ..good.clone()
+            }
+            .unpack()
+            .map(|_| ())
+        };
         assert!(claims(good.unpacked).is_ok());
-        assert!(matches!(claims(good.unpacked + 1), Err(PackError::Size { .. })));
+        assert!(matches!(
+            claims(good.unpacked + 1),
+            Err(PackError::Size { .. })
+        ));
         assert!(matches!(claims(good.unpacked - 1), Err(PackError::Zstd(_))));
         assert!(claims(0).is_err());
     }
@@ -425,20 +527,31 @@ mod tests {
         let digest = Digest([1; 32]);
         let unpack = |body: Vec<u8>| raw(&body).unpack().unwrap_err();
         assert!(matches!(unpack(vec![]), PackError::Empty));
-        assert!(matches!(unpack(vec![0; PART_HEADER_SIZE - 1]), PackError::Ended));
-        assert!(matches!(unpack(header(digest, u64::MAX, 0, u32::MAX)), PackError::Ended));
+        assert!(matches!(
+            unpack(vec![0; PART_HEADER_SIZE - 1]),
+            PackError::Ended
+        ));
+        assert!(matches!(
+            unpack(header(digest, u64::MAX, 0, u32::MAX)),
+            PackError::Ended
+        ));
         let beyond = [header(digest, 2, 1, 2), vec![0; 2]].concat();
         assert!(matches!(unpack(beyond), PackError::Beyond(_)));
         let around = [header(digest, u64::MAX, u64::MAX, 1), vec![0]].concat();
         assert!(matches!(unpack(around), PackError::Beyond(_)));
         let twice = header(digest, 0, 0, 0).repeat(2);
         assert!(matches!(unpack(twice), PackError::Twice(_)));
-        assert!(matches!(Packer::new().unwrap().finish(), Err(PackError::Empty)));
+        assert!(matches!(
+            Packer::new().unwrap().finish(),
+            Err(PackError::Empty)
+        ));
     }
 
     #[test]
     fn a_large_blob_goes_in_pieces() {
-        let blob: Vec<u8> = (0..3_000_000_u32).map(|i| (i.wrapping_mul(i) >> 7) as u8).collect();
+        let blob: Vec<u8> = (0..3_000_000_u32)
+            .map(|i| (i.wrapping_mul(i) >> 7) as u8)
+            .collect();
         let digest = Digest::of(&blob);
         let mut packer = Packer::new().unwrap();
         let mut back = Vec::new();
@@ -454,7 +567,9 @@ mod tests {
             };
             packer.add(part).unwrap();
             let unpacked = packer.finish().unwrap().unpack().unwrap();
-            let [part] = unpacked.parts().collect::<Vec<_>>()[..] else { panic!("one part") };
+            let [part] = unpacked.parts().collect::<Vec<_>>()[..] else {
+                panic!("one part")
+            };
             assert_eq!(part.offset as usize, back.len());
             back.extend_from_slice(part.bytes);
             assert_eq!(part.is_last(), back.len() == blob.len());
@@ -468,11 +583,17 @@ mod tests {
     fn adding_to_a_full_pack_fails_and_changes_nothing() {
         let mut packer = Packer::new().unwrap();
         let bytes = vec![7; packer.room().unwrap() + 1];
-        assert!(matches!(packer.add(whole(&bytes)), Err(PackError::Full { .. })));
+        assert!(matches!(
+            packer.add(whole(&bytes)),
+            Err(PackError::Full { .. })
+        ));
         assert!(packer.is_empty());
         packer.add(whole(&bytes[1..])).unwrap();
         assert_eq!(packer.room(), None);
-        assert!(matches!(packer.add(whole(b"")), Err(PackError::Full { .. })));
+        assert!(matches!(
+            packer.add(whole(b"")),
+            Err(PackError::Full { .. })
+        ));
         assert_eq!(packer.finish().unwrap().unpack().unwrap().parts().len(), 1);
     }
 

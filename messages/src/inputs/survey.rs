@@ -25,7 +25,13 @@ impl Default for TreeLimits {
     /// A million entries (all of V8's tests with test262 are about 80,000), depth 64, 64 GiB, paths of 3 KiB and 64
     /// MiB of them.
     fn default() -> Self {
-        Self { entries: 1_000_000, depth: 64, bytes: 64 << 30, path: 3 << 10, paths: 64 << 20 }
+        Self {
+            entries: 1_000_000,
+            depth: 64,
+            bytes: 64 << 30,
+            path: 3 << 10,
+            paths: 64 << 20,
+        }
     }
 }
 
@@ -111,10 +117,11 @@ pub fn survey<E: From<SurveyError>>(
             Some(directory) => directory.clone(),
             None => {
                 let loaded = match load(&digest)? {
-                    Some(bytes) => Some(Arc::new(
-                        Directory::decode(&bytes)
-                            .map_err(|source| SurveyError::Directory { digest, source })?,
-                    )),
+                    Some(bytes) => {
+                        Some(Arc::new(Directory::decode(&bytes).map_err(|source| {
+                            SurveyError::Directory { digest, source }
+                        })?))
+                    }
                     None => None,
                 };
                 known.insert(digest, loaded.clone());
@@ -131,7 +138,11 @@ pub fn survey<E: From<SurveyError>>(
         within("bytes of paths", paths as u64, limits.paths as u64)?;
         for entry in directory.entries().iter().rev() {
             let name = entry.name.as_bytes();
-            within("bytes in a path", (path.len() + 1 + name.len()) as u64, limits.path as u64)?;
+            within(
+                "bytes in a path",
+                (path.len() + 1 + name.len()) as u64,
+                limits.path as u64,
+            )?;
             match &entry.node {
                 EntryKind::File { digest, size, .. } => {
                     found.bytes = found.bytes.saturating_add(*size);
@@ -139,7 +150,11 @@ pub fn survey<E: From<SurveyError>>(
                     files.push((*digest, *size));
                 }
                 EntryKind::Directory { digest } => {
-                    within("levels of directories", depth as u64 + 1, limits.depth as u64)?;
+                    within(
+                        "levels of directories",
+                        depth as u64 + 1,
+                        limits.depth as u64,
+                    )?;
                     ahead.push((join(&path, name), depth + 1, *digest));
                 }
                 EntryKind::Symlink { target } => {
@@ -150,7 +165,12 @@ pub fn survey<E: From<SurveyError>>(
                 }
             }
         }
-        found.directories.push(SurveyedDirectory { path, depth, digest, directory });
+        found.directories.push(SurveyedDirectory {
+            path,
+            depth,
+            digest,
+            directory,
+        });
     }
     // Far quicker than to insert them into the map one by one.
     files.sort_unstable();
@@ -164,11 +184,19 @@ pub fn survey<E: From<SurveyError>>(
 }
 
 fn within(what: &'static str, size: u64, limit: u64) -> Result<(), SurveyError> {
-    if size > limit { Err(SurveyError::TooMuch { what, limit }) } else { Ok(()) }
+    if size > limit {
+        Err(SurveyError::TooMuch { what, limit })
+    } else {
+        Ok(())
+    }
 }
 
 fn join(path: &[u8], name: &[u8]) -> Vec<u8> {
-    if path.is_empty() { name.to_vec() } else { [path, b"/", name].concat() }
+    if path.is_empty() {
+        name.to_vec()
+    } else {
+        [path, b"/", name].concat()
+    }
 }
 
 #[cfg(test)]
@@ -186,14 +214,18 @@ mod tests {
                 name: Name::new(name.as_bytes()).unwrap(),
                 node: node.clone(),
             };
-            let bytes = Directory::new(entries.iter().map(entry).collect()).unwrap().encode();
+            let bytes = Directory::new(entries.iter().map(entry).collect())
+                .unwrap()
+                .encode();
             let digest = Digest::of(&bytes);
             self.0.insert(digest, bytes);
             EntryKind::Directory { digest }
         }
 
         fn survey(&self, root: &EntryKind, limits: &TreeLimits) -> Result<Survey, SurveyError> {
-            let EntryKind::Directory { digest } = root else { panic!("a directory") };
+            let EntryKind::Directory { digest } = root else {
+                panic!("a directory")
+            };
             survey(*digest, limits, |digest| Ok(self.0.get(digest).cloned()))
         }
     }
@@ -207,7 +239,9 @@ mod tests {
     }
 
     fn link(target: &str) -> EntryKind {
-        EntryKind::Symlink { target: Target::new(target.as_bytes()).unwrap() }
+        EntryKind::Symlink {
+            target: Target::new(target.as_bytes()).unwrap(),
+        }
     }
 
     fn too_much(survey: Result<Survey, SurveyError>) -> &'static str {
@@ -222,7 +256,9 @@ mod tests {
         let mut blobs = Blobs::default();
         let inner = blobs.directory(&[("x", file("one")), ("y", file("two!"))]);
         let root = blobs.directory(&[("b", inner.clone()), ("a", inner), ("z", file("one"))]);
-        let EntryKind::Directory { digest } = root else { unreachable!() };
+        let EntryKind::Directory { digest } = root else {
+            unreachable!()
+        };
         let mut loads = 0;
         let found = survey(digest, &TreeLimits::default(), |digest| {
             loads += 1;
@@ -230,7 +266,11 @@ mod tests {
         })
         .unwrap();
         assert_eq!(loads, 2);
-        let paths: Vec<_> = found.directories.iter().map(|at| String::from_utf8_lossy(&at.path)).collect();
+        let paths: Vec<_> = found
+            .directories
+            .iter()
+            .map(|at| String::from_utf8_lossy(&at.path))
+            .collect();
         assert_eq!(paths, ["", "a", "b"]);
         assert_eq!((found.entries, found.bytes, found.files.len()), (7, 17, 2));
         assert_eq!(found.missing, []);
@@ -239,7 +279,9 @@ mod tests {
     #[test]
     fn directories_that_are_not_here_are_named_once() {
         let mut blobs = Blobs::default();
-        let gone = EntryKind::Directory { digest: Digest([1; 32]) };
+        let gone = EntryKind::Directory {
+            digest: Digest([1; 32]),
+        };
         let root = blobs.directory(&[("a", gone.clone()), ("b", gone)]);
         let found = blobs.survey(&root, &TreeLimits::default()).unwrap();
         assert_eq!(found.missing, [Digest([1; 32])]);
@@ -253,7 +295,10 @@ mod tests {
         for _ in 0..40 {
             node = blobs.directory(&[("a", node.clone()), ("b", node)]);
         }
-        assert_eq!(too_much(blobs.survey(&node, &TreeLimits::default())), "files and directories");
+        assert_eq!(
+            too_much(blobs.survey(&node, &TreeLimits::default())),
+            "files and directories"
+        );
     }
 
     #[test]
@@ -261,11 +306,26 @@ mod tests {
         let mut blobs = Blobs::default();
         let inner = blobs.directory(&[("name", file("text"))]);
         let root = blobs.directory(&[("inner", inner)]);
-        let exact = TreeLimits { entries: 2, depth: 1, bytes: 4, path: 10, paths: 5 };
+        let exact = TreeLimits {
+            entries: 2,
+            depth: 1,
+            bytes: 4,
+            path: 10,
+            paths: 5,
+        };
         assert!(blobs.survey(&root, &exact).is_ok());
         let what = |limits| too_much(blobs.survey(&root, &limits));
-        assert_eq!(what(TreeLimits { entries: 1, ..exact }), "files and directories");
-        assert_eq!(what(TreeLimits { depth: 0, ..exact }), "levels of directories");
+        assert_eq!(
+            what(TreeLimits {
+                entries: 1,
+                ..exact
+            }),
+            "files and directories"
+        );
+        assert_eq!(
+            what(TreeLimits { depth: 0, ..exact }),
+            "levels of directories"
+        );
         assert_eq!(what(TreeLimits { bytes: 3, ..exact }), "bytes");
         assert_eq!(what(TreeLimits { path: 9, ..exact }), "bytes in a path");
         assert_eq!(what(TreeLimits { paths: 4, ..exact }), "bytes of paths");
@@ -274,10 +334,16 @@ mod tests {
     #[test]
     fn sizes_that_add_up_to_more_than_a_number_holds_are_too_much() {
         let mut blobs = Blobs::default();
-        let vast =
-            |byte| EntryKind::File { digest: Digest([byte; 32]), size: u64::MAX, mode: FileMode::PLAIN };
+        let vast = |byte| EntryKind::File {
+            digest: Digest([byte; 32]),
+            size: u64::MAX,
+            mode: FileMode::PLAIN,
+        };
         let root = blobs.directory(&[("a", vast(1)), ("b", vast(2))]);
-        assert_eq!(too_much(blobs.survey(&root, &TreeLimits::default())), "bytes");
+        assert_eq!(
+            too_much(blobs.survey(&root, &TreeLimits::default())),
+            "bytes"
+        );
     }
 
     #[test]
@@ -287,19 +353,34 @@ mod tests {
         let good = blobs.directory(&[("up", link("../x"))]);
         let root = blobs.directory(&[("d", good.clone())]);
         assert!(blobs.survey(&root, &limits).is_ok());
-        assert_eq!(blobs.survey(&good, &limits), Err(SurveyError::Escape { path: "up".into() }));
+        assert_eq!(
+            blobs.survey(&good, &limits),
+            Err(SurveyError::Escape { path: "up".into() })
+        );
         let bad = blobs.directory(&[("up", link("../.."))]);
         let root = blobs.directory(&[("d", bad)]);
-        assert_eq!(blobs.survey(&root, &limits), Err(SurveyError::Escape { path: "d/up".into() }));
+        assert_eq!(
+            blobs.survey(&root, &limits),
+            Err(SurveyError::Escape {
+                path: "d/up".into()
+            })
+        );
     }
 
     #[test]
     fn a_digest_has_one_size_and_a_file_is_not_a_directory() {
         let mut blobs = Blobs::default();
-        let sized = |size| EntryKind::File { digest: Digest([1; 32]), size, mode: FileMode::PLAIN };
+        let sized = |size| EntryKind::File {
+            digest: Digest([1; 32]),
+            size,
+            mode: FileMode::PLAIN,
+        };
         let root = blobs.directory(&[("a", sized(1)), ("b", sized(2))]);
         let limits = TreeLimits::default();
-        assert_eq!(blobs.survey(&root, &limits), Err(SurveyError::TwoSizes(Digest([1; 32]))));
+        assert_eq!(
+            blobs.survey(&root, &limits),
+            Err(SurveyError::TwoSizes(Digest([1; 32])))
+        );
         let text = Digest::of(b"text");
         blobs.0.insert(text, b"text".to_vec());
         let survey = blobs.survey(&EntryKind::Directory { digest: text }, &limits);

@@ -24,7 +24,11 @@ impl Allocations {
     /// The state before the first run. If `required`, a run that prints no hash of its allocations fails; before V8
     /// 6.6, two runs without one counted as equal.
     pub(super) fn new(required: bool) -> Self {
-        Self { required, runs: 0, last: None }
+        Self {
+            required,
+            runs: 0,
+            last: None,
+        }
     }
 
     /// Adds the output of a run; `hash` finds the last line with a hash in it. Returns the judgement, or `None` if the
@@ -67,7 +71,11 @@ impl Allocations {
             return judgement(Outcome::Fail, Some(why));
         }
         self.last = found;
-        if self.runs < RUNS { None } else { judgement(Outcome::Pass, None) }
+        if self.runs < RUNS {
+            None
+        } else {
+            judgement(Outcome::Pass, None)
+        }
     }
 }
 
@@ -81,14 +89,20 @@ pub(super) struct LastHash {
 impl LineJudge for LastHash {
     fn line(&mut self, line: &[u8], whole: bool) {
         if line.starts_with(LINE_PREFIX.as_bytes()) {
-            *self = Self { line: Some(String::from_utf8_lossy(line).into_owned()), whole };
+            *self = Self {
+                line: Some(String::from_utf8_lossy(line).into_owned()),
+                whole,
+            };
         }
     }
 
     /// The line, instead of what is wrong with it.
     fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
         match *self {
-            Self { line: Some(_), whole: false } => Err(TooLong("a hash of allocations is too long".into())),
+            Self {
+                line: Some(_),
+                whole: false,
+            } => Err(TooLong("a hash of allocations is too long".into())),
             Self { line, .. } => Ok(line),
         }
     }
@@ -106,7 +120,12 @@ mod tests {
         let judge = Judge::Allocations { required };
         let mut judging = Judging::new(&judge, None);
         let mut runs = stdouts.iter().enumerate();
-        runs.find_map(|(i, stdout)| Some((judging.judge(&printed(stdout, Exit::Code(1)))?.outcome, i + 1)))
+        runs.find_map(|(i, stdout)| {
+            Some((
+                judging.judge(&printed(stdout, Exit::Code(1)))?.outcome,
+                i + 1,
+            ))
+        })
     }
 
     #[test]
@@ -118,18 +137,31 @@ mod tests {
         assert_eq!(judged(true, &[a, b, a]), Some((Outcome::Fail, 2)));
         assert_eq!(judged(true, &[a, a, b]), Some((Outcome::Fail, 3)));
         assert_eq!(judged(true, &["x\n"]), Some((Outcome::Fail, 1)));
-        assert_eq!(judged(false, &["x\n", "y\n", "z\n"]), Some((Outcome::Pass, 3)));
+        assert_eq!(
+            judged(false, &["x\n", "y\n", "z\n"]),
+            Some((Outcome::Pass, 3))
+        );
         assert_eq!(judged(false, &["x\n", a]), Some((Outcome::Fail, 2)));
         let last = "### Allocations = 9\n### Allocations = 1\n";
-        assert_eq!(judged(true, &[a, last, a]), Some((Outcome::Pass, 3)), "the last line counts");
+        assert_eq!(
+            judged(true, &[a, last, a]),
+            Some((Outcome::Pass, 3)),
+            "the last line counts"
+        );
     }
 
     #[test]
     fn timeouts_and_crashes_are_final() {
         let mut late = printed("### Allocations = 1\n", Exit::Signal(9));
         late.timed_out = true;
-        assert_eq!(judge(&Judge::Allocations { required: true }, &late, None).outcome, Outcome::Timeout);
+        assert_eq!(
+            judge(&Judge::Allocations { required: true }, &late, None).outcome,
+            Outcome::Timeout
+        );
         let crashed = printed("### Allocations = 1\n", Exit::Signal(11));
-        assert_eq!(judge(&Judge::Allocations { required: true }, &crashed, None).outcome, Outcome::Crash);
+        assert_eq!(
+            judge(&Judge::Allocations { required: true }, &crashed, None).outcome,
+            Outcome::Crash
+        );
     }
 }

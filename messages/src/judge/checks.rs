@@ -65,10 +65,22 @@ impl Checks {
 
     /// All regular expressions that are matched against this stream.
     pub(super) fn searched(&self, stream: Stream) -> Vec<String> {
-        let Patterns { required, forbidden } = self.patterns(stream);
-        let passed =
-            self.google_test.as_deref().filter(|_| stream == Stream::Stdout).map(google_test::passed);
-        [&required[..], forbidden, self.skip_patterns(stream), passed.as_slice()].concat()
+        let Patterns {
+            required,
+            forbidden,
+        } = self.patterns(stream);
+        let passed = self
+            .google_test
+            .as_deref()
+            .filter(|_| stream == Stream::Stdout)
+            .map(google_test::passed);
+        [
+            &required[..],
+            forbidden,
+            self.skip_patterns(stream),
+            passed.as_slice(),
+        ]
+        .concat()
     }
 }
 
@@ -125,14 +137,20 @@ pub fn pattern_problem(pattern: &str) -> Option<String> {
 /// Returns true if a usable pattern matches any text, because it can match nothing at all: ``, `^`, `.*`, `(SKIP)?`.
 pub fn matches_anything(pattern: &str) -> bool {
     // At the end of a text, only nothing is left to match, whatever comes before it.
-    let at_end =
-        |regex: &Regex| ["", "a", " ", "\n"].iter().all(|text| regex.find_at(text, text.len()).is_some());
+    let at_end = |regex: &Regex| {
+        ["", "a", " ", "\n"]
+            .iter()
+            .all(|text| regex.find_at(text, text.len()).is_some())
+    };
     pattern == "^" || compile(pattern).is_ok_and(|regex| at_end(&regex))
 }
 
 /// `^` and `$` match at line ends, since output has many lines.
 pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
-    let built = regex::RegexBuilder::new(pattern).multi_line(true).size_limit(MAX_COMPILED_BYTES).build();
+    let built = regex::RegexBuilder::new(pattern)
+        .multi_line(true)
+        .size_limit(MAX_COMPILED_BYTES)
+        .build();
     built.map_err(|error| match error {
         regex::Error::CompiledTooBig(_) => "the regular expression is too large".into(),
         // The last line has the error, the ones before show its position.
@@ -155,10 +173,15 @@ pub(super) fn failure(
     if let Some(why) = exit_failure(output.exit, checks.exit) {
         return Ok(Some(why));
     }
-    if let Some(name) = checks.google_test.as_ref().filter(|_| output.exit.success())
+    if let Some(name) = checks
+        .google_test
+        .as_ref()
+        .filter(|_| output.exit.success())
         && !compile(&google_test::passed(name)).map_or(Ok(false), |line| stdout.matches(&line))?
     {
-        return Ok(Some("ended with exit code 0, but GoogleTest did not report that the test passed".into()));
+        return Ok(Some(
+            "ended with exit code 0, but GoogleTest did not report that the test passed".into(),
+        ));
     }
     if let Some(processes) = output.leftovers().filter(|_| checks.leaks_fail) {
         return Ok(Some(format!("left behind: {processes}")));
@@ -208,8 +231,13 @@ pub(super) struct ExpectedLines<'a> {
 
 impl<'a> ExpectedLines<'a> {
     pub(super) fn new(expected: &'a [u8], Compare { stream, by_line }: Compare) -> Self {
-        let comparison = Comparison::new(stream.name(), compared_lines(expected, by_line).into_iter());
-        Self { comparison, by_line, empty: 0 }
+        let comparison =
+            Comparison::new(stream.name(), compared_lines(expected, by_line).into_iter());
+        Self {
+            comparison,
+            by_line,
+            empty: 0,
+        }
     }
 
     fn compare(&mut self, line: &[u8]) {
@@ -242,7 +270,11 @@ impl LineJudge for ExpectedLines<'_> {
 impl Compare {
     /// Where the compared lines end.
     pub(super) fn line_ends(self) -> LineEnds {
-        if self.by_line { LineEnds::Python } else { LineEnds::Newline }
+        if self.by_line {
+            LineEnds::Python
+        } else {
+            LineEnds::Newline
+        }
     }
 }
 
@@ -252,7 +284,10 @@ pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
         return text.split(|byte| *byte == b'\n').collect();
     }
     let mut lines: Vec<&[u8]> = split_lines(text).map(rstrip).collect();
-    let full = lines.iter().rposition(|line| !line.is_empty()).map_or(0, |last| last + 1);
+    let full = lines
+        .iter()
+        .rposition(|line| !line.is_empty())
+        .map_or(0, |last| last + 1);
     lines.truncate(full);
     lines
 }
@@ -264,7 +299,8 @@ fn pattern_failure(
 ) -> Result<Option<String>, TooLong> {
     let what = stream.name();
     let patterns = checks.patterns(stream);
-    let unusable = |pattern: &String, why| Some(format!("cannot use the pattern {pattern:?}: {why}"));
+    let unusable =
+        |pattern: &String, why| Some(format!("cannot use the pattern {pattern:?}: {why}"));
     for pattern in &patterns.required {
         match compile(pattern) {
             Ok(regex) if printed.matches(&regex)? => {}
@@ -277,9 +313,12 @@ fn pattern_failure(
             Ok(regex) if printed.matches(&regex)? => {
                 let found = printed.first(&regex).ok().flatten();
                 // The match may be too long to be shown.
-                let found = found.and_then(|found| Some(quoted(Some(found.captures.get(0)?.as_str()))));
+                let found =
+                    found.and_then(|found| Some(quoted(Some(found.captures.get(0)?.as_str()))));
                 let found = found.unwrap_or_else(|| "a long text".into());
-                return Ok(Some(format!("{what} contains {found}, which {pattern:?} forbids")));
+                return Ok(Some(format!(
+                    "{what} contains {found}, which {pattern:?} forbids"
+                )));
             }
             Ok(_) => {}
             Err(why) => return Ok(unusable(pattern, why)),
@@ -307,9 +346,15 @@ mod tests {
 
     #[test]
     fn exit_codes_are_as_asked_for() {
-        let with = |exit| Checks { exit, ..Checks::default() };
+        let with = |exit| Checks {
+            exit,
+            ..Checks::default()
+        };
         assert_eq!(why("", 0, &with(ExitRule::Code(0))), None);
-        assert_eq!(why("", 1, &with(ExitRule::Code(0))).unwrap(), "ended with exit code 1");
+        assert_eq!(
+            why("", 1, &with(ExitRule::Code(0))).unwrap(),
+            "ended with exit code 1"
+        );
         assert_eq!(why("", 3, &with(ExitRule::Code(3))), None);
         assert!(why("", 0, &with(ExitRule::Code(3))).is_some());
         assert!(why("", 0, &with(ExitRule::Failure)).is_some());
@@ -320,16 +365,28 @@ mod tests {
     #[test]
     fn texts_are_compared_exactly_or_by_line() {
         let compared = |by_line, stdout: &str, expected: &str| {
-            let compare = Some(Compare { stream: Stream::Stdout, by_line });
+            let compare = Some(Compare {
+                stream: Stream::Stdout,
+                by_line,
+            });
             failure(
                 &printed(stdout, Exit::Code(0)),
                 expected.as_bytes(),
-                &Checks { compare, ..Checks::default() },
+                &Checks {
+                    compare,
+                    ..Checks::default()
+                },
             )
         };
         assert_eq!(compared(false, "a\nb\n", "a\nb\n"), None);
-        assert_eq!(compared(false, "a\nb", "a\nb\n").unwrap(), "stdout lacks the final newline");
-        assert_eq!(compared(false, "\n", "a\n").unwrap(), "line 1 of stdout is \"\", expected \"a\"");
+        assert_eq!(
+            compared(false, "a\nb", "a\nb\n").unwrap(),
+            "stdout lacks the final newline"
+        );
+        assert_eq!(
+            compared(false, "\n", "a\n").unwrap(),
+            "line 1 of stdout is \"\", expected \"a\""
+        );
         for by_line in [false, true] {
             let why = compared(by_line, "", "a\n").unwrap();
             assert_eq!(why, "no output on stdout; expected line 1: \"a\"");
@@ -339,32 +396,64 @@ mod tests {
             "stdout ends after line 1; expected line 2: \"b\""
         );
         assert_eq!(compared(true, "a \r\nb\n\n", "a\nb"), None);
-        assert_eq!(compared(true, "a\nx\n", "a\nb\n").unwrap(), "line 2 of stdout is \"x\", expected \"b\"");
-        assert!(compared(true, "a\n\nb\n", "a\nb\n").is_some(), "empty lines between others count");
+        assert_eq!(
+            compared(true, "a\nx\n", "a\nb\n").unwrap(),
+            "line 2 of stdout is \"x\", expected \"b\""
+        );
+        assert!(
+            compared(true, "a\n\nb\n", "a\nb\n").is_some(),
+            "empty lines between others count"
+        );
     }
 
     /// Bytes that are not UTF-8 were all equal to one another and to U+FFFD.
     #[test]
     fn texts_are_compared_as_bytes() {
         for by_line in [true, false] {
-            let compare = Some(Compare { stream: Stream::Stdout, by_line });
+            let compare = Some(Compare {
+                stream: Stream::Stdout,
+                by_line,
+            });
             let why = |expected: &[u8]| {
                 let mut output = printed("", Exit::Code(0));
                 output.stdout = Captured::whole(b"a\xffb\n");
-                failure(&output, expected, &Checks { compare, ..Checks::default() })
+                failure(
+                    &output,
+                    expected,
+                    &Checks {
+                        compare,
+                        ..Checks::default()
+                    },
+                )
             };
             assert_eq!(why(b"a\xffb\n"), None);
-            assert_eq!(why(b"a\xfeb\n").unwrap(), r#"line 1 of stdout is "a\xffb", expected "a\xfeb""#);
+            assert_eq!(
+                why(b"a\xfeb\n").unwrap(),
+                r#"line 1 of stdout is "a\xffb", expected "a\xfeb""#
+            );
             assert!(why("a\u{fffd}b\n".as_bytes()).is_some());
         }
     }
 
     #[test]
     fn patterns_must_and_must_not_match() {
-        let patterns = Patterns { required: vec!["^ok \\d+$".into()], forbidden: vec!["not ok".into()] };
-        let checks = Checks { stdout: patterns, ..Checks::default() };
-        assert_eq!(why("1..1\nok 1\n", 0, &checks), None, "lines have ends of their own");
-        assert_eq!(why("ok\n", 0, &checks).unwrap(), "stdout does not match \"^ok \\\\d+$\"");
+        let patterns = Patterns {
+            required: vec!["^ok \\d+$".into()],
+            forbidden: vec!["not ok".into()],
+        };
+        let checks = Checks {
+            stdout: patterns,
+            ..Checks::default()
+        };
+        assert_eq!(
+            why("1..1\nok 1\n", 0, &checks),
+            None,
+            "lines have ends of their own"
+        );
+        assert_eq!(
+            why("ok\n", 0, &checks).unwrap(),
+            "stdout does not match \"^ok \\\\d+$\""
+        );
         assert_eq!(
             why("ok 1\nnot ok 2\n", 0, &checks).unwrap(),
             "stdout contains \"not ok\", which \"not ok\" forbids"
@@ -383,19 +472,35 @@ mod tests {
     #[test]
     fn processes_left_behind_fail_a_test_only_if_that_is_asked_for() {
         let mut output = printed("", Exit::Code(0));
-        output.left_behind = vec![LeftBehind { name: "sleep".into(), pid: 7 }];
+        output.left_behind = vec![LeftBehind {
+            name: "sleep".into(),
+            pid: 7,
+        }];
         assert_eq!(failure(&output, b"", &Checks::default()), None);
-        let why = failure(&output, b"", &Checks { leaks_fail: true, ..Checks::default() });
+        let why = failure(
+            &output,
+            b"",
+            &Checks {
+                leaks_fail: true,
+                ..Checks::default()
+            },
+        );
         assert_eq!(why.unwrap(), "left behind: sleep (pid 7)");
     }
 
     #[test]
     fn the_error_is_named_on_either_stream() {
-        let checks =
-            Checks { exit: ExitRule::Failure, error: Some("SyntaxError".into()), ..Checks::default() };
+        let checks = Checks {
+            exit: ExitRule::Failure,
+            error: Some("SyntaxError".into()),
+            ..Checks::default()
+        };
         assert_eq!(why("a.js:1: SyntaxError: x", 1, &checks), None);
         assert!(why("a.js:1: MySyntaxErrors: x", 1, &checks).is_some());
-        assert!(why("SyntaxError", 0, &checks).is_some(), "it must not end well");
+        assert!(
+            why("SyntaxError", 0, &checks).is_some(),
+            "it must not end well"
+        );
         let mut output = printed("", Exit::Code(1));
         output.stderr = Captured::whole("SyntaxError: x");
         assert_eq!(failure(&output, b"", &checks), None);

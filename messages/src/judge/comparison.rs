@@ -18,7 +18,13 @@ pub(super) struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(what: &'static str, expected: impl Iterator<Item = &'a [u8]> + 'a) -> Self {
-        Self { what, expected: Box::new(expected), number: 0, difference: None, instead_of_nothing: None }
+        Self {
+            what,
+            expected: Box::new(expected),
+            number: 0,
+            difference: None,
+            instead_of_nothing: None,
+        }
     }
 
     /// The number of the last line.
@@ -43,7 +49,9 @@ impl<'a> Comparison<'a> {
         match expected.map_or(Ok(false), fits) {
             Ok(true) => {}
             Ok(false) => self.difference = Some(self.described(line, expected)),
-            Err(why) => self.difference = Some(format!("line {} of the expected file: {why}", self.number)),
+            Err(why) => {
+                self.difference = Some(format!("line {} of the expected file: {why}", self.number))
+            }
         }
     }
 
@@ -67,7 +75,10 @@ impl<'a> Comparison<'a> {
         let Self { what, number, .. } = self;
         let line = quoted_bytes(Some(line));
         match expected {
-            Some(_) => format!("line {number} of {what} is {line}, expected {}", quoted_bytes(expected)),
+            Some(_) => format!(
+                "line {number} of {what} is {line}, expected {}",
+                quoted_bytes(expected)
+            ),
             None => format!("unexpected line {number} of {what}: {line}"),
         }
     }
@@ -83,7 +94,10 @@ impl<'a> Comparison<'a> {
             }
             0 if what == WHOLE => format!("no output; expected line 1: {line}"),
             0 => format!("no output on {what}; expected line 1: {line}"),
-            _ => format!("{what} ends after line {number}; expected line {}: {line}", number + 1),
+            _ => format!(
+                "{what} ends after line {number}; expected line {}: {line}",
+                number + 1
+            ),
         }
     }
 }

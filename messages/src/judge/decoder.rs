@@ -30,7 +30,9 @@ fn unfinished(bytes: &[u8]) -> usize {
         std::str::from_utf8(&bytes[*at..])
             .is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
     };
-    (bytes.len().saturating_sub(MAX_PENDING)..bytes.len()).find(may_go_on).map_or(0, |at| bytes.len() - at)
+    (bytes.len().saturating_sub(MAX_PENDING)..bytes.len())
+        .find(may_go_on)
+        .map_or(0, |at| bytes.len() - at)
 }
 
 #[cfg(test)]

@@ -31,7 +31,12 @@ const MAX_LINE_DISTANCE: usize = 32;
 
 /// How `output` differs from `expected`, the bytes of the expected file, which is shown as `file`. `None` for judges that
 /// do not compare with a file, if no line differs, and if the difference is not within what was kept of the output.
-pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file: &str) -> Option<String> {
+pub fn difference(
+    judge: &Judge,
+    output: &Output,
+    expected: Option<&[u8]>,
+    file: &str,
+) -> Option<String> {
     let expected = expected?;
     let (captured, actual_name) = match judge {
         Judge::Checks(checks) if checks.compare?.stream == checks::Stream::Stderr => {
@@ -41,17 +46,26 @@ pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file:
     };
     let (beginning, _) = captured.parts();
     let of_node = match judge {
-        Judge::Node(node) => node.template.as_ref().and_then(|rules| Some((rules, rules.text(output)?))),
+        Judge::Node(node) => node
+            .template
+            .as_ref()
+            .and_then(|rules| Some((rules, rules.text(output)?))),
         _ => None,
     };
     let (wanted, actual) = match judge {
         Judge::Node(_) => {
             let (rules, text) = of_node.as_ref()?;
-            (node::expected_lines(expected).collect(), rules.lines(text).collect())
+            (
+                node::expected_lines(expected).collect(),
+                rules.lines(text).collect(),
+            )
         }
         Judge::Template { rules, .. } => {
             let actual = split_lines(beginning).filter(|line| !template::is_ignored(line, rules));
-            (template::expected_lines(expected).collect(), actual.collect())
+            (
+                template::expected_lines(expected).collect(),
+                actual.collect(),
+            )
         }
         Judge::Lines { .. } => {
             let rules = lines::Rules::of(judge)?;
@@ -61,25 +75,46 @@ pub fn difference(judge: &Judge, output: &Output, expected: Option<&[u8]>, file:
         }
         Judge::Checks(checks) => {
             let by_line = checks.compare?.by_line;
-            (checks::compared_lines(expected, by_line), checks::compared_lines(beginning, by_line))
+            (
+                checks::compared_lines(expected, by_line),
+                checks::compared_lines(beginning, by_line),
+            )
         }
-        Judge::GrokDump => (split_lines(expected).collect(), split_lines(beginning).collect()),
+        Judge::GrokDump => (
+            split_lines(expected).collect(),
+            split_lines(beginning).collect(),
+        ),
         _ => return None,
     };
     // V8 takes bytes that are not UTF-8 for equal.
-    let text = if matches!(judge, Judge::Checks(_)) { with_bytes_shown } else { String::from_utf8_lossy };
-    let [wanted, actual] = [wanted, actual].map(|lines| lines.into_iter().map(text).collect::<Vec<_>>());
-    let [wanted, actual] = [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
+    let text = if matches!(judge, Judge::Checks(_)) {
+        with_bytes_shown
+    } else {
+        String::from_utf8_lossy
+    };
+    let [wanted, actual] =
+        [wanted, actual].map(|lines| lines.into_iter().map(text).collect::<Vec<_>>());
+    let [wanted, actual] =
+        [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
     let compared = match (judge, &of_node) {
-        (Judge::Template { basename, rules, .. }, _) => {
-            Compared::by_template(wanted, actual, &|line| template::pattern(line, basename, rules).ok())
+        (
+            Judge::Template {
+                basename, rules, ..
+            },
+            _,
+        ) => Compared::by_template(wanted, actual, &|line| {
+            template::pattern(line, basename, rules).ok()
+        }),
+        (_, Some((rules, _))) => {
+            Compared::by_template(wanted, actual, &|line| rules.pattern(line).ok())
         }
-        (_, Some((rules, _))) => Compared::by_template(wanted, actual, &|line| rules.pattern(line).ok()),
         _ => Compared::by_text(wanted, actual),
     };
     // The lines after a cut are missing only here.
     let complete = captured.cut() == 0 || compared.actual.len() == MAX_COMPARED_LINES;
-    complete.then(|| compared.unified(file, actual_name)).flatten()
+    complete
+        .then(|| compared.unified(file, actual_name))
+        .flatten()
 }
 
 /// The lines of both sides, with numbers that are equal for lines that count as equal.
@@ -97,7 +132,11 @@ struct Compared<'a> {
 impl<'a> Compared<'a> {
     /// Lines are equal if their texts are.
     fn by_text(mut wanted: Vec<&'a str>, mut actual: Vec<&'a str>) -> Self {
-        let alike = wanted.iter().zip(&actual).take_while(|(one, other)| one == other).count();
+        let alike = wanted
+            .iter()
+            .zip(&actual)
+            .take_while(|(one, other)| one == other)
+            .count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
         let mut known = HashMap::new();
         let mut number = |line: &&'a str| {
@@ -106,7 +145,14 @@ impl<'a> Compared<'a> {
         };
         let wanted_numbers = wanted.iter().map(&mut number).collect();
         let actual_numbers = actual.iter().map(&mut number).collect();
-        Self { wanted, actual, wanted_numbers, actual_numbers, skipped, cut }
+        Self {
+            wanted,
+            actual,
+            wanted_numbers,
+            actual_numbers,
+            skipped,
+            cut,
+        }
     }
 
     /// A line is equal to the template line that it matches, to the nearest one if there are several.
@@ -115,9 +161,14 @@ impl<'a> Compared<'a> {
         mut actual: Vec<&'a str>,
         pattern: &dyn Fn(&str) -> Option<Regex>,
     ) -> Self {
-        let fits =
-            |line: &str, template: &str| pattern(template).is_some_and(|pattern| pattern.is_match(line));
-        let alike = wanted.iter().zip(&actual).take_while(|(want, line)| fits(line, want)).count();
+        let fits = |line: &str, template: &str| {
+            pattern(template).is_some_and(|pattern| pattern.is_match(line))
+        };
+        let alike = wanted
+            .iter()
+            .zip(&actual)
+            .take_while(|(want, line)| fits(line, want))
+            .count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
         let patterns: Vec<_> = wanted.iter().map(|line| pattern(line)).collect();
         let mut known = HashMap::new();
@@ -129,7 +180,10 @@ impl<'a> Compared<'a> {
             })
             .collect();
         let fits = |line: &str, at: usize| {
-            patterns.get(at).and_then(Option::as_ref).is_some_and(|pattern| pattern.is_match(line))
+            patterns
+                .get(at)
+                .and_then(Option::as_ref)
+                .is_some_and(|pattern| pattern.is_match(line))
         };
         let number = |(at, line): (usize, &&'a str)| {
             let near = (0..=MAX_LINE_DISTANCE)
@@ -137,10 +191,19 @@ impl<'a> Compared<'a> {
                 .flatten();
             let found = near.into_iter().find(|place| fits(line, *place));
             // Matches no template line: gets a number of its own, above all those of the template.
-            found.and_then(|place| wanted_numbers.get(place).copied()).unwrap_or(known.len() + at)
+            found
+                .and_then(|place| wanted_numbers.get(place).copied())
+                .unwrap_or(known.len() + at)
         };
         let actual_numbers = actual.iter().enumerate().map(number).collect();
-        Self { wanted, actual, wanted_numbers, actual_numbers, skipped, cut }
+        Self {
+            wanted,
+            actual,
+            wanted_numbers,
+            actual_numbers,
+            skipped,
+            cut,
+        }
     }
 
     fn unified(&self, file: &str, actual_name: &str) -> Option<String> {
@@ -148,8 +211,11 @@ impl<'a> Compared<'a> {
         if ops.iter().all(|op| op.tag() == DiffTag::Equal) {
             return None;
         }
-        let mut text = format!("Output does not match expectation:\n--- {file}\n+++ {actual_name}\n");
-        let lines = group_diff_ops(ops, CONTEXT_LINES).into_iter().flat_map(|hunk| self.hunk(&hunk));
+        let mut text =
+            format!("Output does not match expectation:\n--- {file}\n+++ {actual_name}\n");
+        let lines = group_diff_ops(ops, CONTEXT_LINES)
+            .into_iter()
+            .flat_map(|hunk| self.hunk(&hunk));
         let mut left_out = 0_usize;
         for line in lines {
             if left_out > 0 || text.len() + line.len() > MAX_DIFFERENCE {
@@ -160,17 +226,23 @@ impl<'a> Compared<'a> {
             }
         }
         if left_out > 0 {
-            text.push_str(&format!("[... {left_out} lines of the difference omitted]\n"));
+            text.push_str(&format!(
+                "[... {left_out} lines of the difference omitted]\n"
+            ));
         }
         if self.cut {
-            text.push_str(&format!("[... compared no further than {MAX_COMPARED_LINES} lines]\n"));
+            text.push_str(&format!(
+                "[... compared no further than {MAX_COMPARED_LINES} lines]\n"
+            ));
         }
         Some(text)
     }
 
     /// The lines of one hunk, after its header.
     fn hunk(&self, ops: &[DiffOp]) -> Vec<String> {
-        let (Some(first), Some(last)) = (ops.first(), ops.last()) else { return Vec::new() };
+        let (Some(first), Some(last)) = (ops.first(), ops.last()) else {
+            return Vec::new();
+        };
         let place = |range: Range<usize>| {
             let start = range.start + self.skipped;
             let length = range.len();
@@ -184,7 +256,11 @@ impl<'a> Compared<'a> {
         let new = place(first.new_range().start..last.new_range().end);
         let mut lines = vec![format!("@@ -{old} +{new} @@")];
         let all = |sign: char, side: &[&str], range: Range<usize>| {
-            side.get(range).unwrap_or_default().iter().map(|line| signed_line(sign, line)).collect::<Vec<_>>()
+            side.get(range)
+                .unwrap_or_default()
+                .iter()
+                .map(|line| signed_line(sign, line))
+                .collect::<Vec<_>>()
         };
         for op in ops {
             if op.tag() == DiffTag::Equal {
@@ -237,7 +313,10 @@ mod tests {
     }
 
     fn text(by_line: bool) -> Judge {
-        let compare = Some(Compare { stream: Stream::Stdout, by_line });
+        let compare = Some(Compare {
+            stream: Stream::Stdout,
+            by_line,
+        });
         let stdout = Patterns::default();
         let stderr = Patterns::default();
         Judge::Checks(Checks {
@@ -253,18 +332,34 @@ mod tests {
     }
 
     fn diff(judge: &Judge, stdout: &str, expected: &str) -> Option<String> {
-        difference(judge, &printed(stdout, Exit::Code(1)), Some(expected.as_bytes()), "a.out")
+        difference(
+            judge,
+            &printed(stdout, Exit::Code(1)),
+            Some(expected.as_bytes()),
+            "a.out",
+        )
     }
 
     #[test]
     fn lines_that_fit_their_template_are_no_difference() {
         let expected = "# comment\n*%(basename)s:{NUMBER}: Error\n\none\ntwo {NUMBER}\nthree\n";
-        let found = diff(&template(), "/x/a.js:3: Error\none\nmore\ntwo 2\nfour\n", expected).unwrap();
+        let found = diff(
+            &template(),
+            "/x/a.js:3: Error\none\nmore\ntwo 2\nfour\n",
+            expected,
+        )
+        .unwrap();
         let wanted = "Output does not match expectation:\n--- a.out\n+++ <actual>\n@@ -1,4 +1,5 @@\n \
                       /x/a.js:3: Error\n one\n+more\n two 2\n-three\n+four\n";
         assert_eq!(found, wanted);
-        assert_eq!(diff(&template(), "a.js:3: Error\none\ntwo 2\nthree\n", expected), None);
-        assert!(diff(&template(), "50%\n", "50%\n").is_some(), "a line that is no pattern fits nothing");
+        assert_eq!(
+            diff(&template(), "a.js:3: Error\none\ntwo 2\nthree\n", expected),
+            None
+        );
+        assert!(
+            diff(&template(), "50%\n", "50%\n").is_some(),
+            "a line that is no pattern fits nothing"
+        );
     }
 
     #[test]
@@ -280,7 +375,11 @@ mod tests {
         };
         let found = diff(&judge, "** noise\n a \nx\n", "# comment\na\nb\n").unwrap();
         assert!(found.ends_with("@@ -1,2 +1,2 @@\n a\n-b\n+x\n"), "{found}");
-        assert_eq!(diff(&judge, "x\n== 1\n", "a\n"), None, "nothing is compared");
+        assert_eq!(
+            diff(&judge, "x\n== 1\n", "a\n"),
+            None,
+            "nothing is compared"
+        );
     }
 
     #[test]
@@ -288,7 +387,10 @@ mod tests {
         let numbered = |range: Range<usize>| range.map(|n| format!("{n}\n")).collect::<String>();
         let expected = numbered(0..3000);
         let found = diff(&text(false), &expected.replace("2990\n", "x\n"), &expected).unwrap();
-        assert!(found.contains("@@ -2988,7 +2988,7 @@\n 2987\n 2988\n 2989\n-2990\n+x\n 2991\n"), "{found}");
+        assert!(
+            found.contains("@@ -2988,7 +2988,7 @@\n 2987\n 2988\n 2989\n-2990\n+x\n 2991\n"),
+            "{found}"
+        );
         let found = diff(&text(true), "", "a\n").unwrap();
         assert!(found.ends_with("@@ -1 +0,0 @@\n-a\n"), "{found}");
         let found = diff(&text(true), "a\nb\n", "").unwrap();
@@ -309,18 +411,29 @@ mod tests {
             google_test: None,
         };
         assert_eq!(diff(&Judge::Checks(alone), "a", "b"), None);
-        assert_eq!(difference(&text(true), &printed("a", Exit::Code(0)), None, "a.out"), None);
+        assert_eq!(
+            difference(&text(true), &printed("a", Exit::Code(0)), None, "a.out"),
+            None
+        );
     }
 
     #[test]
     fn standard_error_is_named_where_it_is_compared() {
-        let compare = Some(Compare { stream: Stream::Stderr, by_line: true });
-        let Judge::Checks(checks) = text(true) else { unreachable!() };
+        let compare = Some(Compare {
+            stream: Stream::Stderr,
+            by_line: true,
+        });
+        let Judge::Checks(checks) = text(true) else {
+            unreachable!()
+        };
         let judge = Judge::Checks(Checks { compare, ..checks });
         let mut output = printed("not this", Exit::Code(0));
         output.stderr = Captured::whole("b\n");
         let found = difference(&judge, &output, Some(b"a\n"), "a.err").unwrap();
-        assert!(found.contains("--- a.err\n+++ <actual stderr>\n@@ -1 +1 @@\n-a\n+b\n"), "{found}");
+        assert!(
+            found.contains("--- a.err\n+++ <actual stderr>\n@@ -1 +1 @@\n-a\n+b\n"),
+            "{found}"
+        );
     }
 
     #[test]
@@ -328,8 +441,14 @@ mod tests {
         let many = |word: &str| format!("{word}\n").repeat(30_000);
         let found = diff(&text(true), &many("actual"), &many("expected")).unwrap();
         assert!(found.len() < MAX_DIFFERENCE + 200, "{}", found.len());
-        assert!(found.contains("\n[... compared no further than 1000 lines]\n"), "{found}");
-        assert!(found.contains(" lines of the difference omitted]\n"), "{found}");
+        assert!(
+            found.contains("\n[... compared no further than 1000 lines]\n"),
+            "{found}"
+        );
+        assert!(
+            found.contains(" lines of the difference omitted]\n"),
+            "{found}"
+        );
         let found = diff(&template(), &"é".repeat(100_000), &"x".repeat(100_000)).unwrap();
         assert!(found.len() < 2000, "{}", found.len());
     }
@@ -338,7 +457,8 @@ mod tests {
     fn what_was_cut_is_no_difference() {
         let mut output = printed(&"a\n".repeat(2000), Exit::Code(0));
         output.stdout.total = 10_000;
-        let difference = |expected: &str| difference(&text(true), &output, Some(expected.as_bytes()), "f");
+        let difference =
+            |expected: &str| difference(&text(true), &output, Some(expected.as_bytes()), "f");
         assert!(difference("b\n").is_some());
         assert_eq!(difference(&"a\n".repeat(5000)), None);
     }

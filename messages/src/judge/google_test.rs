@@ -6,7 +6,10 @@ const COLOR: &str = r"(?:\x1b\[[0-9;]*m)?";
 
 /// Returns the pattern of the line that says that this test passed: `[       OK ] Suite.Name (3 ms)`.
 pub(super) fn passed(name: &str) -> String {
-    format!(r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$", regex::escape(name))
+    format!(
+        r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$",
+        regex::escape(name)
+    )
 }
 
 /// The pattern of an assertion that fails after the test, while its suite or the environment is torn down.
@@ -17,7 +20,9 @@ pub(super) fn skipped(name: &str) -> Vec<String> {
     // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message first.
     let own = regex::escape(name);
     let mut patterns = vec![
-        format!(r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"),
+        format!(
+            r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"
+        ),
         // If the environment skips, GoogleTest begins no test.
         r"Global test environment set-up\.\n.*: Skipped\n(.*)".into(),
     ];
@@ -35,7 +40,12 @@ mod tests {
 
     fn outcome(name: &str, stdout: &str) -> Outcome {
         let output = printed(stdout, Exit::Code(0));
-        judge(&Judge::Checks(Checks::default().of_google_test(name)), &output, None).outcome
+        judge(
+            &Judge::Checks(Checks::default().of_google_test(name)),
+            &output,
+            None,
+        )
+        .outcome
     }
 
     #[test]
@@ -47,16 +57,30 @@ mod tests {
         ] {
             assert_eq!(outcome("A.B/0", passing), Outcome::Pass, "{passing}");
         }
-        for failing in ["", "[ RUN      ] A.B/0\n", "[       OK ] A.B/01\n", "[  PASSED  ] 0 tests.\n"] {
+        for failing in [
+            "",
+            "[ RUN      ] A.B/0\n",
+            "[       OK ] A.B/01\n",
+            "[  PASSED  ] 0 tests.\n",
+        ] {
             assert_eq!(outcome("A.B/0", failing), Outcome::Fail, "{failing}");
         }
-        assert_eq!(outcome("A.B", "[       OK ] A.B\nunit.cc:4: Failure\nFailed\n"), Outcome::Fail);
-        assert_eq!(outcome("A.B", "[  SKIPPED ] Other.Test\n[       OK ] A.B\n"), Outcome::Pass);
+        assert_eq!(
+            outcome("A.B", "[       OK ] A.B\nunit.cc:4: Failure\nFailed\n"),
+            Outcome::Fail
+        );
+        assert_eq!(
+            outcome("A.B", "[  SKIPPED ] Other.Test\n[       OK ] A.B\n"),
+            Outcome::Pass
+        );
     }
 
     #[test]
     fn tests_that_do_not_run_on_purpose_are_skipped() {
-        assert_eq!(outcome("A.B", "\x1b[0;32m[  SKIPPED ] \x1b[mA.B\n"), Outcome::Skip);
+        assert_eq!(
+            outcome("A.B", "\x1b[0;32m[  SKIPPED ] \x1b[mA.B\n"),
+            Outcome::Skip
+        );
         let all = "[----------] Global test environment set-up.\nunit.cc:3: Skipped\nno device\n";
         assert_eq!(outcome("A.B", all), Outcome::Skip);
         let disabled = "[  PASSED  ] 0 tests.\n\n  YOU HAVE 1 DISABLED TEST\n";

@@ -32,12 +32,19 @@ pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
 
 /// The first difference. `None` if the outputs are equal or the build is not a shipping build. The exit code does not
 /// count.
-pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> Result<Option<String>, TooLong> {
+pub(super) fn failure(
+    stdout: &Printed<'_>,
+    difference: Option<String>,
+) -> Result<Option<String>, TooLong> {
     if difference.is_none() || stdout.says(NON_SHIPPING)? {
         return Ok(None);
     }
     let unknown = || Some("the output does not say which build it is from".into());
-    Ok(if stdout.says(SHIPPING)? { difference } else { unknown() })
+    Ok(if stdout.says(SHIPPING)? {
+        difference
+    } else {
+        unknown()
+    })
 }
 
 /// The minimum number of lines of a plausible output.
@@ -91,10 +98,24 @@ mod tests {
 
     #[test]
     fn a_plausible_output_is_long_and_complete() {
-        let why = |stdout: &str| judge(&Judge::PlausibleGrokDump, &printed(stdout, Exit::Code(1)), None).why;
+        let why = |stdout: &str| {
+            judge(
+                &Judge::PlausibleGrokDump,
+                &printed(stdout, Exit::Code(1)),
+                None,
+            )
+            .why
+        };
         let names = REQUIRED_TEXTS.join("\n");
-        assert_eq!(why(&format!("{names}{}", "\nx".repeat(MIN_LINES))), None, "whatever the exit code");
-        assert_eq!(why(&names).unwrap(), "the output has 9 lines, expected 300 at least");
+        assert_eq!(
+            why(&format!("{names}{}", "\nx".repeat(MIN_LINES))),
+            None,
+            "whatever the exit code"
+        );
+        assert_eq!(
+            why(&names).unwrap(),
+            "the output has 9 lines, expected 300 at least"
+        );
         let without = names.replace("TrueValue", "");
         assert_eq!(
             why(&format!("{without}{}", "\nx".repeat(MIN_LINES))).unwrap(),

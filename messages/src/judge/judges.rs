@@ -110,6 +110,12 @@ impl Judge {
 
     /// Whether the output can be judged only if all of it is kept: standard error follows standard output.
     pub fn needs_whole_output(&self) -> bool {
-        matches!(self, Self::Node(NodeJudge { template: Some(_), .. }))
+        matches!(
+            self,
+            Self::Node(NodeJudge {
+                template: Some(_),
+                ..
+            })
+        )
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::super::{
-    Checks, Compare, ExitRule, HarnessReport, Negative, Patterns, Phase, PhaseSigns, SkipRule, Stream,
-    TemplateRules, Uncaught,
+    Checks, Compare, ExitRule, HarnessReport, Negative, Patterns, Phase, PhaseSigns, SkipRule,
+    Stream, TemplateRules, Uncaught,
 };
 use super::*;
 use crate::outcome::{Captured, Memory};
@@ -67,14 +67,26 @@ fn patterns() -> impl Strategy<Value = Patterns> {
         ];
         prop::collection::vec(prop::sample::select(KNOWN).prop_map(String::from), 0..2)
     };
-    (pattern(), pattern()).prop_map(|(required, forbidden)| Patterns { required, forbidden })
+    (pattern(), pattern()).prop_map(|(required, forbidden)| Patterns {
+        required,
+        forbidden,
+    })
 }
 
 fn checks() -> impl Strategy<Value = Judge> {
     let exit = prop::sample::select(vec![ExitRule::Any, ExitRule::Code(0), ExitRule::Failure]);
     let compare = prop::option::of((any::<bool>(), any::<bool>())).prop_map(|compare| {
-        let stream = |stderr| if stderr { Stream::Stderr } else { Stream::Stdout };
-        compare.map(|(stderr, by_line)| Compare { stream: stream(stderr), by_line })
+        let stream = |stderr| {
+            if stderr {
+                Stream::Stderr
+            } else {
+                Stream::Stdout
+            }
+        };
+        compare.map(|(stderr, by_line)| Compare {
+            stream: stream(stderr),
+            by_line,
+        })
     });
     let error = prop::option::of(Just("SyntaxError".to_owned()));
     let skip = (patterns(), patterns()).prop_map(|(stdout, stderr)| SkipRule {
@@ -99,8 +111,12 @@ fn checks() -> impl Strategy<Value = Judge> {
 }
 
 fn v8s() -> impl Strategy<Value = Judge> {
-    (any::<[bool; 3]>(), prop::option::of(Just("SyntaxError".to_owned())), 0..6).prop_map(
-        |([one, other, negative], expected, kind)| match kind {
+    (
+        any::<[bool; 3]>(),
+        prop::option::of(Just("SyntaxError".to_owned())),
+        0..6,
+    )
+        .prop_map(|([one, other, negative], expected, kind)| match kind {
             0 => Judge::Template {
                 fails: one,
                 basename: "x.js".into(),
@@ -116,7 +132,11 @@ fn v8s() -> impl Strategy<Value = Judge> {
                 every_block: one,
                 blank_passes: negative,
             },
-            2 => Judge::Exception { expected, negative, must_complete: one },
+            2 => Judge::Exception {
+                expected,
+                negative,
+                must_complete: one,
+            },
             3 => Judge::Phrases {
                 required: vec!["All run.".into()],
                 forbidden: vec!["FAILED!".into()],
@@ -124,28 +144,41 @@ fn v8s() -> impl Strategy<Value = Judge> {
             },
             4 => Judge::GrokDump,
             _ => Judge::PlausibleGrokDump,
-        },
-    )
+        })
 }
 
 fn test262() -> impl Strategy<Value = Judge> {
     let kind = prop::sample::select(vec!["SyntaxError", "TypeError"]);
-    let negative = prop::option::of(kind)
-        .prop_map(|kind| kind.map(|kind| Negative { phase: Phase::Parse, kind: kind.into() }));
+    let negative = prop::option::of(kind).prop_map(|kind| {
+        kind.map(|kind| Negative {
+            phase: Phase::Parse,
+            kind: kind.into(),
+        })
+    });
     let pattern = prop::sample::select(vec![
         r"(?m)^Uncaught (?P<type>\w+)",
         r"(?m)^(?:.*?:\d+: )(?P<type>\w+)(?:: |$)",
         r"(?m)^(?P<rejection>FAILED)|^(?P<type>\w+): |^(?P<Test262Error>a)",
     ]);
-    let phases = PhaseSigns { runtime: Some("(?m)^a".into()), resolution: Some("b".into()), parse: None };
+    let phases = PhaseSigns {
+        runtime: Some("(?m)^a".into()),
+        resolution: Some("b".into()),
+        parse: None,
+    };
     let phases = prop::option::of(Just(phases));
-    let harness =
-        prop::sample::select(vec![HarnessReport::Silent, HarnessReport::Apart, HarnessReport::Joined]);
+    let harness = prop::sample::select(vec![
+        HarnessReport::Silent,
+        HarnessReport::Apart,
+        HarnessReport::Joined,
+    ]);
     (negative, any::<bool>(), harness, pattern, phases).prop_map(
         |(negative, asynchronous, harness, pattern, phases)| Judge::Test262 {
             negative,
             asynchronous,
-            uncaught: Uncaught { pattern: pattern.into(), phases },
+            uncaught: Uncaught {
+                pattern: pattern.into(),
+                phases,
+            },
             harness,
         },
     )
@@ -175,7 +208,11 @@ fn pass(stream: &mut LongStream<'_>, text: &[u8], lengths: &[usize]) -> Captured
         rest = more;
     }
     stream.read(rest);
-    Captured { bytes: Vec::new(), total: text.len() as u64, tail: 0 }
+    Captured {
+        bytes: Vec::new(),
+        total: text.len() as u64,
+        tail: 0,
+    }
 }
 
 proptest! {
@@ -199,12 +236,19 @@ proptest! {
 }
 
 fn stdout_checks(required: &str, forbidden: &str) -> Judge {
-    let one =
-        |pattern: &str| Some(pattern.to_owned()).filter(|pattern| !pattern.is_empty()).into_iter().collect();
+    let one = |pattern: &str| {
+        Some(pattern.to_owned())
+            .filter(|pattern| !pattern.is_empty())
+            .into_iter()
+            .collect()
+    };
     Judge::Checks(Checks {
         exit: ExitRule::Any,
         compare: None,
-        stdout: Patterns { required: one(required), forbidden: one(forbidden) },
+        stdout: Patterns {
+            required: one(required),
+            forbidden: one(forbidden),
+        },
         stderr: Patterns::default(),
         error: None,
         skip: SkipRule::default(),
@@ -216,15 +260,30 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
 fn why(judge: &Judge, expected: &[u8], stdout: &[u8]) -> Option<String> {
     let mut judging = Judging::new(judge, Some(expected));
     let stdout = pass(&mut judging.stdout, stdout, &[1 << 20]);
-    judging.judge(&ended(0, stdout, Captured::default())).unwrap().why
+    judging
+        .judge(&ended(0, stdout, Captured::default()))
+        .unwrap()
+        .why
 }
 
 const MANY: usize = 3 << 20;
 
 #[test]
 fn what_comes_after_any_length_counts() {
-    let text = ["START", &"x".repeat(MANY), "\nASSERTION FAILED: a < b\nall 10 checks done\n"].concat();
-    assert_eq!(why(&stdout_checks(r"^all \d+ checks done$", ""), b"", text.as_bytes()), None);
+    let text = [
+        "START",
+        &"x".repeat(MANY),
+        "\nASSERTION FAILED: a < b\nall 10 checks done\n",
+    ]
+    .concat();
+    assert_eq!(
+        why(
+            &stdout_checks(r"^all \d+ checks done$", ""),
+            b"",
+            text.as_bytes()
+        ),
+        None
+    );
     assert_eq!(
         why(&stdout_checks("", "ASSERTION.*"), b"", text.as_bytes()).unwrap(),
         r#"stdout contains "ASSERTION FAILED: a < b", which "ASSERTION.*" forbids"#
@@ -242,8 +301,13 @@ fn what_comes_after_any_length_counts() {
 /// A pattern with `\b` failed on any long output that was not ASCII.
 #[test]
 fn word_boundaries_are_found_between_any_characters() {
-    let text = ["é ".repeat(MANY).as_str(), "\nMyTypeError, TypeError: é\n"].concat().into_bytes();
-    assert_eq!(why(&stdout_checks(r"\bTypeError\b", r"\bType\b"), b"", &text), None);
+    let text = ["é ".repeat(MANY).as_str(), "\nMyTypeError, TypeError: é\n"]
+        .concat()
+        .into_bytes();
+    assert_eq!(
+        why(&stdout_checks(r"\bTypeError\b", r"\bType\b"), b"", &text),
+        None
+    );
     assert_eq!(
         why(&stdout_checks("", r"\bTypeError.*"), b"", &text).unwrap(),
         r#"stdout contains "TypeError: é", which "\\bTypeError.*" forbids"#
@@ -255,28 +319,61 @@ fn word_boundaries_are_found_between_any_characters() {
 fn a_long_output_equals_its_expected_file() {
     let text = ["x".repeat(MANY).as_str(), "\nEND\n"].concat().into_bytes();
     for by_line in [true, false] {
-        let Judge::Checks(checks) = stdout_checks("", "") else { unreachable!() };
-        let judge =
-            Judge::Checks(Checks { compare: Some(Compare { stream: Stream::Stdout, by_line }), ..checks });
+        let Judge::Checks(checks) = stdout_checks("", "") else {
+            unreachable!()
+        };
+        let judge = Judge::Checks(Checks {
+            compare: Some(Compare {
+                stream: Stream::Stdout,
+                by_line,
+            }),
+            ..checks
+        });
         assert_eq!(why(&judge, &text, &text), None);
         let other = why(&judge, &text[1..], &text).unwrap();
         assert!(other.starts_with("line 1 of stdout is \"xxx"), "{other}");
         let blanks = [b"a", " ".repeat(MANY).as_bytes(), b"b\n"].concat();
-        assert!(why(&judge, b"a\n", &blanks).is_some(), "the line does not end after the blanks");
+        assert!(
+            why(&judge, b"a\n", &blanks).is_some(),
+            "the line does not end after the blanks"
+        );
     }
 }
 
 /// What cannot be judged within bounds fails, also where a failure is wanted, and the reason names the option.
 #[test]
 fn output_that_cannot_be_judged_fails_with_a_reason() {
-    let text = ["é".repeat(MANY).as_str(), "\nError\n"].concat().into_bytes();
+    let text = ["é".repeat(MANY).as_str(), "\nError\n"]
+        .concat()
+        .into_bytes();
     let rules = TemplateRules::default();
-    let template = Judge::Template { fails: false, basename: "a.js".into(), exit_code_counts: true, rules };
+    let template = Judge::Template {
+        fails: false,
+        basename: "a.js".into(),
+        exit_code_counts: true,
+        rules,
+    };
     let long = why(&template, "*é\nError\n".as_bytes(), &text).unwrap();
-    assert!(long.contains("line 1") && long.contains("--max-output"), "{long}");
-    let negative = Judge::Phrases { required: vec!["x".into()], forbidden: Vec::new(), negative: true };
-    let cut = Captured { bytes: b"a".to_vec(), total: 9, tail: 0 };
+    assert!(
+        long.contains("line 1") && long.contains("--max-output"),
+        "{long}"
+    );
+    let negative = Judge::Phrases {
+        required: vec!["x".into()],
+        forbidden: Vec::new(),
+        negative: true,
+    };
+    let cut = Captured {
+        bytes: b"a".to_vec(),
+        total: 9,
+        tail: 0,
+    };
     let judgement = judge(&negative, &ended(0, cut, Captured::default()), None);
     assert_eq!(judgement.outcome, Outcome::Fail);
-    assert!(judgement.why.unwrap().contains("only a part of it was kept"));
+    assert!(
+        judgement
+            .why
+            .unwrap()
+            .contains("only a part of it was kept")
+    );
 }

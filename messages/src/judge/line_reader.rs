@@ -42,7 +42,14 @@ impl<'a> LineReader<'a> {
     /// `expected` is the text with which lines are compared.
     pub(super) fn new(judge: Box<dyn LineJudge + 'a>, ends: LineEnds, expected: &[u8]) -> Self {
         let limit = LONGEST_LINE.max(expected.len() + 1);
-        Self { judge, ends, limit, begun: Vec::new(), whole: true, after_return: false }
+        Self {
+            judge,
+            ends,
+            limit,
+            begun: Vec::new(),
+            whole: true,
+            after_return: false,
+        }
     }
 
     /// Takes the next piece of the output.
@@ -54,7 +61,10 @@ impl<'a> LineReader<'a> {
             piece = piece.strip_prefix(b"\n").unwrap_or(piece);
         }
         let python = self.ends == LineEnds::Python;
-        while let Some(end) = piece.iter().position(|byte| *byte == b'\n' || python && *byte == b'\r') {
+        while let Some(end) = piece
+            .iter()
+            .position(|byte| *byte == b'\n' || python && *byte == b'\r')
+        {
             self.end_line(&piece[..end]);
             let returned = piece[end] == b'\r';
             piece = &piece[end + 1..];
@@ -135,8 +145,14 @@ mod tests {
     fn a_line_that_is_too_long_keeps_its_beginning_and_its_last_character() {
         let shown = |pieces: &[&[u8]]| recorded(LineEnds::Newline, 3, pieces);
         let lines = |lines: &[(&[u8], bool)]| format!("{lines:?}");
-        assert_eq!(shown(&[b"ab", b"cd", b"ef ", b" \ng"]), lines(&[(b"abcf", false), (b"g", true)]));
-        assert_eq!(shown(&[b"ab", b"  ", b" \n"]), lines(&[(b"ab ", false), (b"", true)]));
+        assert_eq!(
+            shown(&[b"ab", b"cd", b"ef ", b" \ng"]),
+            lines(&[(b"abcf", false), (b"g", true)])
+        );
+        assert_eq!(
+            shown(&[b"ab", b"  ", b" \n"]),
+            lines(&[(b"ab ", false), (b"", true)])
+        );
     }
 
     proptest! {

@@ -20,12 +20,23 @@ impl Rules {
     /// The rules of [`Judge::Lines`].
     pub(super) fn of(judge: &Judge) -> Option<Self> {
         let Judge::Lines {
-            comments, skip_linker_warnings, skip_hashes, skip_unknown_flags, every_block, ..
+            comments,
+            skip_linker_warnings,
+            skip_hashes,
+            skip_unknown_flags,
+            every_block,
+            ..
         } = *judge
         else {
             return None;
         };
-        Some(Self { comments, skip_linker_warnings, skip_hashes, skip_unknown_flags, every_block })
+        Some(Self {
+            comments,
+            skip_linker_warnings,
+            skip_hashes,
+            skip_unknown_flags,
+            every_block,
+        })
     }
 }
 
@@ -47,7 +58,13 @@ pub(super) struct BlockLines<'a> {
 
 impl<'a> BlockLines<'a> {
     pub(super) fn new(expected: &'a [u8], rules: Rules) -> Self {
-        Self { expected, rules, separators: 0, comparison: comparison(expected, rules), difference: None }
+        Self {
+            expected,
+            rules,
+            separators: 0,
+            comparison: comparison(expected, rules),
+            difference: None,
+        }
     }
 }
 
@@ -61,7 +78,8 @@ impl LineJudge for BlockLines<'_> {
             return;
         }
         if is_separator(line) {
-            let block = std::mem::replace(&mut self.comparison, comparison(self.expected, self.rules));
+            let block =
+                std::mem::replace(&mut self.comparison, comparison(self.expected, self.rules));
             if self.separators > 0 {
                 self.difference = block.finish();
             }
@@ -70,22 +88,37 @@ impl LineJudge for BlockLines<'_> {
         }
         let line = strip(line);
         if !is_ignored(line, self.rules) {
-            self.comparison.line(line, |expected| Ok(same_text(line, expected)));
+            self.comparison
+                .line(line, |expected| Ok(same_text(line, expected)));
         }
     }
 
     fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
-        Ok(if self.separators == 0 { self.comparison.finish() } else { self.difference })
+        Ok(if self.separators == 0 {
+            self.comparison.finish()
+        } else {
+            self.difference
+        })
     }
 }
 
 /// The compared lines of the first block that is not as `expected`, or else of the first block; `None` if nothing is
 /// compared.
-pub(super) fn actual_lines<'a>(stdout: &'a [u8], expected: &[&[u8]], rules: Rules) -> Option<Vec<&'a [u8]>> {
+pub(super) fn actual_lines<'a>(
+    stdout: &'a [u8],
+    expected: &[&[u8]],
+    rules: Rules,
+) -> Option<Vec<&'a [u8]>> {
     let lines: Vec<&[u8]> = split_lines(stdout).collect();
     let mut blocks: Vec<Vec<&[u8]>> = lines
         .split(|line| is_separator(line))
-        .map(|block| block.iter().map(|line| strip(line)).filter(|line| !is_ignored(line, rules)).collect())
+        .map(|block| {
+            block
+                .iter()
+                .map(|line| strip(line))
+                .filter(|line| !is_ignored(line, rules))
+                .collect()
+        })
         .collect();
     if blocks.len() > 1 {
         // What comes before the first `==` line and after the last one is in no block.
@@ -95,7 +128,11 @@ pub(super) fn actual_lines<'a>(stdout: &'a [u8], expected: &[&[u8]], rules: Rule
     if !rules.every_block {
         blocks.truncate(1);
     }
-    blocks.iter().find(|block| *block != expected).or(blocks.first()).cloned()
+    blocks
+        .iter()
+        .find(|block| *block != expected)
+        .or(blocks.first())
+        .cloned()
 }
 
 /// The lines that an output must have.
@@ -112,7 +149,9 @@ fn is_separator(line: &[u8]) -> bool {
 /// add.
 fn is_ignored(line: &[u8], rules: Rules) -> bool {
     line.is_empty()
-        || ["==", "**", "ANDROID"].iter().any(|prefix| line.starts_with(prefix.as_bytes()))
+        || ["==", "**", "ANDROID"]
+            .iter()
+            .any(|prefix| line.starts_with(prefix.as_bytes()))
         || rules.skip_hashes && line.starts_with(b"###")
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules.skip_unknown_flags && line.starts_with(b"Warning: unknown flag")
@@ -135,7 +174,9 @@ mod tests {
 
     fn difference(stdout: &str, expected: &str) -> Option<String> {
         let lines = BlockLines::new(expected.as_bytes(), RULES);
-        LineReader::new(Box::new(lines), LineEnds::Python, b"").judge(stdout.as_bytes()).unwrap()
+        LineReader::new(Box::new(lines), LineEnds::Python, b"")
+            .judge(stdout.as_bytes())
+            .unwrap()
     }
 
     fn differs(stdout: &str, expected: &str) -> bool {
@@ -144,21 +185,31 @@ mod tests {
 
     #[test]
     fn lines_are_stripped_and_noise_is_left_out() {
-        assert!(!differs("  a \n\n** x\nb\nTry --help for options\n", "# c\n\na\nb"));
+        assert!(!differs(
+            "  a \n\n** x\nb\nTry --help for options\n",
+            "# c\n\na\nb"
+        ));
         assert!(differs("a\n", "a\nb\n"));
         assert!(differs("a\nb\n", "a\n"));
     }
 
     #[test]
     fn only_the_first_block_counts() {
-        assert!(!differs("anything\n== 1\n", "a\n"), "one separator: nothing is compared");
+        assert!(
+            !differs("anything\n== 1\n", "a\n"),
+            "one separator: nothing is compared"
+        );
         assert!(!differs("x\n== 1\na\n== 2\nwrong\n== 3\n", "a\n"));
         assert!(differs("a\n== 1\nwrong\n== 2\na\n", "a\n"));
     }
 
     #[test]
     fn newer_trees_compare_every_block_and_ignore_all_unknown_flags() {
-        let rules = Rules { skip_unknown_flags: true, every_block: true, ..RULES };
+        let rules = Rules {
+            skip_unknown_flags: true,
+            every_block: true,
+            ..RULES
+        };
         let passes = |stdout: &str| {
             let lines = BlockLines::new(b"a\n", rules);
             LineReader::new(Box::new(lines), LineEnds::Python, b"")
@@ -168,7 +219,10 @@ mod tests {
         };
         let second_is_wrong = "x\n== 1\na\n== 2\nwrong\n== 3\n";
         assert!(!passes(second_is_wrong));
-        assert_eq!(actual_lines(second_is_wrong.as_bytes(), &[b"a"], rules).unwrap(), [b"wrong"]);
+        assert_eq!(
+            actual_lines(second_is_wrong.as_bytes(), &[b"a"], rules).unwrap(),
+            [b"wrong"]
+        );
         assert!(passes("x\n== 1\na\n== 2\na\n== 3\nin no block\n"));
         let warned = "Warning: unknown flag --new.\na\n";
         assert!(passes(warned) && differs(warned, "a\n"));

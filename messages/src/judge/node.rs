@@ -51,7 +51,10 @@ pub struct NodeTemplate {
 impl NodeJudge {
     /// Whether a process crashed.
     pub(super) fn crashed(&self, output: &Output) -> bool {
-        let in_terminal = self.template.as_ref().is_some_and(|template| template.terminal);
+        let in_terminal = self
+            .template
+            .as_ref()
+            .is_some_and(|template| template.terminal);
         !output.timed_out && !in_terminal && matches!(output.exit, Exit::Signal(_))
     }
 
@@ -60,7 +63,11 @@ impl NodeJudge {
         let [skip, _] = &*PATTERNS;
         let may_skip = exit.success() && !self.negative && self.template.is_none();
         let found = stdout.first(skip.as_ref().filter(|_| may_skip)?).ok()??;
-        let reason = found.captures.get(1).map(|reason| reason.as_str().trim()).filter(|it| !it.is_empty());
+        let reason = found
+            .captures
+            .get(1)
+            .map(|reason| reason.as_str().trim())
+            .filter(|it| !it.is_empty());
         Some(untrusted_text(reason.unwrap_or("no reason given"), SHORT))
     }
 
@@ -72,9 +79,12 @@ impl NodeJudge {
         expected: &[u8],
     ) -> Result<Option<String>, TooLong> {
         let Some(template) = &self.template else {
-            return exit_failure(output.exit).map_or_else(|| self.deopt(stdout), |why| Ok(Some(why)));
+            return exit_failure(output.exit)
+                .map_or_else(|| self.deopt(stdout), |why| Ok(Some(why)));
         };
-        let text = template.text(output).ok_or_else(|| TooLong("only a part of it was kept".into()))?;
+        let text = template
+            .text(output)
+            .ok_or_else(|| TooLong("only a part of it was kept".into()))?;
         let mut comparison = Comparison::new(WHOLE, expected_lines(expected));
         for line in template.lines(&text) {
             comparison.line(line, |wanted| {
@@ -87,7 +97,9 @@ impl NodeJudge {
     }
 
     fn deopt(&self, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
-        let [_, Some(deopt)] = &*PATTERNS else { return Ok(None) };
+        let [_, Some(deopt)] = &*PATTERNS else {
+            return Ok(None);
+        };
         if !self.forbids_deopts {
             return Ok(None);
         }
@@ -113,16 +125,22 @@ impl NodeTemplate {
     /// The lines of a text that count: not blank ones, nor those of Valgrind.
     pub(super) fn lines<'t>(&self, text: &'t [u8]) -> impl Iterator<Item = &'t [u8]> + use<'t> {
         let terminal = self.terminal;
-        let counts =
-            |line: &&[u8]| !(strip(line).is_empty() || line.starts_with(b"==") || line.starts_with(b"**"));
-        split_lines(text).filter(counts).map(move |line| if terminal { rstrip(line) } else { line })
+        let counts = |line: &&[u8]| {
+            !(strip(line).is_empty() || line.starts_with(b"==") || line.starts_with(b"**"))
+        };
+        split_lines(text)
+            .filter(counts)
+            .map(move |line| if terminal { rstrip(line) } else { line })
     }
 
     /// Returns the template line for a line of output. Like Node's own files, it has wildcards for `root`, which is the
     /// path of the tree, and for what changes with each release.
     pub fn line_for(line: &str, root: &str) -> String {
         let line = line.replace(root, "*").replace('%', "%%");
-        VOLATILE.as_ref().map(|volatile| volatile.replace_all(&line, "$1$2*").into_owned()).unwrap_or(line)
+        VOLATILE
+            .as_ref()
+            .map(|volatile| volatile.replace_all(&line, "$1$2*").into_owned())
+            .unwrap_or(line)
     }
 
     /// A line of the template as an anchored regular expression.
@@ -136,7 +154,9 @@ impl NodeTemplate {
 
 /// The lines of a template that an output must match.
 pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
-    split_lines(template).map(rstrip).filter(|line| !line.is_empty())
+    split_lines(template)
+        .map(rstrip)
+        .filter(|line| !line.is_empty())
 }
 
 #[cfg(test)]
@@ -151,11 +171,25 @@ mod tests {
         judge(&Judge::Node(rules.clone()), &printed(stdout, exit), None).outcome
     }
 
-    fn compared(terminal: bool, [stdout, stderr]: [&str; 2], exit: Exit, expected: &str) -> Outcome {
-        let template = Some(NodeTemplate { basename: "a.js".into(), terminal });
-        let output = Output { stderr: Captured::whole(stderr), ..printed(stdout, exit) };
+    fn compared(
+        terminal: bool,
+        [stdout, stderr]: [&str; 2],
+        exit: Exit,
+        expected: &str,
+    ) -> Outcome {
+        let template = Some(NodeTemplate {
+            basename: "a.js".into(),
+            terminal,
+        });
+        let output = Output {
+            stderr: Captured::whole(stderr),
+            ..printed(stdout, exit)
+        };
         judge(
-            &Judge::Node(NodeJudge { template, ..NodeJudge::default() }),
+            &Judge::Node(NodeJudge {
+                template,
+                ..NodeJudge::default()
+            }),
             &output,
             Some(expected.as_bytes()),
         )
@@ -164,24 +198,63 @@ mod tests {
 
     #[test]
     fn every_signal_is_a_crash_and_negative_tests_invert_only_failures() {
-        let negative = NodeJudge { negative: true, ..NodeJudge::default() };
-        let exits = [Exit::Code(0), Exit::Code(3), Exit::Signal(6), Exit::Signal(11)];
-        assert_eq!(exits.map(|exit| outcome(&NodeJudge::default(), "", exit)), [Pass, Fail, Crash, Crash]);
-        assert_eq!(exits.map(|exit| outcome(&negative, "", exit)), [Fail, Pass, Crash, Crash]);
-        let late = Output { timed_out: true, ..printed("", Exit::Signal(15)) };
+        let negative = NodeJudge {
+            negative: true,
+            ..NodeJudge::default()
+        };
+        let exits = [
+            Exit::Code(0),
+            Exit::Code(3),
+            Exit::Signal(6),
+            Exit::Signal(11),
+        ];
+        assert_eq!(
+            exits.map(|exit| outcome(&NodeJudge::default(), "", exit)),
+            [Pass, Fail, Crash, Crash]
+        );
+        assert_eq!(
+            exits.map(|exit| outcome(&negative, "", exit)),
+            [Fail, Pass, Crash, Crash]
+        );
+        let late = Output {
+            timed_out: true,
+            ..printed("", Exit::Signal(15))
+        };
         assert_eq!(judge(&Judge::Node(negative), &late, None).outcome, Timeout);
     }
 
     #[test]
     fn only_the_line_of_common_skip_is_a_skip() {
         let plain = NodeJudge::default();
-        let judged =
-            judge(&Judge::Node(plain.clone()), &printed("1..0 # Skipped: no crypto\n", Exit::Code(0)), None);
-        assert_eq!((judged.outcome, judged.why.as_deref()), (Skip, Some("no crypto")));
-        assert_eq!(outcome(&plain, "ok 1 - a # SKIP later\n1..1\n# skipped 1\n", Exit::Code(0)), Pass);
-        assert_eq!(outcome(&plain, "1..0 # Skipped: a part\n", Exit::Code(1)), Fail);
-        let negative = NodeJudge { negative: true, ..plain };
-        assert_eq!(outcome(&negative, "1..0 # Skipped: x\n", Exit::Code(0)), Fail);
+        let judged = judge(
+            &Judge::Node(plain.clone()),
+            &printed("1..0 # Skipped: no crypto\n", Exit::Code(0)),
+            None,
+        );
+        assert_eq!(
+            (judged.outcome, judged.why.as_deref()),
+            (Skip, Some("no crypto"))
+        );
+        assert_eq!(
+            outcome(
+                &plain,
+                "ok 1 - a # SKIP later\n1..1\n# skipped 1\n",
+                Exit::Code(0)
+            ),
+            Pass
+        );
+        assert_eq!(
+            outcome(&plain, "1..0 # Skipped: a part\n", Exit::Code(1)),
+            Fail
+        );
+        let negative = NodeJudge {
+            negative: true,
+            ..plain
+        };
+        assert_eq!(
+            outcome(&negative, "1..0 # Skipped: x\n", Exit::Code(0)),
+            Fail
+        );
     }
 
     #[test]
@@ -198,8 +271,18 @@ mod tests {
     #[test]
     fn templates_cover_both_streams_and_ignore_the_exit_code() {
         let message = |streams, expected| compared(false, streams, Exit::Code(1), expected);
-        assert_eq!(message(["a\n\n== x\n", "/t/a.js:3 5%\r\n"], "a\n\n*%(basename)s:* 5%%  \n"), Pass);
-        assert_eq!(message(["a", "b\n"], "ab\n"), Pass, "the streams are joined as they are");
+        assert_eq!(
+            message(
+                ["a\n\n== x\n", "/t/a.js:3 5%\r\n"],
+                "a\n\n*%(basename)s:* 5%%  \n"
+            ),
+            Pass
+        );
+        assert_eq!(
+            message(["a", "b\n"], "ab\n"),
+            Pass,
+            "the streams are joined as they are"
+        );
         assert_eq!(message(["a\n", ""], "# comment\na\n"), Fail);
         assert_eq!(message(["1\n", ""], "{NUMBER}\n"), Fail);
         assert_eq!(message(["a \n", ""], "a\n"), Fail);
@@ -208,23 +291,45 @@ mod tests {
 
     #[test]
     fn in_a_terminal_control_characters_trailing_blanks_and_signals_do_not_count() {
-        assert_eq!(compared(true, ["\x1b[31ma\x04 \n", ""], Exit::Signal(6), "[31ma\n"), Pass);
+        assert_eq!(
+            compared(true, ["\x1b[31ma\x04 \n", ""], Exit::Signal(6), "[31ma\n"),
+            Pass
+        );
         assert_eq!(compared(true, ["b\n", ""], Exit::Code(0), "a\n"), Fail);
     }
 
     #[test]
     fn new_template_lines_outlast_the_release() {
-        let lines = ["at f (node:internal/a_b:19:14)", "Node.js v24.1.0", "/t/a.js:3 5%", "node:fs"];
-        let templates = ["at f (node:internal/a_b:*)", "Node.js *", "*/a.js:3 5%%", "node:fs"];
-        assert_eq!(lines.map(|line| NodeTemplate::line_for(line, "/t")), templates);
+        let lines = [
+            "at f (node:internal/a_b:19:14)",
+            "Node.js v24.1.0",
+            "/t/a.js:3 5%",
+            "node:fs",
+        ];
+        let templates = [
+            "at f (node:internal/a_b:*)",
+            "Node.js *",
+            "*/a.js:3 5%%",
+            "node:fs",
+        ];
+        assert_eq!(
+            lines.map(|line| NodeTemplate::line_for(line, "/t")),
+            templates
+        );
     }
 
     #[test]
     fn deopts_fail_a_test_only_on_request() {
         let line = "[disabled optimization for f, reason: too big]\n";
         assert_eq!(outcome(&NodeJudge::default(), line, Exit::Code(0)), Pass);
-        let strict = NodeJudge { forbids_deopts: true, ..NodeJudge::default() };
+        let strict = NodeJudge {
+            forbids_deopts: true,
+            ..NodeJudge::default()
+        };
         assert_eq!(outcome(&strict, line, Exit::Code(0)), Fail);
-        assert_eq!(outcome(&strict, "[completed optimizing f]\n", Exit::Code(0)), Pass);
+        assert_eq!(
+            outcome(&strict, "[completed optimizing f]\n", Exit::Code(0)),
+            Pass
+        );
     }
 }

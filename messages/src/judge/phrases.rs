@@ -40,11 +40,20 @@ mod tests {
             let stdout = Captured::whole(stdout);
             let required = ["All run.".into()];
             let forbidden = ["FAIL:".into()];
-            failure(Exit::Code(code), &Printed::new(&stdout, None), &required, &forbidden).unwrap()
+            failure(
+                Exit::Code(code),
+                &Printed::new(&stdout, None),
+                &required,
+                &forbidden,
+            )
+            .unwrap()
         };
         assert_eq!(why("x\nAll run.\n", 0), None);
         assert_eq!(why("x\n", 0).unwrap(), "the output lacks \"All run.\"");
-        assert_eq!(why("FAIL: x\nAll run.", 0).unwrap(), "the output says \"FAIL:\"");
+        assert_eq!(
+            why("FAIL: x\nAll run.", 0).unwrap(),
+            "the output says \"FAIL:\""
+        );
         assert!(why("All run.", 1).is_some());
     }
 }

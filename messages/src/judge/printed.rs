@@ -31,7 +31,11 @@ pub(super) struct Watched {
 
 impl<'t> Printed<'t> {
     pub(super) fn new(captured: &'t Captured, watched: Option<Watched>) -> Self {
-        Self { captured, text: OnceCell::new(), watched }
+        Self {
+            captured,
+            text: OnceCell::new(),
+            watched,
+        }
     }
 
     /// The bytes of a stream that was kept in full.
@@ -93,6 +97,8 @@ impl<'t> Printed<'t> {
             return watched.searches.first(regex);
         }
         let text = self.text()?;
-        Ok(regex.captures(text).map(|captures| First { captures, text }))
+        Ok(regex
+            .captures(text)
+            .map(|captures| First { captures, text }))
     }
 }

@@ -34,8 +34,13 @@ pub(super) struct Searches {
 impl Searches {
     /// With `multi_line`, `^` and `$` match at line ends in each pattern.
     pub(super) fn new(patterns: Vec<String>, multi_line: bool) -> Self {
-        let searches = patterns.into_iter().filter_map(|pattern| Search::new(pattern, multi_line));
-        Self { searches: searches.collect(), ..Self::default() }
+        let searches = patterns
+            .into_iter()
+            .filter_map(|pattern| Search::new(pattern, multi_line));
+        Self {
+            searches: searches.collect(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -79,17 +84,26 @@ impl Searches {
             return Ok(None);
         }
         let found = search.excerpt.as_ref().and_then(|(text, end)| {
-            let ends_there = |found: &Captures<'_>| found.get(0).is_some_and(|whole| whole.end() == *end);
-            Some(First { captures: regex.captures_iter(text).find(ends_there)?, text })
+            let ends_there =
+                |found: &Captures<'_>| found.get(0).is_some_and(|whole| whole.end() == *end);
+            Some(First {
+                captures: regex.captures_iter(text).find(ends_there)?,
+                text,
+            })
         });
         let too_long = || TooLong(format!("the match of {:?} is too long", regex.as_str()));
         found.map(Some).ok_or_else(too_long)
     }
 
     fn decided(&self, pattern: &str) -> Result<&Search, TooLong> {
-        let search = self.searches.iter().find(|search| search.pattern == pattern);
+        let search = self
+            .searches
+            .iter()
+            .find(|search| search.pattern == pattern);
         let unreadable = || TooLong(format!("{pattern:?} needs all of it at once"));
-        search.filter(|search| search.status != Status::Unreadable).ok_or_else(unreadable)
+        search
+            .filter(|search| search.status != Status::Unreadable)
+            .ok_or_else(unreadable)
     }
 }
 
@@ -122,18 +136,34 @@ impl Search {
     /// `None` if the pattern cannot be used.
     fn new(pattern: String, multi_line: bool) -> Option<Self> {
         let automaton = DFA::builder()
-            .configure(DFA::config().unicode_word_boundary(true).skip_cache_capacity_check(true))
+            .configure(
+                DFA::config()
+                    .unicode_word_boundary(true)
+                    .skip_cache_capacity_check(true),
+            )
             .syntax(syntax::Config::new().multi_line(multi_line))
             .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_COMPILED_BYTES)))
             .build(&pattern)
             .ok()?;
         let mut cache = automaton.create_cache();
-        let state = automaton.start_state_forward(&mut cache, &Input::new("")).ok()?;
+        let state = automaton
+            .start_state_forward(&mut cache, &Input::new(""))
+            .ok()?;
         let status = Status::Open;
         let window = None;
         let end = None;
         let excerpt = None;
-        Some(Self { pattern, multi_line, automaton, cache, state, status, window, end, excerpt })
+        Some(Self {
+            pattern,
+            multi_line,
+            automaton,
+            cache,
+            state,
+            status,
+            window,
+            end,
+            excerpt,
+        })
     }
 
     /// Takes the next piece of the text, which begins at `start`. `recent` is the last part of the text with this piece,
@@ -151,7 +181,8 @@ impl Search {
             self.enter(next.ok(), at);
         }
         if self.status == Status::Unreadable
-            && let Some(window) = WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
+            && let Some(window) =
+                WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
         {
             self.status = Status::Open;
             self.end = None;
@@ -197,8 +228,15 @@ impl Search {
     /// Keeps what is around the end of the first match, once that is known and enough of the text follows it, or once
     /// the text has `ended`. `recent` is the last part of the text, after the first `before` bytes.
     fn keep(&mut self, recent: &str, before: u64, ended: bool) {
-        let (Some(end), None) = (self.end, &self.excerpt) else { return };
-        let Some(end) = end.checked_sub(before).and_then(|end| usize::try_from(end).ok()) else { return };
+        let (Some(end), None) = (self.end, &self.excerpt) else {
+            return;
+        };
+        let Some(end) = end
+            .checked_sub(before)
+            .and_then(|end| usize::try_from(end).ok())
+        else {
+            return;
+        };
         if ended || self.status == Status::Decided && recent.len() >= end + AFTER {
             let start = boundary(recent, end.saturating_sub(BEFORE));
             let text = &recent[start..boundary(recent, end + AFTER)];

@@ -28,10 +28,18 @@ pub(super) fn reason<'t>(
     for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
         for pattern in checks.skip_patterns(stream) {
             // An unusable pattern matches nothing.
-            let Ok(regex) = compile(pattern) else { continue };
+            let Ok(regex) = compile(pattern) else {
+                continue;
+            };
             if printed.matches(&regex)? {
-                let found = printed.first(&regex).ok().flatten().and_then(|found| said(&found));
-                return Ok(Some(found.unwrap_or_else(|| format!("its output matches {pattern:?}"))));
+                let found = printed
+                    .first(&regex)
+                    .ok()
+                    .flatten()
+                    .and_then(|found| said(&found));
+                return Ok(Some(
+                    found.unwrap_or_else(|| format!("its output matches {pattern:?}")),
+                ));
             }
         }
     }
@@ -41,10 +49,24 @@ pub(super) fn reason<'t>(
 /// What a match says: its first group, or else its line.
 fn said(found: &First<'_>) -> Option<String> {
     let whole = found.captures.get(0)?;
-    let before = found.text.get(..whole.start())?.rfind('\n').map_or(0, |end| end + 1);
-    let after = found.text.get(whole.end()..)?.find('\n').map_or(found.text.len(), |end| whole.end() + end);
-    let group = found.captures.get(1).map(|group| group.as_str().trim()).filter(|group| !group.is_empty());
-    let text = group.or_else(|| found.text.get(before..after)).map(str::trim)?;
+    let before = found
+        .text
+        .get(..whole.start())?
+        .rfind('\n')
+        .map_or(0, |end| end + 1);
+    let after = found
+        .text
+        .get(whole.end()..)?
+        .find('\n')
+        .map_or(found.text.len(), |end| whole.end() + end);
+    let group = found
+        .captures
+        .get(1)
+        .map(|group| group.as_str().trim())
+        .filter(|group| !group.is_empty());
+    let text = group
+        .or_else(|| found.text.get(before..after))
+        .map(str::trim)?;
     (!text.is_empty()).then(|| untrusted_text(text, SHORT))
 }
 
@@ -68,7 +90,10 @@ mod tests {
         let checks = Checks {
             exit: ExitRule::Code(0),
             compare: None,
-            stdout: Patterns { required: vec!["done".into()], forbidden: Vec::new() },
+            stdout: Patterns {
+                required: vec!["done".into()],
+                forbidden: Vec::new(),
+            },
             stderr: Patterns::default(),
             error: None,
             skip: skip.clone(),
@@ -87,8 +112,14 @@ mod tests {
 
     #[test]
     fn an_exit_code_skips_with_the_last_line_as_its_reason() {
-        let by_code = SkipRule { exit_code: Some(77), ..SkipRule::default() };
-        assert_eq!(judged(&by_code, "a\n", "b\nneeds root\n\n", 77), skipped("exit code 77: needs root"));
+        let by_code = SkipRule {
+            exit_code: Some(77),
+            ..SkipRule::default()
+        };
+        assert_eq!(
+            judged(&by_code, "a\n", "b\nneeds root\n\n", 77),
+            skipped("exit code 77: needs root")
+        );
         assert_eq!(
             judged(&by_code, "no \x1b[31mdisk\n", " \n", 77),
             skipped("exit code 77: no \\x1b[31mdisk")
@@ -106,12 +137,22 @@ mod tests {
     fn a_pattern_skips_only_a_test_that_ended_well() {
         let of = |stdout: &[&str], stderr: &[&str]| {
             let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
-            SkipRule { exit_code: None, stdout: texts(stdout), stderr: texts(stderr) }
+            SkipRule {
+                exit_code: None,
+                stdout: texts(stdout),
+                stderr: texts(stderr),
+            }
         };
         let by_line = of(&["^SKIP"], &["^skip: (.*)"]);
-        assert_eq!(judged(&by_line, "x\nSKIP no net \ny\n", "", 0), skipped("SKIP no net"));
+        assert_eq!(
+            judged(&by_line, "x\nSKIP no net \ny\n", "", 0),
+            skipped("SKIP no net")
+        );
         assert_eq!(judged(&by_line, "", "skip: no net\n", 0), skipped("no net"));
         assert_eq!(judged(&by_line, "SKIP no net\n", "", 1).0, Outcome::Fail);
-        assert_eq!(judged(&by_line, "done, nothing to SKIP\n", "", 0).0, Outcome::Pass);
+        assert_eq!(
+            judged(&by_line, "done, nothing to SKIP\n", "", 0).0,
+            Outcome::Pass
+        );
     }
 }

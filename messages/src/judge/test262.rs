@@ -27,9 +27,13 @@ const SYNTAX_ERROR: &str = "SyntaxError";
 /// the harness's own.
 pub const HARNESS_LOADED: &str = "Test262:HarnessLoaded";
 /// That line. An engine that does not parse the harness may show the statement that would have printed it.
-#[expect(clippy::expect_used, reason = "a constant pattern, compiled by every test of this file")]
-pub(super) static LOADED: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(&format!(r"(?m)^{HARNESS_LOADED}\r?$")).expect("a constant pattern"));
+#[expect(
+    clippy::expect_used,
+    reason = "a constant pattern, compiled by every test of this file"
+)]
+pub(super) static LOADED: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?m)^{HARNESS_LOADED}\r?$")).expect("a constant pattern")
+});
 
 /// `negative` of a test's frontmatter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,7 +156,10 @@ impl Uncaught {
         if let Some(phases) = &self.phases {
             phases.phase("")?;
         }
-        let has_type = compiled(&self.pattern)?.capture_names().flatten().any(|name| name == "type");
+        let has_type = compiled(&self.pattern)?
+            .capture_names()
+            .flatten()
+            .any(|name| name == "type");
         if has_type {
             Ok(())
         } else {
@@ -171,7 +178,9 @@ impl Uncaught {
 }
 
 fn compiled(pattern: &str) -> Result<Regex, String> {
-    let pattern = RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build();
+    let pattern = RegexBuilder::new(pattern)
+        .size_limit(MAX_COMPILED_BYTES)
+        .build();
     pattern.map_err(|error| format!("the host's pattern for errors: {error}"))
 }
 
@@ -196,7 +205,11 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     if let Some(kind) = captures.name("type") {
         let phase = uncaught.phase(kind.as_str(), found);
         let line = line_at(kind.start());
-        return Some(ShellReport::Error(UncaughtError { kind: kind.as_str().to_owned(), phase, line }));
+        return Some(ShellReport::Error(UncaughtError {
+            kind: kind.as_str().to_owned(),
+            phase,
+            line,
+        }));
     }
     if captures.name("rejection").is_some() {
         return Some(ShellReport::Rejection);
@@ -205,7 +218,11 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     let kind = pattern.capture_names().flatten().find(unnamed)?;
     let line = line_at(captures.name(kind)?.start());
     let phase = (kind == SYNTAX_ERROR).then_some(Phase::Parse);
-    Some(ShellReport::Error(UncaughtError { kind: kind.to_owned(), phase, line }))
+    Some(ShellReport::Error(UncaughtError {
+        kind: kind.to_owned(),
+        phase,
+        line,
+    }))
 }
 
 /// Why the test fails, if it does. `completion` is what is wrong with the messages of an asynchronous test.
@@ -219,12 +236,14 @@ pub(super) fn failure<'t>(
     harness: HarnessReport,
 ) -> Result<Option<String>, TooLong> {
     let ended_normally = || match negative {
-        Some(Negative { phase, kind }) => {
-            Ok(Some(format!("expected a {kind} (phase {phase}), but it ended without an error")))
-        }
+        Some(Negative { phase, kind }) => Ok(Some(format!(
+            "expected a {kind} (phase {phase}), but it ended without an error"
+        ))),
         None => completion(),
     };
-    let Some(ended) = exit_failure(exit) else { return ended_normally() };
+    let Some(ended) = exit_failure(exit) else {
+        return ended_normally();
+    };
     let pattern = match compiled(&uncaught.pattern) {
         Ok(pattern) => pattern,
         Err(why) => return Ok(Some(why)),
@@ -235,13 +254,15 @@ pub(super) fn failure<'t>(
         _ => None,
     };
     Ok(match (negative, found) {
-        (Some(_), Some(found)) if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? => {
+        (Some(_), Some(found))
+            if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
+        {
             Some(before_the_test(&found, harness))
         }
         (Some(negative), Some(found)) => mismatch(&found, negative),
-        (Some(Negative { kind, .. }), None) => {
-            Some(format!("expected a {kind}, but the output reports no error ({ended})"))
-        }
+        (Some(Negative { kind, .. }), None) => Some(format!(
+            "expected a {kind}, but the output reports no error ({ended})"
+        )),
         (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
         (None, None) => Some(ended),
     })
@@ -262,12 +283,15 @@ fn before_the_test(found: &UncaughtError, harness: HarnessReport) -> String {
 fn mismatch(found: &UncaughtError, negative: &Negative) -> Option<String> {
     let Negative { phase, kind } = negative;
     if found.kind != *kind {
-        return Some(format!("uncaught {}, expected a {kind} (phase {phase})", shortened(&found.line)));
+        return Some(format!(
+            "uncaught {}, expected a {kind} (phase {phase})",
+            shortened(&found.line)
+        ));
     }
     match found.phase {
-        Some(other) if other != *phase => {
-            Some(format!("the {kind} came in phase {other}, expected phase {phase}"))
-        }
+        Some(other) if other != *phase => Some(format!(
+            "the {kind} came in phase {other}, expected phase {phase}"
+        )),
         _ => None,
     }
 }
@@ -288,7 +312,8 @@ impl LineJudge for Completion {
     }
 
     fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
-        let incomplete = || (!self.complete).then(|| format!("the output lacks {}", quoted(Some(COMPLETE))));
+        let incomplete =
+            || (!self.complete).then(|| format!("the output lacks {}", quoted(Some(COMPLETE))));
         Ok(self.failure.clone().or_else(incomplete))
     }
 }
@@ -331,7 +356,12 @@ mod tests {
     ) -> Option<String> {
         let negative = negative.cloned();
         let uncaught = uncaught.clone();
-        let by = Judge::Test262 { negative, asynchronous, uncaught, harness: HarnessReport::Silent };
+        let by = Judge::Test262 {
+            negative,
+            asynchronous,
+            uncaught,
+            harness: HarnessReport::Silent,
+        };
         judge(&by, output, None).why
     }
 
@@ -340,13 +370,24 @@ mod tests {
     }
 
     fn of_pattern(pattern: &str) -> Uncaught {
-        Uncaught { pattern: pattern.into(), phases: None }
+        Uncaught {
+            pattern: pattern.into(),
+            phases: None,
+        }
     }
 
-    fn why(stderr: &str, stdout: &str, code: i32, negative: Option<(Phase, &str)>) -> Option<String> {
+    fn why(
+        stderr: &str,
+        stdout: &str,
+        code: i32,
+        negative: Option<(Phase, &str)>,
+    ) -> Option<String> {
         let mut output = printed(stdout, Exit::Code(code));
         output.stderr = Captured::whole(stderr);
-        let negative = negative.map(|(phase, kind)| Negative { phase, kind: kind.into() });
+        let negative = negative.map(|(phase, kind)| Negative {
+            phase,
+            kind: kind.into(),
+        });
         failure(&output, negative.as_ref(), false, &uncaught())
     }
 
@@ -363,22 +404,39 @@ mod tests {
     #[test]
     fn a_negative_test_needs_its_error_in_its_phase() {
         let syntax = Some((Phase::Parse, "SyntaxError"));
-        assert_eq!(why("Uncaught SyntaxError: x", "", 1, syntax), None, "the phase is not told");
-        assert_eq!(why("", "noise\nUncaught in parse: SyntaxError", 1, syntax), None);
+        assert_eq!(
+            why("Uncaught SyntaxError: x", "", 1, syntax),
+            None,
+            "the phase is not told"
+        );
+        assert_eq!(
+            why("", "noise\nUncaught in parse: SyntaxError", 1, syntax),
+            None
+        );
         assert_eq!(
             why("Uncaught in runtime: SyntaxError", "", 1, syntax).unwrap(),
             "the SyntaxError came in phase runtime, expected phase parse"
         );
         let other = why("Uncaught TypeError: x\n", "", 1, syntax).unwrap();
-        assert_eq!(other, "uncaught TypeError: x, expected a SyntaxError (phase parse)");
-        assert!(why("", "", 0, syntax).unwrap().ends_with("it ended without an error"));
+        assert_eq!(
+            other,
+            "uncaught TypeError: x, expected a SyntaxError (phase parse)"
+        );
+        assert!(
+            why("", "", 0, syntax)
+                .unwrap()
+                .ends_with("it ended without an error")
+        );
         assert!(why("", "", 1, syntax).unwrap().contains("reports no error"));
     }
 
     /// A harness that the engine cannot load would otherwise satisfy every test that must fail to parse.
     #[test]
     fn an_error_of_the_harness_satisfies_no_negative_test() {
-        let negative = Some(Negative { phase: Phase::Parse, kind: "SyntaxError".into() });
+        let negative = Some(Negative {
+            phase: Phase::Parse,
+            kind: "SyntaxError".into(),
+        });
         let by = Judge::Test262 {
             negative,
             asynchronous: false,
@@ -391,18 +449,28 @@ mod tests {
             let judgement = judge(&by, &output, None);
             let mut judging = Judging::new(&by, None);
             judging.stdout.read(stdout.as_bytes());
-            assert_eq!(judging.judge(&output).as_ref(), Some(&judgement), "while it goes by");
+            assert_eq!(
+                judging.judge(&output).as_ref(),
+                Some(&judgement),
+                "while it goes by"
+            );
             judgement.why
         };
         assert_eq!(why("Test262:HarnessLoaded\r\n"), None);
         assert_eq!(why("noise\nTest262:HarnessLoaded"), None);
-        assert_eq!(why("").unwrap(), "the harness did not load: uncaught SyntaxError: x");
+        assert_eq!(
+            why("").unwrap(),
+            "the harness did not load: uncaught SyntaxError: x"
+        );
         assert!(why("h.js:9: SyntaxError: x\n;print(\"Test262:HarnessLoaded\");\n^\n").is_some());
     }
 
     #[test]
     fn the_harness_is_not_blamed_if_its_script_with_the_test_does_not_parse() {
-        let negative = Some(Negative { phase: Phase::Runtime, kind: "SyntaxError".into() });
+        let negative = Some(Negative {
+            phase: Phase::Runtime,
+            kind: "SyntaxError".into(),
+        });
         let by = Judge::Test262 {
             negative,
             asynchronous: false,
@@ -412,10 +480,15 @@ mod tests {
         for (report, blamed) in [
             ("Uncaught in parse: SyntaxError", "the test does not parse"),
             ("Uncaught SyntaxError", "the test does not parse"),
-            ("Uncaught in runtime: SyntaxError", "the harness did not load"),
+            (
+                "Uncaught in runtime: SyntaxError",
+                "the harness did not load",
+            ),
             ("Uncaught TypeError", "the harness did not load"),
         ] {
-            let why = judge(&by, &printed(report, Exit::Code(1)), None).why.unwrap();
+            let why = judge(&by, &printed(report, Exit::Code(1)), None)
+                .why
+                .unwrap();
             assert!(why.starts_with(blamed), "{report}: {why}");
         }
     }
@@ -439,7 +512,10 @@ mod tests {
             resolution: Some("_FIXTURE".into()),
             parse: Some(r"\.js:\d".into()),
         };
-        let uncaught = Uncaught { pattern: r"(?m)^(?P<type>\w+): ".into(), phases: Some(phases) };
+        let uncaught = Uncaught {
+            pattern: r"(?m)^(?P<type>\w+): ".into(),
+            phases: Some(phases),
+        };
         let passes = |phase: Phase, report: &str| {
             let mut output = printed("", Exit::Code(1));
             output.stderr = Captured::whole(report);
@@ -454,7 +530,11 @@ mod tests {
             ("SyntaxError: x\n  at a.js\n", [false, false, true]),
             ("ReferenceError: x\n", [true, true, true]),
         ] {
-            assert_eq!(phases.map(|phase| passes(phase, report)), expected, "{report}");
+            assert_eq!(
+                phases.map(|phase| passes(phase, report)),
+                expected,
+                "{report}"
+            );
         }
     }
 
@@ -469,7 +549,10 @@ mod tests {
     fn asynchronous_tests_report_their_completion() {
         let why = |stdout: &str| failure(&printed(stdout, Exit::Code(0)), None, true, &uncaught());
         assert_eq!(why("Test262:AsyncTestComplete\r\n"), None);
-        assert_eq!(why("").unwrap(), "the output lacks \"Test262:AsyncTestComplete\"");
+        assert_eq!(
+            why("").unwrap(),
+            "the output lacks \"Test262:AsyncTestComplete\""
+        );
         assert_eq!(
             why("Test262:AsyncTestComplete\nTest262:AsyncTestFailure:TypeError: x\n").unwrap(),
             "Test262:AsyncTestFailure:TypeError: x"
@@ -478,10 +561,14 @@ mod tests {
 
     #[test]
     fn shells_that_do_not_name_a_syntax_error_say_so_in_their_way() {
-        let hermes = of_pattern(r"(?m)^Uncaught (?P<type>\w+)|^.*?:\d+:\d+: (?P<SyntaxError>error: )");
+        let hermes =
+            of_pattern(r"(?m)^Uncaught (?P<type>\w+)|^.*?:\d+:\d+: (?P<SyntaxError>error: )");
         let mut output = printed("", Exit::Code(2));
         output.stderr = Captured::whole("a.js:1:3: error: ';' expected\nx\n");
-        let negative = Negative { phase: Phase::Parse, kind: "SyntaxError".into() };
+        let negative = Negative {
+            phase: Phase::Parse,
+            kind: "SyntaxError".into(),
+        };
         assert_eq!(failure(&output, Some(&negative), false, &hermes), None);
         let why = failure(&output, None, false, &hermes).unwrap();
         assert_eq!(why, "uncaught error: ';' expected (ended with exit code 2)");
@@ -492,8 +579,14 @@ mod tests {
         let qjs = of_pattern(r"(?m)^(?P<type>\w+): |^(?P<Test262Error>\{ message: )");
         let mut output = printed("", Exit::Code(1));
         output.stderr = Captured::whole("{ message: \"no\" }\n");
-        let negative = |kind: &str| Negative { phase: Phase::Runtime, kind: kind.into() };
-        assert_eq!(failure(&output, Some(&negative("Test262Error")), false, &qjs), None);
+        let negative = |kind: &str| Negative {
+            phase: Phase::Runtime,
+            kind: kind.into(),
+        };
+        assert_eq!(
+            failure(&output, Some(&negative("Test262Error")), false, &qjs),
+            None
+        );
         assert!(failure(&output, Some(&negative("TypeError")), false, &qjs).is_some());
         assert!(failure(&output, None, false, &qjs).is_some());
     }
@@ -504,20 +597,34 @@ mod tests {
         let qjs = of_pattern(r"(?m)^(?P<rejection>Possibly unhandled)|^(?P<type>\w+): ");
         let ended = |stdout: &str, exit: Exit| {
             let mut output = printed(stdout, exit);
-            output.stderr = Captured::whole("Possibly unhandled promise rejection: TypeError: no\n");
+            output.stderr =
+                Captured::whole("Possibly unhandled promise rejection: TypeError: no\n");
             output
         };
         let output = ended("", Exit::Code(1));
         assert_eq!(failure(&output, None, false, &qjs), None);
-        assert!(failure(&output, None, true, &qjs).unwrap().starts_with("the output lacks"));
-        let negative = Negative { phase: Phase::Runtime, kind: "TypeError".into() };
         assert!(
-            failure(&output, Some(&negative), false, &qjs).unwrap().ends_with("it ended without an error")
+            failure(&output, None, true, &qjs)
+                .unwrap()
+                .starts_with("the output lacks")
+        );
+        let negative = Negative {
+            phase: Phase::Runtime,
+            kind: "TypeError".into(),
+        };
+        assert!(
+            failure(&output, Some(&negative), false, &qjs)
+                .unwrap()
+                .ends_with("it ended without an error")
         );
         let over = ended("Test262:AsyncTestComplete\n", Exit::Code(1));
         assert_eq!(failure(&over, None, true, &qjs), None);
         let aborted = ended("", Exit::Signal(6));
-        assert!(failure(&aborted, None, false, &qjs).unwrap().contains("ended with"));
+        assert!(
+            failure(&aborted, None, false, &qjs)
+                .unwrap()
+                .contains("ended with")
+        );
     }
 
     #[test]

@@ -7,13 +7,19 @@ pub(super) fn is_space(byte: &u8) -> bool {
 
 /// `str.strip()`.
 pub(super) fn strip(line: &[u8]) -> &[u8] {
-    let start = line.iter().position(|byte| !is_space(byte)).unwrap_or(line.len());
+    let start = line
+        .iter()
+        .position(|byte| !is_space(byte))
+        .unwrap_or(line.len());
     rstrip(&line[start..])
 }
 
 /// `str.rstrip()`.
 pub(super) fn rstrip(line: &[u8]) -> &[u8] {
-    let end = line.iter().rposition(|byte| !is_space(byte)).map_or(0, |last| last + 1);
+    let end = line
+        .iter()
+        .rposition(|byte| !is_space(byte))
+        .map_or(0, |last| last + 1);
     &line[..end]
 }
 
@@ -24,9 +30,16 @@ pub(super) fn split_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
         if rest.is_empty() {
             return None;
         }
-        let end = rest.iter().position(|byte| matches!(byte, b'\n' | b'\r')).unwrap_or(rest.len());
+        let end = rest
+            .iter()
+            .position(|byte| matches!(byte, b'\n' | b'\r'))
+            .unwrap_or(rest.len());
         let line = &rest[..end];
-        let ending = if rest[end..].starts_with(b"\r\n") { 2 } else { 1 };
+        let ending = if rest[end..].starts_with(b"\r\n") {
+            2
+        } else {
+            1
+        };
         rest = rest.get(end + ending..).unwrap_or_default();
         Some(line)
     })
@@ -44,7 +57,10 @@ pub(super) fn quoted(line: Option<&str>) -> String {
     match line {
         None => "nothing".into(),
         Some(line) if line.chars().count() > SHOWN_CHARS => {
-            format!("{:?}...", line.chars().take(SHOWN_CHARS).collect::<String>())
+            format!(
+                "{:?}...",
+                line.chars().take(SHOWN_CHARS).collect::<String>()
+            )
         }
         Some(line) => format!("{line:?}"),
     }
@@ -57,7 +73,10 @@ pub(super) fn quoted_bytes(line: Option<&[u8]>) -> String {
         Some(Ok(text)) => quoted(Some(text)),
         Some(Err(bytes)) => {
             let more = if bytes.len() > SHOWN_CHARS { "..." } else { "" };
-            format!("\"{}\"{more}", bytes[..bytes.len().min(SHOWN_CHARS)].escape_ascii())
+            format!(
+                "\"{}\"{more}",
+                bytes[..bytes.len().min(SHOWN_CHARS)].escape_ascii()
+            )
         }
     }
 }
@@ -85,6 +104,9 @@ mod tests {
     fn bytes_that_are_not_utf8_are_shown() {
         assert_eq!(quoted_bytes(Some("é\"".as_bytes())), "\"é\\\"\"");
         assert_eq!(quoted_bytes(Some(b"a\xff\x1b")), r#""a\xff\x1b""#);
-        assert_eq!(quoted_bytes(Some(&[0xff; 200])), format!("\"{}\"...", "\\xff".repeat(120)));
+        assert_eq!(
+            quoted_bytes(Some(&[0xff; 200])),
+            format!("\"{}\"...", "\\xff".repeat(120))
+        );
     }
 }

@@ -50,16 +50,28 @@ impl<'a> Judging<'a> {
     pub fn new(judge: &'a Judge, expected: Option<&'a [u8]>) -> Self {
         // A missing expected file is detected before the test starts.
         let expected = expected.unwrap_or_default();
-        let long = |stream| LongStream { judge, expected, stream, watcher: None };
+        let long = |stream| LongStream {
+            judge,
+            expected,
+            stream,
+            watcher: None,
+        };
         let stdout = long(Stream::Stdout);
         let stderr = long(Stream::Stderr);
         let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
-        Self { judge, expected, allocations, stdout, stderr }
+        Self {
+            judge,
+            expected,
+            allocations,
+            stdout,
+            stderr,
+        }
     }
 
     /// Judges a run that has ended. `None` if the test must run again ([`Judge::Allocations`]).
     pub fn judge(&mut self, output: &Output) -> Option<Judgement> {
-        let watched = |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
+        let watched =
+            |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
         let stdout = Printed::new(&output.stdout, watched(&mut self.stdout));
         let stderr = Printed::new(&output.stderr, watched(&mut self.stderr));
         if let Judge::Allocations { .. } = self.judge {
@@ -68,7 +80,10 @@ impl<'a> Judging<'a> {
         }
         if self.judge.crashed(output) {
             let why = Some(format!("ended by {}", output.exit));
-            return Some(Judgement { outcome: Outcome::Crash, why });
+            return Some(Judgement {
+                outcome: Outcome::Crash,
+                why,
+            });
         }
         if output.timed_out {
             return Some(Judgement {
@@ -79,16 +94,27 @@ impl<'a> Judging<'a> {
         if let Judge::Checks(checks) = self.judge {
             match skipping::reason(output, &stdout, &stderr, checks) {
                 Ok(None) => {}
-                Ok(why) => return Some(Judgement { outcome: Outcome::Skip, why }),
+                Ok(why) => {
+                    return Some(Judgement {
+                        outcome: Outcome::Skip,
+                        why,
+                    });
+                }
                 Err(too_long) => {
-                    return Some(Judgement { outcome: Outcome::Fail, why: Some(too_long.to_string()) });
+                    return Some(Judgement {
+                        outcome: Outcome::Fail,
+                        why: Some(too_long.to_string()),
+                    });
                 }
             }
         }
         if let Judge::Node(node) = self.judge
             && let Some(reason) = node.skip_reason(output.exit, &stdout)
         {
-            return Some(Judgement { outcome: Outcome::Skip, why: Some(reason) });
+            return Some(Judgement {
+                outcome: Outcome::Skip,
+                why: Some(reason),
+            });
         }
         let negative = matches!(
             self.judge,
@@ -118,12 +144,21 @@ impl<'a> Judging<'a> {
 /// Judges one output. `expected` has the bytes of the expected file, for judges that compare.
 pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
     // Predictable builds would need a second output to compare with.
-    Judging::new(judge, expected).judge(output).unwrap_or(Judgement { outcome: Outcome::Pass, why: None })
+    Judging::new(judge, expected)
+        .judge(output)
+        .unwrap_or(Judgement {
+            outcome: Outcome::Pass,
+            why: None,
+        })
 }
 
 /// Removes what was printed for the judge alone from an output that has been judged.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
-    if let Judge::Test262 { harness: HarnessReport::Apart | HarnessReport::Joined, .. } = judge {
+    if let Judge::Test262 {
+        harness: HarnessReport::Apart | HarnessReport::Joined,
+        ..
+    } = judge
+    {
         test262::remove_loaded_line(&mut output.stdout);
     }
 }
@@ -145,14 +180,20 @@ fn failure<'t>(
             let passes = matches!(exit, Exit::Code(code) if codes.contains(&code));
             Ok(exit_failure(exit).filter(|_| !passes))
         }
-        Judge::Template { fails, exit_code_counts, .. } => {
-            match template::wrong_exit(exit, *fails).filter(|_| *exit_code_counts) {
-                None => stdout_lines(),
-                why => Ok(why),
-            }
-        }
-        Judge::Lines { blank_passes: true, .. } if exit.success() && stdout.is_blank()? => Ok(None),
-        Judge::Lines { exit_code_counts, .. } => match exit_failure(exit).filter(|_| *exit_code_counts) {
+        Judge::Template {
+            fails,
+            exit_code_counts,
+            ..
+        } => match template::wrong_exit(exit, *fails).filter(|_| *exit_code_counts) {
+            None => stdout_lines(),
+            why => Ok(why),
+        },
+        Judge::Lines {
+            blank_passes: true, ..
+        } if exit.success() && stdout.is_blank()? => Ok(None),
+        Judge::Lines {
+            exit_code_counts, ..
+        } => match exit_failure(exit).filter(|_| *exit_code_counts) {
             None => stdout_lines(),
             why => Ok(why),
         },
@@ -161,18 +202,30 @@ fn failure<'t>(
                 return Ok(Some(why));
             }
             if *with_stderr {
-                Ok(filecheck::failure(&output.stdout.followed_by(&output.stderr), expected))
+                Ok(filecheck::failure(
+                    &output.stdout.followed_by(&output.stderr),
+                    expected,
+                ))
             } else {
                 Ok(filecheck::failure(&output.stdout, expected))
             }
         }
-        Judge::Exception { expected, must_complete, .. } => {
-            exception::failure(exit, stdout, expected.as_deref(), *must_complete)
-        }
-        Judge::Phrases { required, forbidden, .. } => phrases::failure(exit, stdout, required, forbidden),
+        Judge::Exception {
+            expected,
+            must_complete,
+            ..
+        } => exception::failure(exit, stdout, expected.as_deref(), *must_complete),
+        Judge::Phrases {
+            required,
+            forbidden,
+            ..
+        } => phrases::failure(exit, stdout, required, forbidden),
         Judge::Checks(checks) => {
             let difference = || match checks.compare {
-                Some(Compare { stream: Stream::Stderr, .. }) => lines(Stream::Stderr, stderr),
+                Some(Compare {
+                    stream: Stream::Stderr,
+                    ..
+                }) => lines(Stream::Stderr, stderr),
                 _ => stdout_lines(),
             };
             checks::failure(output, stdout, stderr, difference, checks)
@@ -182,9 +235,22 @@ fn failure<'t>(
             None => grokdump::missing(stdout),
             why => Ok(why),
         },
-        Judge::Test262 { negative, uncaught, harness, .. } => {
+        Judge::Test262 {
+            negative,
+            uncaught,
+            harness,
+            ..
+        } => {
             let negative = negative.as_ref();
-            test262::failure(exit, stdout, stderr, stdout_lines, negative, uncaught, *harness)
+            test262::failure(
+                exit,
+                stdout,
+                stderr,
+                stdout_lines,
+                negative,
+                uncaught,
+                *harness,
+            )
         }
         Judge::Node(node) => node.failure(output, stdout, expected),
         // Judged with the outputs of other runs.
@@ -236,7 +302,10 @@ pub(super) mod tests {
     fn filecheck_does_not_look_at_the_exit_code() {
         let outcome = |exit| {
             judge(
-                &Judge::FileCheck { fails: None, with_stderr: false },
+                &Judge::FileCheck {
+                    fails: None,
+                    with_stderr: false,
+                },
                 &printed("a\n", exit),
                 Some(b"// CHECK: a\n"),
             )
@@ -245,12 +314,19 @@ pub(super) mod tests {
         assert_eq!(outcome(Exit::Code(1)), Outcome::Pass);
         assert_eq!(outcome(Exit::Signal(11)), Outcome::Crash);
         let other = judge(
-            &Judge::FileCheck { fails: None, with_stderr: false },
+            &Judge::FileCheck {
+                fails: None,
+                with_stderr: false,
+            },
             &printed("b\n", Exit::Code(0)),
             Some(b"// CHECK: a\n"),
         );
         assert_eq!(other.outcome, Outcome::Fail);
-        assert!(other.why.is_some_and(|why| why.starts_with("CHECK in line 1 of the test found no")));
+        assert!(
+            other
+                .why
+                .is_some_and(|why| why.starts_with("CHECK in line 1 of the test found no"))
+        );
     }
 
     fn outcome(judge_: &Judge, output: &Output) -> Outcome {
@@ -260,10 +336,22 @@ pub(super) mod tests {
     #[test]
     fn exit_codes_signals_and_deadlines() {
         let by_code = Judge::ExitCode;
-        assert_eq!(outcome(&by_code, &printed("", Exit::Code(0))), Outcome::Pass);
-        assert_eq!(outcome(&by_code, &printed("", Exit::Code(1))), Outcome::Fail);
-        assert_eq!(outcome(&by_code, &printed("", Exit::Signal(11))), Outcome::Crash);
-        assert_eq!(outcome(&by_code, &printed("", Exit::Signal(6))), Outcome::Fail);
+        assert_eq!(
+            outcome(&by_code, &printed("", Exit::Code(0))),
+            Outcome::Pass
+        );
+        assert_eq!(
+            outcome(&by_code, &printed("", Exit::Code(1))),
+            Outcome::Fail
+        );
+        assert_eq!(
+            outcome(&by_code, &printed("", Exit::Signal(11))),
+            Outcome::Crash
+        );
+        assert_eq!(
+            outcome(&by_code, &printed("", Exit::Signal(6))),
+            Outcome::Fail
+        );
         let mut late = printed("", Exit::Signal(9));
         late.timed_out = true;
         assert_eq!(outcome(&by_code, &late), Outcome::Timeout);
@@ -271,9 +359,15 @@ pub(super) mod tests {
 
     #[test]
     fn a_reverse_subtest_passes_when_the_plain_one_fails() {
-        let reverse =
-            Judge::Exception { expected: Some("SyntaxError".into()), negative: true, must_complete: false };
-        assert_eq!(outcome(&reverse, &printed("", Exit::Code(0))), Outcome::Pass);
+        let reverse = Judge::Exception {
+            expected: Some("SyntaxError".into()),
+            negative: true,
+            must_complete: false,
+        };
+        assert_eq!(
+            outcome(&reverse, &printed("", Exit::Code(0))),
+            Outcome::Pass
+        );
         let right_phase = printed("a.js:1: SyntaxError: x\n", Exit::Code(0));
         assert_eq!(outcome(&reverse, &right_phase), Outcome::Fail);
     }
@@ -290,8 +384,14 @@ pub(super) mod tests {
             every_block: false,
             blank_passes: false,
         };
-        assert_eq!(judge(&lines(true), &output, Some(b"a\n")).outcome, Outcome::Fail);
-        assert_eq!(judge(&lines(false), &output, Some(b"a\n")).outcome, Outcome::Pass);
+        assert_eq!(
+            judge(&lines(true), &output, Some(b"a\n")).outcome,
+            Outcome::Fail
+        );
+        assert_eq!(
+            judge(&lines(false), &output, Some(b"a\n")).outcome,
+            Outcome::Pass
+        );
     }
 
     #[test]
@@ -306,7 +406,12 @@ pub(super) mod tests {
             blank_passes,
         };
         let of = |blank_passes, stdout, code| {
-            judge(&lines(blank_passes), &printed(stdout, Exit::Code(code)), Some(b"a\n")).outcome
+            judge(
+                &lines(blank_passes),
+                &printed(stdout, Exit::Code(code)),
+                Some(b"a\n"),
+            )
+            .outcome
         };
         assert_eq!(of(true, " \n\n", 0), Outcome::Pass);
         assert_eq!(of(true, "", 1), Outcome::Fail);

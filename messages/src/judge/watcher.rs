@@ -22,12 +22,20 @@ pub(super) struct Watcher<'a> {
 impl<'a> Watcher<'a> {
     pub(super) fn new(judge: &'a Judge, expected: &'a [u8], stream: Stream) -> Self {
         let word = match judge {
-            Judge::Checks(Checks { error: Some(error), .. }) => Some(WordSearch::new(error)),
+            Judge::Checks(Checks {
+                error: Some(error), ..
+            }) => Some(WordSearch::new(error)),
             _ => None,
         };
         let lines = line_reader(judge, expected, stream);
         let searches = Searches::new(patterns(judge, stream), matches!(judge, Judge::Checks(_)));
-        Self { lines, decoder: Decoder::default(), searches, word, blank: true }
+        Self {
+            lines,
+            decoder: Decoder::default(),
+            searches,
+            word,
+            blank: true,
+        }
     }
 
     /// Takes the next bytes of the stream.
@@ -71,20 +79,30 @@ pub(super) fn line_reader<'a>(
     let (judge, ends): (Box<dyn LineJudge + 'a>, _) = match judge {
         Judge::Checks(Checks { compare, .. }) => {
             let compare = compare.filter(|compare| compare.stream == stream)?;
-            (Box::new(ExpectedLines::new(expected, compare)), compare.line_ends())
+            (
+                Box::new(ExpectedLines::new(expected, compare)),
+                compare.line_ends(),
+            )
         }
         _ if stream == Stream::Stderr => return None,
-        Judge::Template { basename, rules, .. } => {
-            (Box::new(template::TemplateLines::new(expected, basename, rules)), LineEnds::Python)
-        }
-        Judge::Lines { .. } => {
-            (Box::new(lines::BlockLines::new(expected, lines::Rules::of(judge)?)), LineEnds::Python)
-        }
-        Judge::GrokDump => (Box::new(grokdump::DumpLines::new(expected)), LineEnds::Python),
+        Judge::Template {
+            basename, rules, ..
+        } => (
+            Box::new(template::TemplateLines::new(expected, basename, rules)),
+            LineEnds::Python,
+        ),
+        Judge::Lines { .. } => (
+            Box::new(lines::BlockLines::new(expected, lines::Rules::of(judge)?)),
+            LineEnds::Python,
+        ),
+        Judge::GrokDump => (
+            Box::new(grokdump::DumpLines::new(expected)),
+            LineEnds::Python,
+        ),
         Judge::PlausibleGrokDump => (Box::<grokdump::LineCount>::default(), LineEnds::Python),
-        Judge::Test262 { asynchronous: true, .. } => {
-            (Box::<test262::Completion>::default(), LineEnds::Python)
-        }
+        Judge::Test262 {
+            asynchronous: true, ..
+        } => (Box::<test262::Completion>::default(), LineEnds::Python),
         Judge::Allocations { .. } => (Box::<allocations::LastHash>::default(), LineEnds::Python),
         _ => return None,
     };
@@ -96,19 +114,37 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
     let texts = |texts: &[&str]| texts.iter().map(|text| regex::escape(text)).collect();
     match (judge, stream) {
         (Judge::Checks(checks), _) => checks.searched(stream),
-        (Judge::Test262 { uncaught, harness, .. }, _) => {
+        (
+            Judge::Test262 {
+                uncaught, harness, ..
+            },
+            _,
+        ) => {
             let reports = *harness != test262::HarnessReport::Silent;
             let loaded = (reports && stream == Stream::Stdout).then(|| test262::LOADED.as_str());
-            [Some(uncaught.pattern.as_str()), loaded].into_iter().flatten().map(String::from).collect()
+            [Some(uncaught.pattern.as_str()), loaded]
+                .into_iter()
+                .flatten()
+                .map(String::from)
+                .collect()
         }
         (Judge::Exception { .. }, Stream::Stdout) => {
             let mut patterns: Vec<String> = texts(&[exception::FAILED, exception::COMPLETE]);
             patterns.push(exception::REPORT.as_str().to_owned());
             patterns
         }
-        (Judge::Phrases { required, forbidden, .. }, Stream::Stdout) => {
-            required.iter().chain(forbidden).map(|text| regex::escape(text)).collect()
-        }
+        (
+            Judge::Phrases {
+                required,
+                forbidden,
+                ..
+            },
+            Stream::Stdout,
+        ) => required
+            .iter()
+            .chain(forbidden)
+            .map(|text| regex::escape(text))
+            .collect(),
         (Judge::Node(_), Stream::Stdout) => vec![node::SKIP.into(), node::DEOPT.into()],
         (Judge::GrokDump, Stream::Stdout) => texts(&[grokdump::SHIPPING, grokdump::NON_SHIPPING]),
         (Judge::PlausibleGrokDump, Stream::Stdout) => texts(&grokdump::REQUIRED_TEXTS),

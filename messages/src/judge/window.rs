@@ -33,11 +33,19 @@ impl WindowSearch {
     /// pattern cannot be used.
     pub(super) fn new(pattern: &str, multi_line: bool, text: &str, whole: bool) -> Option<Self> {
         let mut regex = RegexBuilder::new(pattern);
-        let regex = regex.multi_line(multi_line).size_limit(MAX_COMPILED_BYTES).build().ok()?;
+        let regex = regex
+            .multi_line(multi_line)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()
+            .ok()?;
         let from = if whole { 0 } else { boundary(text, 1) };
         let parsed = regex_syntax::parse(pattern).ok()?;
-        let is_short = parsed.properties().maximum_len().is_some_and(|most| most < BEFORE - AFTER);
-        let alphabet = (!is_short).then(|| std::array::from_fn(|byte| can_contain(&parsed, byte as u8)));
+        let is_short = parsed
+            .properties()
+            .maximum_len()
+            .is_some_and(|most| most < BEFORE - AFTER);
+        let alphabet =
+            (!is_short).then(|| std::array::from_fn(|byte| can_contain(&parsed, byte as u8)));
         let mut search = Self {
             regex,
             text: text.to_owned(),
@@ -57,9 +65,15 @@ impl WindowSearch {
     }
 
     fn measure(&mut self, piece: &str) {
-        let Some(alphabet) = &self.alphabet else { return };
+        let Some(alphabet) = &self.alphabet else {
+            return;
+        };
         for byte in piece.bytes() {
-            self.stretch = if alphabet.get(usize::from(byte)) == Some(&false) { 0 } else { self.stretch + 1 };
+            self.stretch = if alphabet.get(usize::from(byte)) == Some(&false) {
+                0
+            } else {
+                self.stretch + 1
+            };
             self.may_have_missed |= self.stretch >= BEFORE - AFTER;
         }
     }
@@ -76,8 +90,15 @@ impl WindowSearch {
             Ok(found) => return Some(found),
             Err(start) => start,
         };
-        let old = self.text.len().saturating_sub(BEFORE).min(unsettled.saturating_sub(1));
-        let old = (0..=old).rev().find(|at| self.text.is_char_boundary(*at)).unwrap_or(0);
+        let old = self
+            .text
+            .len()
+            .saturating_sub(BEFORE)
+            .min(unsettled.saturating_sub(1));
+        let old = (0..=old)
+            .rev()
+            .find(|at| self.text.is_char_boundary(*at))
+            .unwrap_or(0);
         if old > 0 {
             self.text.drain(..old);
             self.from = boundary(&self.text, 1);
@@ -93,14 +114,20 @@ impl WindowSearch {
 
     /// Returns the first match, or where one may begin that is not settled.
     fn search(&self, ended: bool) -> Result<(String, usize), usize> {
-        let found = self.regex.find_at(&self.text, self.from).ok_or(self.text.len())?;
+        let found = self
+            .regex
+            .find_at(&self.text, self.from)
+            .ok_or(self.text.len())?;
         let end = found.end();
         // What follows may still change the match, unless it is very long already.
         if !ended && self.text.len() < end + AFTER && self.text.len() < 4 * BEFORE {
             return Err(found.start());
         }
         let start = boundary(&self.text, end.saturating_sub(BEFORE).min(found.start()));
-        Ok((self.text[start..boundary(&self.text, end + AFTER)].to_owned(), end - start))
+        Ok((
+            self.text[start..boundary(&self.text, end + AFTER)].to_owned(),
+            end - start,
+        ))
     }
 }
 
@@ -108,19 +135,21 @@ impl WindowSearch {
 fn can_contain(pattern: &Hir, byte: u8) -> bool {
     match pattern.kind() {
         HirKind::Literal(literal) => literal.0.contains(&byte),
-        HirKind::Class(Class::Unicode(class)) => {
-            class.iter().any(|range| (range.start()..=range.end()).contains(&byte.into()))
-        }
-        HirKind::Class(Class::Bytes(class)) => {
-            class.iter().any(|range| (range.start()..=range.end()).contains(&byte))
-        }
+        HirKind::Class(Class::Unicode(class)) => class
+            .iter()
+            .any(|range| (range.start()..=range.end()).contains(&byte.into())),
+        HirKind::Class(Class::Bytes(class)) => class
+            .iter()
+            .any(|range| (range.start()..=range.end()).contains(&byte)),
         other => other.subs().iter().any(|part| can_contain(part, byte)),
     }
 }
 
 /// The first end of a character from `at` on.
 pub(super) fn boundary(text: &str, at: usize) -> usize {
-    (at..text.len()).find(|at| text.is_char_boundary(*at)).unwrap_or(text.len())
+    (at..text.len())
+        .find(|at| text.is_char_boundary(*at))
+        .unwrap_or(text.len())
 }
 
 #[cfg(test)]
@@ -130,18 +159,26 @@ mod tests {
     /// Returns the match that is found in a text of pieces.
     fn found(pattern: &str, pieces: &[&str]) -> Option<String> {
         let mut search = WindowSearch::new(pattern, true, "", true).unwrap();
-        let found = pieces.iter().find_map(|piece| search.read(piece)).or_else(|| search.finish())?;
+        let found = pieces
+            .iter()
+            .find_map(|piece| search.read(piece))
+            .or_else(|| search.finish())?;
         let (text, end) = &found;
         let regex = Regex::new(pattern).unwrap();
-        regex.find_iter(text).find(|found| found.end() == *end).map(|found| found.as_str().to_owned())
+        regex
+            .find_iter(text)
+            .find(|found| found.end() == *end)
+            .map(|found| found.as_str().to_owned())
     }
 
     #[test]
     fn a_word_is_found_anywhere_in_a_long_text() {
         let filler = "é ".repeat(BEFORE);
-        for (before, word, after) in
-            [("", "wörter", ""), (&filler, "wörter", &filler), (&filler, "wörter", "")]
-        {
+        for (before, word, after) in [
+            ("", "wörter", ""),
+            (&filler, "wörter", &filler),
+            (&filler, "wörter", ""),
+        ] {
             let text = format!("{before}{word} {after}");
             let mut pieces = Vec::new();
             let mut rest = text.as_str();
@@ -159,6 +196,11 @@ mod tests {
     fn a_match_between_two_parts_is_found_whole() {
         let filler = "é ".repeat(BEFORE / 3 - 1);
         let long = "x".repeat(1000);
-        assert_eq!(found(r"\bx+\b", &[&filler, "xx", &long, " ", &filler, &filler]).unwrap().len(), 1002);
+        assert_eq!(
+            found(r"\bx+\b", &[&filler, "xx", &long, " ", &filler, &filler])
+                .unwrap()
+                .len(),
+            1002
+        );
     }
 }

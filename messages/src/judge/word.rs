@@ -10,7 +10,11 @@ pub(super) struct WordSearch<'a> {
 
 impl<'a> WordSearch<'a> {
     pub(super) fn new(word: &'a str) -> Self {
-        Self { word, last: String::new(), found: false }
+        Self {
+            word,
+            last: String::new(),
+            found: false,
+        }
     }
 
     /// Takes the next piece of the text.

@@ -171,15 +171,25 @@ impl TestTally {
 impl Subject {
     /// The subject of this suite in the tree at `root`. Both may be any text.
     pub fn new(root: &str, suite: &str) -> Self {
-        let tree = root.rsplit('/').find(|name| !name.is_empty()).unwrap_or_default();
-        Self { tree: untrusted_text(tree, LONGEST_NAME), suite: untrusted_text(suite, LONGEST_NAME) }
+        let tree = root
+            .rsplit('/')
+            .find(|name| !name.is_empty())
+            .unwrap_or_default();
+        Self {
+            tree: untrusted_text(tree, LONGEST_NAME),
+            suite: untrusted_text(suite, LONGEST_NAME),
+        }
     }
 }
 
 impl Activities {
     /// The sums at this moment.
     pub fn sample(&self) -> Sample {
-        let all = self.neighbours.iter().map(|(_, activity)| activity).chain([&self.own]);
+        let all = self
+            .neighbours
+            .iter()
+            .map(|(_, activity)| activity)
+            .chain([&self.own]);
         all.fold(Sample::default(), |sum, activity| Sample {
             machines: sum.machines + 1.0,
             rate: sum.rate + activity.rate(),

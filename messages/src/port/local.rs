@@ -147,7 +147,12 @@ impl Exclusion {
     pub fn of(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
         let max_heavy = case.heavy.then_some(max_heavy);
         let serial = case.serial && !isolated;
-        Some(Self { max_heavy, group: case.group.clone(), serial }).filter(|it| *it != Self::default())
+        Some(Self {
+            max_heavy,
+            group: case.group.clone(),
+            serial,
+        })
+        .filter(|it| *it != Self::default())
     }
 }
 

@@ -163,7 +163,10 @@ impl Default for EarlyRoom {
 impl EarlyRoom {
     /// Takes the room for a pack. Returns false if there is too little.
     pub fn take(&mut self, pack: &Pack) -> bool {
-        self.0.checked_sub(pack.data.len().max(64 << 10)).map(|left| self.0 = left).is_some()
+        self.0
+            .checked_sub(pack.data.len().max(64 << 10))
+            .map(|left| self.0 = left)
+            .is_some()
     }
 }
 

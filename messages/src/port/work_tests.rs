@@ -19,7 +19,10 @@ fn messages() -> Vec<WorkMessage> {
         id: "mjsunit/a/b".into(),
         prefix: vec!["nice".into()],
         program: Program::Shell(crate::Arg::Path("out/d8".into())),
-        args: vec![crate::Arg::Text("--x".into()), crate::Arg::Path("test/a.js".into())],
+        args: vec![
+            crate::Arg::Text("--x".into()),
+            crate::Arg::Path("test/a.js".into()),
+        ],
         recipe: None,
         env: [("A".to_owned(), "1".to_owned())].into(),
         unset_env: vec!["B".into()],
@@ -44,45 +47,94 @@ fn messages() -> Vec<WorkMessage> {
     let output = Output {
         exit: Exit::Signal(11),
         timed_out: false,
-        stdout: Captured { bytes: b"out\xff".to_vec(), total: 900, tail: 0 },
+        stdout: Captured {
+            bytes: b"out\xff".to_vec(),
+            total: 900,
+            tail: 0,
+        },
         stderr: Captured::default(),
         duration: Duration::from_millis(1234),
-        memory: Memory { max_rss: 4096, max_vms: 1 << 33 },
+        memory: Memory {
+            max_rss: 4096,
+            max_vms: 1 << 33,
+        },
         left_behind: Vec::new(),
         started: None,
         cached: false,
         warmth: None,
     };
-    let judgement = Judgement { outcome: Outcome::Crash, why: Some("signal 11".into()) };
+    let judgement = Judgement {
+        outcome: Outcome::Crash,
+        why: Some("signal 11".into()),
+    };
     let differing = RemoteEnding::Judged(JudgedRun {
         output: output.clone(),
         judgement: judgement.clone(),
         difference: Some("-a\n+b".into()),
     });
-    let judged = RemoteEnding::Judged(JudgedRun { output, judgement, difference: None });
-    let failed = RemoteEnding::Failed { outcome: Outcome::Fail, reason: "no file".into() };
-    let unable = RemoteEnding::Unable { reason: "no space".into() };
-    let endings = [differing, judged, failed, RemoteEnding::Withdrawn, unable].into_iter().zip(1..);
-    let finished =
-        |(ending, lease)| RemoteNews::Finished { lease, ending, queued: Duration::from_micros(2500) };
-    let news = [RemoteNews::Started { lease: 1, name }].into_iter().chain(endings.map(finished)).collect();
+    let judged = RemoteEnding::Judged(JudgedRun {
+        output,
+        judgement,
+        difference: None,
+    });
+    let failed = RemoteEnding::Failed {
+        outcome: Outcome::Fail,
+        reason: "no file".into(),
+    };
+    let unable = RemoteEnding::Unable {
+        reason: "no space".into(),
+    };
+    let endings = [differing, judged, failed, RemoteEnding::Withdrawn, unable]
+        .into_iter()
+        .zip(1..);
+    let finished = |(ending, lease)| RemoteNews::Finished {
+        lease,
+        ending,
+        queued: Duration::from_micros(2500),
+    };
+    let news = [RemoteNews::Started { lease: 1, name }]
+        .into_iter()
+        .chain(endings.map(finished))
+        .collect();
     let digests = || vec![Digest([7; 32]), Digest([8; 32])];
     vec![
         WorkMessage::Queue { ahead: 3 },
         WorkMessage::Packet(vec![1, 2, 3].into()),
         WorkMessage::Want(digests()),
-        WorkMessage::Pack(Pack { unpacked: 9, data: vec![4, 5] }),
+        WorkMessage::Pack(Pack {
+            unpacked: 9,
+            data: vec![4, 5],
+        }),
         WorkMessage::Ready { credit: 70_000 },
-        WorkMessage::Assign(vec![RemoteLease { lease: 5, case, keep_output: true }]),
+        WorkMessage::Assign(vec![RemoteLease {
+            lease: 5,
+            case,
+            keep_output: true,
+        }]),
         WorkMessage::Withdraw(vec![5, 1 << 40]),
         WorkMessage::News(news),
-        WorkMessage::Elsewhere { blobs: digests(), holder: Fingerprint([9; 32]), ticket: Ticket::default() },
-        WorkMessage::Fetch { blobs: digests(), ticket: Ticket::default() },
+        WorkMessage::Elsewhere {
+            blobs: digests(),
+            holder: Fingerprint([9; 32]),
+            ticket: Ticket::default(),
+        },
+        WorkMessage::Fetch {
+            blobs: digests(),
+            ticket: Ticket::default(),
+        },
         WorkMessage::Done,
-        WorkMessage::Refused { reason: "not trusted".into() },
-        WorkMessage::JobDied { reason: "killed".into() },
+        WorkMessage::Refused {
+            reason: "not trusted".into(),
+        },
+        WorkMessage::JobDied {
+            reason: "killed".into(),
+        },
         WorkMessage::Draining,
-        WorkMessage::Share(Share { clients: 2, slots: 3, local_run: true }),
+        WorkMessage::Share(Share {
+            clients: 2,
+            slots: 3,
+            local_run: true,
+        }),
         WorkMessage::OfferEarly,
         WorkMessage::WantEarly,
     ]

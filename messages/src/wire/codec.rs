@@ -30,9 +30,15 @@ pub struct Limits {
 
 impl Limits {
     /// For a peer whose Hello has been received: 4 MiB compressed, 16 MiB uncompressed.
-    pub const ESTABLISHED: Self = Self { wire: 4 << 20, body: 16 << 20 };
+    pub const ESTABLISHED: Self = Self {
+        wire: 4 << 20,
+        body: 16 << 20,
+    };
     /// Before that: 4 KiB for either form.
-    pub const GREETING: Self = Self { wire: 4 << 10, body: 4 << 10 };
+    pub const GREETING: Self = Self {
+        wire: 4 << 10,
+        body: 4 << 10,
+    };
 }
 
 /// Encodes messages as frames and decodes them, reusing its buffers.
@@ -83,7 +89,10 @@ pub enum DecodeError {
 impl Codec {
     /// A codec with these limits.
     pub fn new(limits: Limits) -> Self {
-        Self { limits, body: Vec::new() }
+        Self {
+            limits,
+            body: Vec::new(),
+        }
     }
 
     /// Sets the limits for the following frames, for example after Hello.
@@ -95,17 +104,29 @@ impl Codec {
     ///
     /// # Errors
     /// [`EncodeError`] when the message has no CBOR form or exceeds a limit; `out` is then unchanged.
-    pub fn encode<T: Serialize>(&mut self, message: &T, out: &mut BytesMut) -> Result<(), EncodeError> {
+    pub fn encode<T: Serialize>(
+        &mut self,
+        message: &T,
+        out: &mut BytesMut,
+    ) -> Result<(), EncodeError> {
         self.body.clear();
-        serde_cbor::to_writer(&mut self.body, message).map_err(|e| EncodeError::Cbor(e.to_string()))?;
+        serde_cbor::to_writer(&mut self.body, message)
+            .map_err(|e| EncodeError::Cbor(e.to_string()))?;
         within(self.body.len(), self.limits.body)?;
         let compress = |bytes| {
-            snap::raw::Encoder::new().compress_vec(bytes).map_err(|e| EncodeError::Cbor(e.to_string()))
+            snap::raw::Encoder::new()
+                .compress_vec(bytes)
+                .map_err(|e| EncodeError::Cbor(e.to_string()))
         };
         let size = self.body.len();
-        let sample = self.body.get(size / 2..size / 2 + SAMPLE).filter(|_| MAYBE_COMPRESSED.contains(&size));
+        let sample = self
+            .body
+            .get(size / 2..size / 2 + SAMPLE)
+            .filter(|_| MAYBE_COMPRESSED.contains(&size));
         let (start, rest) = match sample.map(compress).transpose()? {
-            Some(packed) if packed.len() > SAMPLE / 8 * 7 => (start_of_literal(size as u32), &self.body[..]),
+            Some(packed) if packed.len() > SAMPLE / 8 * 7 => {
+                (start_of_literal(size as u32), &self.body[..])
+            }
             _ => (compress(&self.body)?, &[][..]),
         };
         let length = start.len() + rest.len();
@@ -123,16 +144,26 @@ impl Codec {
     ///
     /// # Errors
     /// [`DecodeError`] for a frame that is too large or malformed; the caller must then close the connection.
-    pub fn decode<T: DeserializeOwned>(&mut self, input: &mut BytesMut) -> Result<Option<T>, DecodeError> {
-        let Some(header) = input.first_chunk::<LENGTH_SIZE>() else { return Ok(None) };
+    pub fn decode<T: DeserializeOwned>(
+        &mut self,
+        input: &mut BytesMut,
+    ) -> Result<Option<T>, DecodeError> {
+        let Some(header) = input.first_chunk::<LENGTH_SIZE>() else {
+            return Ok(None);
+        };
         let length = u32::from_be_bytes(*header) as usize;
         if length > self.limits.wire {
-            return Err(DecodeError::TooLarge { size: length, limit: self.limits.wire });
+            return Err(DecodeError::TooLarge {
+                size: length,
+                limit: self.limits.wire,
+            });
         }
         if length == 0 {
             return Err(DecodeError::Empty);
         }
-        let Some(packed) = input.get(LENGTH_SIZE..LENGTH_SIZE + length) else { return Ok(None) };
+        let Some(packed) = input.get(LENGTH_SIZE..LENGTH_SIZE + length) else {
+            return Ok(None);
+        };
         let size = snap::raw::decompress_len(packed)?;
         let limit = self.limits.body.min(MAX_EXPANSION * length + 64);
         if size > limit {
@@ -140,8 +171,8 @@ impl Codec {
         }
         self.body.resize(size, 0);
         let size = snap::raw::Decoder::new().decompress(packed, &mut self.body)?;
-        let message =
-            serde_cbor::from_slice(&self.body[..size]).map_err(|e| DecodeError::Cbor(untrusted(&e)))?;
+        let message = serde_cbor::from_slice(&self.body[..size])
+            .map_err(|e| DecodeError::Cbor(untrusted(&e)))?;
         input.advance(LENGTH_SIZE + length);
         self.shrink();
         Ok(Some(message))
@@ -171,7 +202,11 @@ fn start_of_literal(size: u32) -> Vec<u8> {
 }
 
 fn within(size: usize, limit: usize) -> Result<(), EncodeError> {
-    if size > limit { Err(EncodeError::TooLarge { size, limit }) } else { Ok(()) }
+    if size > limit {
+        Err(EncodeError::TooLarge { size, limit })
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -183,8 +218,8 @@ mod tests {
 
     use super::*;
     use crate::{
-        Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Memory, Outcome, Output, Place, Program,
-        SetupCommand, TestCase, TestName, TestReport, Times,
+        Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Memory, Outcome, Output, Place,
+        Program, SetupCommand, TestCase, TestName, TestReport, Times,
     };
 
     #[test]
@@ -192,7 +227,10 @@ mod tests {
         let mut noise = vec![0; 100_000];
         blake3::Hasher::new().finalize_xof().fill(&mut noise);
         let zeros = vec![0; 50_000];
-        for (parts, is_left) in [([&zeros, &noise, &zeros], true), ([&noise, &zeros, &noise], false)] {
+        for (parts, is_left) in [
+            ([&zeros, &noise, &zeros], true),
+            ([&noise, &zeros, &noise], false),
+        ] {
             let message = serde_bytes::ByteBuf::from(parts.map(Vec::as_slice).concat());
             let mut codec = Codec::new(Limits::ESTABLISHED);
             let mut frame = BytesMut::new();
@@ -216,7 +254,11 @@ mod tests {
             args: vec![
                 Arg::Text("--test".into()),
                 Arg::Path("test/a.js".into()),
-                Arg::Embedded { before: "F=\"".into(), path: "test/a.js".into(), after: "\"".into() },
+                Arg::Embedded {
+                    before: "F=\"".into(),
+                    path: "test/a.js".into(),
+                    after: "\"".into(),
+                },
             ],
             env: BTreeMap::from([("TZ".into(), "UTC".into())]),
             unset_env: vec!["LC_ALL".into()],
@@ -270,22 +312,39 @@ mod tests {
         let without = |value: serde_cbor::Value, names: &[&str]| match value {
             serde_cbor::Value::Map(mut map) => {
                 for name in names {
-                    assert!(map.remove(&serde_cbor::Value::Text((*name).into())).is_some(), "{name}");
+                    assert!(
+                        map.remove(&serde_cbor::Value::Text((*name).into()))
+                            .is_some(),
+                        "{name}"
+                    );
                 }
                 serde_cbor::Value::Map(map)
             }
             other => other,
         };
-        let old = without(serde_cbor::value::to_value(case()).unwrap(), &["term_grace", "heavy"]);
+        let old = without(
+            serde_cbor::value::to_value(case()).unwrap(),
+            &["term_grace", "heavy"],
+        );
         let read: TestCase = serde_cbor::value::from_value(old).unwrap();
-        assert_eq!(read, TestCase { term_grace: None, heavy: false, ..case() });
+        assert_eq!(
+            read,
+            TestCase {
+                term_grace: None,
+                heavy: false,
+                ..case()
+            }
+        );
         let output = Output {
             exit: Exit::Code(0),
             timed_out: false,
             stdout: Captured::default(),
             stderr: Captured::default(),
             duration: Duration::ZERO,
-            memory: Memory { max_rss: 1, max_vms: 2 },
+            memory: Memory {
+                max_rss: 1,
+                max_vms: 2,
+            },
             left_behind: Vec::new(),
             started: Some(std::time::SystemTime::UNIX_EPOCH),
             cached: false,
@@ -293,8 +352,22 @@ mod tests {
         };
         let old = without(serde_cbor::value::to_value(&output).unwrap(), &["memory"]);
         let read: Output = serde_cbor::value::from_value(old).unwrap();
-        assert_eq!(read, Output { memory: Memory::default(), started: None, ..output.clone() });
-        assert_eq!(through(&output), Output { started: None, ..output }, "no clock is sent");
+        assert_eq!(
+            read,
+            Output {
+                memory: Memory::default(),
+                started: None,
+                ..output.clone()
+            }
+        );
+        assert_eq!(
+            through(&output),
+            Output {
+                started: None,
+                ..output
+            },
+            "no clock is sent"
+        );
     }
 
     #[test]
@@ -304,10 +377,17 @@ mod tests {
         let output = Output {
             exit: Exit::Signal(11),
             timed_out: false,
-            stdout: Captured { bytes: b"\xff\x00text".to_vec(), total: 99, tail: 0 },
+            stdout: Captured {
+                bytes: b"\xff\x00text".to_vec(),
+                total: 99,
+                tail: 0,
+            },
             stderr: Captured::default(),
             duration: Duration::from_micros(1234),
-            memory: Memory { max_rss: 40 << 20, max_vms: 5 << 30 },
+            memory: Memory {
+                max_rss: 40 << 20,
+                max_vms: 5 << 30,
+            },
             left_behind: Vec::new(),
             started: None,
             cached: false,
@@ -350,19 +430,32 @@ mod tests {
     fn what_a_frame_claims_is_checked_before_anything_is_allocated() {
         let mut codec = Codec::new(Limits::ESTABLISHED);
         let mut long = BytesMut::from(&[0xff, 0xff, 0xff, 0xff][..]);
-        assert!(matches!(codec.decode::<Outcome>(&mut long), Err(DecodeError::TooLarge { .. })));
+        assert!(matches!(
+            codec.decode::<Outcome>(&mut long),
+            Err(DecodeError::TooLarge { .. })
+        ));
         // Six bytes of snappy that claim 4 GiB.
         let mut bomb = BytesMut::from(&[0, 0, 0, 6, 0xff, 0xff, 0xff, 0xff, 0x0f, 0][..]);
-        assert!(matches!(codec.decode::<Outcome>(&mut bomb), Err(DecodeError::TooLarge { .. })));
+        assert!(matches!(
+            codec.decode::<Outcome>(&mut bomb),
+            Err(DecodeError::TooLarge { .. })
+        ));
         assert_eq!(codec.body.capacity(), 0);
         let mut empty = BytesMut::from(&[0, 0, 0, 0][..]);
-        assert!(matches!(codec.decode::<Outcome>(&mut empty), Err(DecodeError::Empty)));
+        assert!(matches!(
+            codec.decode::<Outcome>(&mut empty),
+            Err(DecodeError::Empty)
+        ));
     }
 
     #[test]
     fn nesting_is_refused_at_any_depth_before_the_stack_ends() {
-        let kinds: [(&str, &[u8]); 4] =
-            [("arrays", &[0x81]), ("maps", &[0xa1, 0x00]), ("tags", &[0xc1]), ("endless arrays", &[0x9f])];
+        let kinds: [(&str, &[u8]); 4] = [
+            ("arrays", &[0x81]),
+            ("maps", &[0xa1, 0x00]),
+            ("tags", &[0xc1]),
+            ("endless arrays", &[0x9f]),
+        ];
         for (kind, opening) in kinds {
             for depth in [1_000, 1_000_000] {
                 let mut cbor = opening.repeat(depth);
@@ -374,7 +467,10 @@ mod tests {
                 let mut codec = Codec::new(Limits::ESTABLISHED);
                 // Skipping an unknown field recurses as deeply as reading a known one.
                 let read = codec.decode::<serde::de::IgnoredAny>(&mut frame);
-                assert!(matches!(read, Err(DecodeError::Cbor(_))), "{depth} {kind}: {read:?}");
+                assert!(
+                    matches!(read, Err(DecodeError::Cbor(_))),
+                    "{depth} {kind}: {read:?}"
+                );
             }
         }
     }
@@ -384,7 +480,10 @@ mod tests {
         let mut codec = Codec::new(Limits::GREETING);
         let mut out = BytesMut::from(&b"kept"[..]);
         let large: Vec<u64> = (0..10_000).collect();
-        assert!(matches!(codec.encode(&large, &mut out), Err(EncodeError::TooLarge { .. })));
+        assert!(matches!(
+            codec.encode(&large, &mut out),
+            Err(EncodeError::TooLarge { .. })
+        ));
         assert_eq!(&out[..], b"kept");
     }
 

@@ -19,7 +19,10 @@ const MAGIC: &str = "flotilla";
 /// be wrong. One of version 3 gives blobs away without a ticket, and goes on trusting keys that were replaced.
 /// Version 5 only adds the messages about [activity](crate::port::activity), version 6 what Node's tests need,
 /// version 7 smaller packs, version 8 early packs.
-pub const SUPPORTED_VERSIONS: Versions = Versions { oldest: 4, newest: 8 };
+pub const SUPPORTED_VERSIONS: Versions = Versions {
+    oldest: 4,
+    newest: 8,
+};
 
 /// The first version whose peers can run Node's tests.
 pub const NODE_VERSION: u16 = 6;
@@ -51,7 +54,11 @@ impl Versions {
 impl fmt::Display for Versions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { oldest, newest } = self;
-        if oldest == newest { write!(f, "{newest}") } else { write!(f, "{oldest} to {newest}") }
+        if oldest == newest {
+            write!(f, "{newest}")
+        } else {
+            write!(f, "{oldest} to {newest}")
+        }
     }
 }
 
@@ -68,7 +75,11 @@ impl Serialize for Magic {
 impl<'de> Deserialize<'de> for Magic {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let word = String::deserialize(deserializer)?;
-        if word == MAGIC { Ok(Self) } else { Err(D::Error::invalid_value(Unexpected::Str(&word), &MAGIC)) }
+        if word == MAGIC {
+            Ok(Self)
+        } else {
+            Err(D::Error::invalid_value(Unexpected::Str(&word), &MAGIC))
+        }
     }
 }
 
@@ -163,7 +174,10 @@ mod tests {
     fn hello() -> Hello {
         Hello {
             magic: Magic,
-            versions: Versions { oldest: 1, newest: 3 },
+            versions: Versions {
+                oldest: 1,
+                newest: 3,
+            },
             software: "0.1.0".into(),
             os: "linux".into(),
             arch: "x86_64".into(),
@@ -177,12 +191,17 @@ mod tests {
 
     fn frame<T: Serialize>(message: &T) -> BytesMut {
         let mut out = BytesMut::new();
-        Codec::new(Limits::GREETING).encode(message, &mut out).unwrap();
+        Codec::new(Limits::GREETING)
+            .encode(message, &mut out)
+            .unwrap();
         out
     }
 
     fn read<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-        Codec::new(Limits::GREETING).decode(&mut BytesMut::from(bytes)).ok().flatten()
+        Codec::new(Limits::GREETING)
+            .decode(&mut BytesMut::from(bytes))
+            .ok()
+            .flatten()
     }
 
     /// Both frames as sent by the first version: length, snappy's length and literal tag, CBOR.
@@ -196,13 +215,19 @@ mod tests {
     fn the_bytes_of_a_greeting_never_change() {
         let refused = Greeting::Refused(Refused {
             reason: "no".into(),
-            their_version: Versions { oldest: 1, newest: 3 },
+            their_version: Versions {
+                oldest: 1,
+                newest: 3,
+            },
         });
         assert_eq!(
             frame(&Greeting::Hello(hello())).escape_ascii().to_string(),
             HELLO.escape_ascii().to_string()
         );
-        assert_eq!(frame(&refused).escape_ascii().to_string(), REFUSED.escape_ascii().to_string());
+        assert_eq!(
+            frame(&refused).escape_ascii().to_string(),
+            REFUSED.escape_ascii().to_string()
+        );
         assert_eq!(read(HELLO), Some(Greeting::Hello(hello())));
         assert_eq!(read(REFUSED), Some(refused));
     }
@@ -221,16 +246,41 @@ mod tests {
                 mood: String,
             },
         }
-        let Hello { magic, versions, software, os, arch, jobs, .. } = hello();
-        let later = Later::Hello { magic, versions, software, os, arch, jobs, mood: "good".into() };
+        let Hello {
+            magic,
+            versions,
+            software,
+            os,
+            arch,
+            jobs,
+            ..
+        } = hello();
+        let later = Later::Hello {
+            magic,
+            versions,
+            software,
+            os,
+            arch,
+            jobs,
+            mood: "good".into(),
+        };
         assert_eq!(read(&frame(&later)), Some(Greeting::Hello(hello())));
     }
 
     #[test]
     fn new_fields_follow_those_that_older_peers_know() {
-        let named = Hello { name: "beta".into(), pairing: true, ..hello() };
+        let named = Hello {
+            name: "beta".into(),
+            pairing: true,
+            ..hello()
+        };
         let bytes = frame(&Greeting::Hello(named.clone()));
-        assert!(bytes.escape_ascii().to_string().ends_with("djobs\\x08dnamedbetagpairing\\xf5"));
+        assert!(
+            bytes
+                .escape_ascii()
+                .to_string()
+                .ends_with("djobs\\x08dnamedbetagpairing\\xf5")
+        );
         assert_eq!(read(&bytes), Some(Greeting::Hello(named)));
     }
 
@@ -251,7 +301,11 @@ mod tests {
             }
             read::<Greeting>(&[&(packed.len() as u32).to_be_bytes()[..], &packed].concat())
         };
-        assert_eq!(with(60), Some(Greeting::Hello(hello())), "a little of it is passed over");
+        assert_eq!(
+            with(60),
+            Some(Greeting::Hello(hello())),
+            "a little of it is passed over"
+        );
         assert_eq!(with(1000), None);
         assert_eq!(with(3900), None);
     }
@@ -259,7 +313,10 @@ mod tests {
     #[test]
     fn another_magic_number_is_not_a_hello() {
         let mut other = HELLO.to_vec();
-        let at = other.windows(8).position(|word| word == b"flotilla").unwrap();
+        let at = other
+            .windows(8)
+            .position(|word| word == b"flotilla")
+            .unwrap();
         other[at] = b'F';
         assert_eq!(read::<Greeting>(&other), None);
     }

@@ -85,7 +85,9 @@ impl CustomPrepared {
             negative: false,
             exception: None,
         };
-        let Source::File(path) = &test.source else { return Ok(prepared) };
+        let Source::File(path) = &test.source else {
+            return Ok(prepared);
+        };
         let root = &suite.places.root;
         let cannot = |error| format!("cannot read {}: {error}", path.display());
         if config.directives.is_none() && !config.judge.test262 {
@@ -106,7 +108,8 @@ impl CustomPrepared {
         }
         if config.judge.test262 {
             // The frontmatter is read with the quirks of V8's reader.
-            let fields = frontmatter::read(&source, Quirks::V8).map_err(|error| named(error.sentence()))?;
+            let fields =
+                frontmatter::read(&source, Quirks::V8).map_err(|error| named(error.sentence()))?;
             prepared.negative = fields.negative.is_some();
             prepared.exception = fields.negative.and_then(|negative| negative.kind);
         }
@@ -133,8 +136,15 @@ impl CustomPrepared {
 
     /// Returns the program of this test: its own, or the one that all tests of the suite share.
     fn program(&self, values: &OfTest<'_>) -> Result<Program, String> {
-        let Some(word) = &self.suite.program_of_test else { return Ok(self.suite.program.clone()) };
-        match word.fill(values).map_err(no_value_message)?.into_iter().next() {
+        let Some(word) = &self.suite.program_of_test else {
+            return Ok(self.suite.program.clone());
+        };
+        match word
+            .fill(values)
+            .map_err(no_value_message)?
+            .into_iter()
+            .next()
+        {
             Some(path @ (Arg::Path(_) | Arg::Text(_))) => Ok(Program::Shell(path)),
             _ => Err("its command does not begin with a program's path".into()),
         }
@@ -147,10 +157,19 @@ impl CustomPrepared {
         if !config.variants {
             return context.expectation(Some(TestFlags::default()));
         }
-        let own: Vec<String> =
-            config.flags.iter().chain(&self.source_flags).chain(&context.status_flags).cloned().collect();
+        let own: Vec<String> = config
+            .flags
+            .iter()
+            .chain(&self.source_flags)
+            .chain(&context.status_flags)
+            .cloned()
+            .collect();
         let of_variants: Vec<String> = own.iter().chain(&context.variant_flags).cloned().collect();
-        let with_extra: Vec<String> = of_variants.iter().chain(context.extra_flags).cloned().collect();
+        let with_extra: Vec<String> = of_variants
+            .iter()
+            .chain(context.extra_flags)
+            .cloned()
+            .collect();
         context.expectation(Some(TestFlags {
             all: &with_extra,
             without_extra: &of_variants,
@@ -190,7 +209,11 @@ impl PreparedTest for CustomPrepared {
         let judge = &config.judge;
         let expected_file = match &judge.expected {
             None => None,
-            Some((template, _)) => template.fill(&values).map_err(no_value_message)?.into_iter().next(),
+            Some((template, _)) => template
+                .fill(&values)
+                .map_err(no_value_message)?
+                .into_iter()
+                .next(),
         };
         // A test that must end with an error must also exit with a code other than 0.
         let exit = match (self.exit_code, judge.exit) {

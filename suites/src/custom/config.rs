@@ -115,8 +115,16 @@ const GTEST_HOLES: Allowed = &[
     Hole::Dir,
     Hole::Build,
 ];
-const LIST_HOLES: Allowed =
-    &[Hole::Shell, Hole::Name, Hole::Flags, Hole::Seed, Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
+const LIST_HOLES: Allowed = &[
+    Hole::Shell,
+    Hole::Name,
+    Hole::Flags,
+    Hole::Seed,
+    Hole::Root,
+    Hole::Suite,
+    Hole::Dir,
+    Hole::Build,
+];
 /// Placeholders that have the same value for all tests of a suite.
 pub const SUITE_HOLES: Allowed = &[Hole::Shell, Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
 const PROGRAM_HOLES: Allowed = &[Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
@@ -137,10 +145,15 @@ impl Config {
     /// # Errors
     /// The first mistake, with its position. For an unknown key or kind, the message lists the known ones.
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
-        let raw =
-            toml::from_str::<SuiteToml>(text).map_err(|error| toml_problem(&error).located(path, text))?;
+        let raw = toml::from_str::<SuiteToml>(text)
+            .map_err(|error| toml_problem(&error).located(path, text))?;
         let of_tests = raw.expect.iter().filter_map(Expect::setup);
-        let commands = raw.command.iter().chain(&raw.list).chain(&raw.setup).chain(of_tests);
+        let commands = raw
+            .command
+            .iter()
+            .chain(&raw.list)
+            .chain(&raw.setup)
+            .chain(of_tests);
         let operators = commands.flat_map(|command| words::operators(text, command));
         let warnings = operators.map(|problem| {
             let Diagnostic { line, message, .. } = problem.located(path, text);
@@ -158,14 +171,19 @@ impl Config {
             CustomKind::GoogleTest { program } => Some(program),
             CustomKind::List { list } => Some(list),
         };
-        std::iter::once(&self.command).chain(listing).any(|template| template.has(Hole::Build))
+        std::iter::once(&self.command)
+            .chain(listing)
+            .any(|template| template.has(Hole::Build))
     }
 }
 
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     misplaced(&raw)?;
     let missing = |key: &str, kind: &str| {
-        Problem::new(0, format!("missing key `{key}`, which a suite of the kind {kind} needs"))
+        Problem::new(
+            0,
+            format!("missing key `{key}`, which a suite of the kind {kind} needs"),
+        )
     };
     let (allowed, default, expected_holes) = match raw.kind {
         RawKind::Files => (FILES_HOLES, Some(FILE_COMMAND), EXPECTED_OF_FILES),
@@ -174,23 +192,37 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     };
     let kind = match raw.kind {
         RawKind::Files => CustomKind::Files {
-            include: FilePatterns::read(raw.files.as_ref().ok_or_else(|| missing("files", "files"))?)?,
+            include: FilePatterns::read(
+                raw.files
+                    .as_ref()
+                    .ok_or_else(|| missing("files", "files"))?,
+            )?,
             exclude: Box::new(FilePatterns::read(&raw.exclude.unwrap_or_default())?),
             keep_extensions: raw.keep_extensions.is_some_and(Spanned::into_inner),
         },
         RawKind::Gtest => {
-            let program = raw.program.as_ref().ok_or_else(|| missing("program", "gtest"))?;
-            CustomKind::GoogleTest { program: words::path(text, program, PROGRAM_HOLES)? }
+            let program = raw
+                .program
+                .as_ref()
+                .ok_or_else(|| missing("program", "gtest"))?;
+            CustomKind::GoogleTest {
+                program: words::path(text, program, PROGRAM_HOLES)?,
+            }
         }
         RawKind::List => {
             let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
-            CustomKind::List { list: words::command(text, list, SUITE_HOLES)? }
+            CustomKind::List {
+                list: words::command(text, list, SUITE_HOLES)?,
+            }
         }
     };
     let command = match (&raw.command, default) {
         (Some(command), _) => words::command(text, command, allowed)?,
         (None, Some(default)) => {
-            let words: Vec<_> = default.split(' ').map(|word| (0, word.to_owned())).collect();
+            let words: Vec<_> = default
+                .split(' ')
+                .map(|word| (0, word.to_owned()))
+                .collect();
             Template::read(text, &words, allowed)?
         }
         (None, None) => return Err(missing("command", "list")),
@@ -201,9 +233,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     };
     // The command of a suite of files may also find the file by the test's name.
     if !command.has(key) && !command.has(Hole::Name) {
-        let at = raw.command.and_then(|command| command.texts.first().map(|word| word.span().start));
-        let all_same =
-            format!("the command lacks {{{}}}: all tests of the suite would be the same", key.name());
+        let at = raw
+            .command
+            .and_then(|command| command.texts.first().map(|word| word.span().start));
+        let all_same = format!(
+            "the command lacks {{{}}}: all tests of the suite would be the same",
+            key.name()
+        );
         return Err(Problem::new(at.unwrap_or_default(), all_same));
     }
     if let Some(factor) = raw
@@ -211,17 +247,28 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         .as_ref()
         .filter(|factor| !(*factor.get_ref() > 0.0 && factor.get_ref().is_finite()))
     {
-        return Err(Problem::new(factor.span().start, "the factor must be greater than 0"));
+        return Err(Problem::new(
+            factor.span().start,
+            "the factor must be greater than 0",
+        ));
     }
-    if let Some(sign) = raw.directives.as_ref().filter(|sign| sign.get_ref().trim().is_empty()) {
+    if let Some(sign) = raw
+        .directives
+        .as_ref()
+        .filter(|sign| sign.get_ref().trim().is_empty())
+    {
         return Err(Problem::new(
             sign.span().start,
             "expected the start of a comment, such as \"//\" or \"#\"",
         ));
     }
     for (name, value) in &raw.env {
-        if name.get_ref().is_empty() || name.get_ref().contains(['=', '\0']) || value.contains('\0') {
-            return Err(Problem::new(name.span().start, "invalid name or value of an environment variable"));
+        if name.get_ref().is_empty() || name.get_ref().contains(['=', '\0']) || value.contains('\0')
+        {
+            return Err(Problem::new(
+                name.span().start,
+                "invalid name or value of an environment variable",
+            ));
         }
     }
     let judge = judge(text, raw.judge, expected_holes)?;
@@ -230,14 +277,27 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         command,
         dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,
-        env: raw.env.into_iter().map(|(name, value)| (name.into_inner(), value)).collect(),
+        env: raw
+            .env
+            .into_iter()
+            .map(|(name, value)| (name.into_inner(), value))
+            .collect(),
         unset_env: raw.unset_env,
         timeout_factor: raw.timeout_factor.map_or(1.0, Spanned::into_inner),
-        setup: raw.setup.as_ref().map(|setup| words::command(text, setup, SUITE_HOLES)).transpose()?,
-        setup_timeout: raw.setup_timeout.as_ref().map_or(Ok(SETUP_TIMEOUT), seconds)?,
+        setup: raw
+            .setup
+            .as_ref()
+            .map(|setup| words::command(text, setup, SUITE_HOLES))
+            .transpose()?,
+        setup_timeout: raw
+            .setup_timeout
+            .as_ref()
+            .map_or(Ok(SETUP_TIMEOUT), seconds)?,
         variants: raw.variants,
         inputs: raw.inputs.iter().map(input).collect::<Result<_, _>>()?,
-        directives: raw.directives.map(|sign| sign.into_inner().trim().to_owned()),
+        directives: raw
+            .directives
+            .map(|sign| sign.into_inner().trim().to_owned()),
         judge,
         expect: raw.expect,
         warnings: Vec::new(),
@@ -247,25 +307,55 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
 /// Checks that an input is a path below the root.
 fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
     let path = Path::new(value.get_ref());
-    let is_below = path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
-    let outside =
-        || Problem::new(value.span().start, "inputs must be paths below the tree's root, relative to it");
-    (is_below && !value.get_ref().is_empty()).then(|| path.to_owned()).ok_or_else(outside)
+    let is_below = path
+        .components()
+        .all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+    let outside = || {
+        Problem::new(
+            value.span().start,
+            "inputs must be paths below the tree's root, relative to it",
+        )
+    };
+    (is_below && !value.get_ref().is_empty())
+        .then(|| path.to_owned())
+        .ok_or_else(outside)
 }
 
 /// Rejects keys that have no meaning for the suite's kind.
 fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
     let first = |value: &Option<OneOrMany>| {
-        value.as_ref().map(|value| value.texts.first().map_or(0, |text| text.span().start))
+        value
+            .as_ref()
+            .map(|value| value.texts.first().map_or(0, |text| text.span().start))
     };
     let of_files = RawKind::Files;
     let keys = [
         ("files", first(&raw.files), of_files, "files"),
         ("exclude", first(&raw.exclude), of_files, "files"),
-        ("keep-extensions", raw.keep_extensions.as_ref().map(|value| value.span().start), of_files, "files"),
-        ("directives", raw.directives.as_ref().map(|value| value.span().start), of_files, "files"),
-        ("judge.test262", raw.judge.test262.as_ref().map(|value| value.span().start), of_files, "files"),
-        ("program", raw.program.as_ref().map(|value| value.span().start), RawKind::Gtest, "gtest"),
+        (
+            "keep-extensions",
+            raw.keep_extensions.as_ref().map(|value| value.span().start),
+            of_files,
+            "files",
+        ),
+        (
+            "directives",
+            raw.directives.as_ref().map(|value| value.span().start),
+            of_files,
+            "files",
+        ),
+        (
+            "judge.test262",
+            raw.judge.test262.as_ref().map(|value| value.span().start),
+            of_files,
+            "files",
+        ),
+        (
+            "program",
+            raw.program.as_ref().map(|value| value.span().start),
+            RawKind::Gtest,
+            "gtest",
+        ),
         ("list", first(&raw.list), RawKind::List, "list"),
     ];
     for (key, at, kind, name) in keys {
@@ -289,11 +379,19 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         // The path need not contain a placeholder: all tests may have the same expected output.
         Some(path) => Some((
             words::path(text, path, holes)?,
-            Compare { stream, by_line: raw.compare == RawCompare::Lines },
+            Compare {
+                stream,
+                by_line: raw.compare == RawCompare::Lines,
+            },
         )),
     };
-    let exit = raw.exit_code.map_or(ExitRule::Code(0), |RawExit(rule)| rule);
-    let skip_exit_code = raw.skip_exit_code.map(|code| skip_exit_code(&code, exit)).transpose()?;
+    let exit = raw
+        .exit_code
+        .map_or(ExitRule::Code(0), |RawExit(rule)| rule);
+    let skip_exit_code = raw
+        .skip_exit_code
+        .map(|code| skip_exit_code(&code, exit))
+        .transpose()?;
     Ok(JudgeConfig {
         exit,
         expected,
@@ -312,7 +410,8 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
 /// Checks the exit code that stands for a skipped test. `exit` is how the other tests must end.
 fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> {
     let problem = |message: &str| Problem::new(value.span().start, message);
-    let code = u8::try_from(*value.get_ref()).map_err(|_| problem("expected an exit code from 0 to 255"))?;
+    let code = u8::try_from(*value.get_ref())
+        .map_err(|_| problem("expected an exit code from 0 to 255"))?;
     match exit {
         ExitRule::Code(passes) if passes == i32::from(code) => {
             Err(problem("this exit code already means that a test passes"))
@@ -335,9 +434,14 @@ mod tests {
     fn missing_keys_have_defaults() {
         let files = read("kind = 'files'\nfiles = '*.js'\n").unwrap();
         assert!(files.command.has(Hole::File) && !files.needs_build() && !files.variants);
-        assert_eq!((files.timeout_factor, files.judge.exit), (1.0, ExitRule::Code(0)));
+        assert_eq!(
+            (files.timeout_factor, files.judge.exit),
+            (1.0, ExitRule::Code(0))
+        );
         let gtest = read("kind = 'gtest'\nprogram = '{build}/units'\n").unwrap();
-        assert!(gtest.command.has(Hole::Name) && gtest.command.has(Hole::Seed) && gtest.needs_build());
+        assert!(
+            gtest.command.has(Hole::Name) && gtest.command.has(Hole::Seed) && gtest.needs_build()
+        );
     }
 
     #[test]
@@ -354,19 +458,41 @@ mod tests {
     #[test]
     fn judges_are_parsed() {
         let judge = |text: &str| {
-            read(&format!("kind = 'files'\nfiles = '*'\n[judge]\n{text}")).map(|config| config.judge)
+            read(&format!("kind = 'files'\nfiles = '*'\n[judge]\n{text}"))
+                .map(|config| config.judge)
         };
         let all = judge("exit-code = 'any'\nexpected = '{file}.err'\ncompare = 'exact'\nstream = 'stderr'\nstdout = ['a', 'b']\nstderr-not = 'c'\n").unwrap();
         assert_eq!(all.exit, ExitRule::Any);
-        assert_eq!(all.expected.unwrap().1, Compare { stream: Stream::Stderr, by_line: false });
+        assert_eq!(
+            all.expected.unwrap().1,
+            Compare {
+                stream: Stream::Stderr,
+                by_line: false
+            }
+        );
         assert_eq!(
             (all.stdout.required, all.stderr.forbidden),
             (vec!["a".into(), "b".into()], vec!["c".into()])
         );
-        assert_eq!(judge("exit-code = 'failure'").unwrap().exit, ExitRule::Failure);
-        assert!(judge("exit-code = 'bad'").unwrap_err().contains("expected an exit code from 0 to 255"));
-        assert!(judge("compare = 'fuzzy'").unwrap_err().contains("expected `lines` or `exact`"));
-        assert!(judge("expected = '{flags}'").unwrap_err().contains("{flags} is not allowed here"));
+        assert_eq!(
+            judge("exit-code = 'failure'").unwrap().exit,
+            ExitRule::Failure
+        );
+        assert!(
+            judge("exit-code = 'bad'")
+                .unwrap_err()
+                .contains("expected an exit code from 0 to 255")
+        );
+        assert!(
+            judge("compare = 'fuzzy'")
+                .unwrap_err()
+                .contains("expected `lines` or `exact`")
+        );
+        assert!(
+            judge("expected = '{flags}'")
+                .unwrap_err()
+                .contains("{flags} is not allowed here")
+        );
     }
 
     #[test]
@@ -378,25 +504,51 @@ mod tests {
             "setup = 'make {suite}/data'\nsetup-timeout = 2.5\n[judge]\nskip-exit-code = 77\nskip-stdout = \
              '^SKIP'\nleak = 'fail'",
         );
-        let Config { judge, setup, setup_timeout, .. } = all.unwrap();
+        let Config {
+            judge,
+            setup,
+            setup_timeout,
+            ..
+        } = all.unwrap();
         assert_eq!(
             (judge.skip.exit_code, judge.skip.stdout, judge.leaks_fail),
             (Some(77), vec!["^SKIP".into()], true)
         );
         assert!(setup.unwrap().has(Hole::Suite) && setup_timeout == Duration::from_millis(2500));
         for (text, start) in [
-            ("[judge]\nskip-exit-code = 0", "suite.toml:4:18: this exit code already means"),
-            ("[judge]\nskip-exit-code = 300", "suite.toml:4:18: expected an exit code from 0 to 255"),
+            (
+                "[judge]\nskip-exit-code = 0",
+                "suite.toml:4:18: this exit code already means",
+            ),
+            (
+                "[judge]\nskip-exit-code = 300",
+                "suite.toml:4:18: expected an exit code from 0 to 255",
+            ),
             // It skipped every test that passed.
-            ("[judge]\nskip-stdout = ''", "suite.toml:4:15: this pattern matches any text, even none"),
+            (
+                "[judge]\nskip-stdout = ''",
+                "suite.toml:4:15: this pattern matches any text, even none",
+            ),
             (
                 "[judge]\nstderr-not = ['a', '.*']",
                 "suite.toml:4:20: this pattern matches any text, even none",
             ),
-            ("[judge]\nskip-stdout = '('", "suite.toml:4:15: invalid regular expression: unclosed group"),
-            ("[judge]\nleak = 'warn'", "suite.toml:4:8: unknown value `warn`, expected `report` or `fail`"),
-            ("setup = 'make {name}'", "suite.toml:3:15: {name} is not allowed here"),
-            ("setup-timeout = 0", "suite.toml:3:17: expected a number of seconds"),
+            (
+                "[judge]\nskip-stdout = '('",
+                "suite.toml:4:15: invalid regular expression: unclosed group",
+            ),
+            (
+                "[judge]\nleak = 'warn'",
+                "suite.toml:4:8: unknown value `warn`, expected `report` or `fail`",
+            ),
+            (
+                "setup = 'make {name}'",
+                "suite.toml:3:15: {name} is not allowed here",
+            ),
+            (
+                "setup-timeout = 0",
+                "suite.toml:3:17: expected a number of seconds",
+            ),
         ] {
             let error = suite(text).unwrap_err();
             assert!(error.starts_with(start), "{error}");

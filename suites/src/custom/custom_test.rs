@@ -22,5 +22,6 @@ pub const RUN_DISABLED: &str = "--gtest_also_run_disabled_tests";
 
 /// True if GoogleTest runs this test only with [`RUN_DISABLED`].
 pub fn is_disabled(name: &str) -> bool {
-    name.split(['.', '/']).any(|part| part.starts_with(DISABLED))
+    name.split(['.', '/'])
+        .any(|part| part.starts_with(DISABLED))
 }

@@ -8,7 +8,13 @@ use flotilla_messages::with_bytes_shown;
 use crate::syntax::text::shlex;
 
 /// The names of all directives.
-const KEYS: [&str; 5] = ["Flags", "Files", "Env", "Environment Variables", "Exit-Code"];
+const KEYS: [&str; 5] = [
+    "Flags",
+    "Files",
+    "Env",
+    "Environment Variables",
+    "Exit-Code",
+];
 
 /// The directives of one source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,20 +38,29 @@ pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, String> {
     let mut found = CustomDirectives::default();
     for (number, line) in (1..).zip(source.split(|byte| *byte == b'\n')) {
         let line = with_bytes_shown(line);
-        let Some(text) = line.trim_start().strip_prefix(comment) else { continue };
-        let Some((key, value)) = text.trim().split_once(':') else { continue };
+        let Some(text) = line.trim_start().strip_prefix(comment) else {
+            continue;
+        };
+        let Some((key, value)) = text.trim().split_once(':') else {
+            continue;
+        };
         if matches!(line, Cow::Owned(_)) && KEYS.contains(&key) {
-            return Err(format!("line {number}: {key}: '{}' is not UTF-8", value.trim()));
+            return Err(format!(
+                "line {number}: {key}: '{}' is not UTF-8",
+                value.trim()
+            ));
         }
-        let words = || shlex::split(value.trim()).map_err(|why| format!("line {number}: {key}: {why}"));
+        let words =
+            || shlex::split(value.trim()).map_err(|why| format!("line {number}: {key}: {why}"));
         match key {
             "Flags" => found.flags.extend(words()?),
             "Files" => found.files.extend(words()?),
             "Env" | "Environment Variables" => {
                 for word in words()? {
                     let pair = word.split_once('=').filter(|(name, _)| !name.is_empty());
-                    let (name, value) =
-                        pair.ok_or_else(|| format!("line {number}: '{word}' is not of the form NAME=value"))?;
+                    let (name, value) = pair.ok_or_else(|| {
+                        format!("line {number}: '{word}' is not of the form NAME=value")
+                    })?;
                     found.env.insert(name.into(), value.into());
                 }
             }
@@ -82,10 +97,22 @@ mod tests {
     #[test]
     fn nonsense_is_refused_with_its_line() {
         let refused = |source: &str| read(source.as_bytes(), "//").unwrap_err();
-        assert_eq!(refused("\n// Flags: 'a"), "line 2: Flags: a quotation mark is not closed");
-        assert_eq!(refused("// Env: A"), "line 1: 'A' is not of the form NAME=value");
-        assert_eq!(refused("// Exit-Code: many"), "line 1: invalid exit code 'many'");
-        assert_eq!(read(b"# Flags: a\xff", "#").unwrap_err(), "line 1: Flags: 'a\\xff' is not UTF-8");
+        assert_eq!(
+            refused("\n// Flags: 'a"),
+            "line 2: Flags: a quotation mark is not closed"
+        );
+        assert_eq!(
+            refused("// Env: A"),
+            "line 1: 'A' is not of the form NAME=value"
+        );
+        assert_eq!(
+            refused("// Exit-Code: many"),
+            "line 1: invalid exit code 'many'"
+        );
+        assert_eq!(
+            read(b"# Flags: a\xff", "#").unwrap_err(),
+            "line 1: Flags: 'a\\xff' is not UTF-8"
+        );
     }
 
     proptest! {

@@ -52,17 +52,27 @@ impl TestListing<'_> {
             CustomKind::GoogleTest { program } => {
                 // The binary is the program under test: if `--command-prefix` runs it elsewhere, it is also listed
                 // there. A `list` command only provides names, so it runs here.
-                let mut command: Vec<OsString> = self.opening.prefix.iter().map(OsString::from).collect();
+                let mut command: Vec<OsString> =
+                    self.opening.prefix.iter().map(OsString::from).collect();
                 command.extend(self.words(program, refuse)?);
                 command.push("--gtest_list_tests".into());
                 let mut names = self.ask(command, binary::google_tests)?;
                 names.sort_unstable();
                 let mut found = named(names, refuse)?;
-                let path = self.places.program.as_ref().map(Arg::relative).unwrap_or_default();
-                let mut disabled = EntryFile::new(Path::new(&path), Naming::Within(self.opening.name.into()));
+                let path = self
+                    .places
+                    .program
+                    .as_ref()
+                    .map(Arg::relative)
+                    .unwrap_or_default();
+                let mut disabled =
+                    EntryFile::new(Path::new(&path), Naming::Within(self.opening.name.into()));
                 disabled.literal = true;
-                let names =
-                    found.listed.iter().map(|test| test.name.as_str()).filter(|name| is_disabled(name));
+                let names = found
+                    .listed
+                    .iter()
+                    .map(|test| test.name.as_str())
+                    .filter(|name| is_disabled(name));
                 disabled.entries = names
                     .map(|name| Entry {
                         reason: Some("disabled by its name".into()),
@@ -93,7 +103,10 @@ impl TestListing<'_> {
         };
         let rest = rest.fill(self.places).map_err(nothing)?;
         let root = self.places.root();
-        Ok(std::iter::once(&program).chain(&rest).map(|arg| arg.resolve(root)).collect())
+        Ok(std::iter::once(&program)
+            .chain(&rest)
+            .map(|arg| arg.resolve(root))
+            .collect())
     }
 
     /// Runs a command and returns the names that it prints, as extracted by `read`.
@@ -104,16 +117,27 @@ impl TestListing<'_> {
     ) -> Result<Vec<String>, OpenError> {
         let Config { env, unset_env, .. } = self.config;
         let command = shell_words::command_in(self.places.root(), env, unset_env, &argv);
-        let asked = ListedBy { argv, env: env.clone(), unset: unset_env.clone() };
-        asked.names(self.opening.listings, read).map_err(|source| OpenError::ListCommand {
-            suite: self.opening.name.into(),
-            command: String::from_utf8_lossy(&command).into_owned(),
-            source,
-        })
+        let asked = ListedBy {
+            argv,
+            env: env.clone(),
+            unset: unset_env.clone(),
+        };
+        asked
+            .names(self.opening.listings, read)
+            .map_err(|source| OpenError::ListCommand {
+                suite: self.opening.name.into(),
+                command: String::from_utf8_lossy(&command).into_owned(),
+                source,
+            })
     }
 
     fn files(&self, refuse: &dyn Fn(String) -> OpenError) -> Result<FoundTests, OpenError> {
-        let CustomKind::Files { include, exclude, keep_extensions } = &self.config.kind else {
+        let CustomKind::Files {
+            include,
+            exclude,
+            keep_extensions,
+        } = &self.config.kind
+        else {
             return Ok(FoundTests::default());
         };
         let mut found = FoundTests::default();
@@ -158,8 +182,17 @@ impl TestListing<'_> {
             include.may_match_in(dir) && !exclude.match_all_in(dir)
         };
         // Files with any extension may be tests: the suite's own patterns decide.
-        let rules = WalkRules { hidden_dirs: include.hidden_names().to_vec(), ..WalkRules::all_files() };
-        walk(&self.opening.root.at(self.test_dir.path()), &rules, enter, visit, &mut found.warnings)?;
+        let rules = WalkRules {
+            hidden_dirs: include.hidden_names().to_vec(),
+            ..WalkRules::all_files()
+        };
+        walk(
+            &self.opening.root.at(self.test_dir.path()),
+            &rules,
+            enter,
+            visit,
+            &mut found.warnings,
+        )?;
         if let Some(link) = dangling {
             return Err(refuse(format!("broken link {link}: exclude or repair it")));
         }
@@ -169,23 +202,38 @@ impl TestListing<'_> {
             )));
         }
         if let Some(first) = unnamed {
-            return Err(refuse(format!("the name of {first} is not UTF-8: exclude or rename it")));
+            return Err(refuse(format!(
+                "the name of {first} is not UTF-8: exclude or rename it"
+            )));
         }
         if found.listed.is_empty() {
-            return Err(refuse(format!("no tests among the files in {}", self.test_dir.path().display())));
+            return Err(refuse(format!(
+                "no tests among the files in {}",
+                self.test_dir.path().display()
+            )));
         }
         Ok(found)
     }
 }
 
 /// Makes tests that have a name but no file.
-fn named(names: Vec<String>, refuse: &dyn Fn(String) -> OpenError) -> Result<FoundTests, OpenError> {
+fn named(
+    names: Vec<String>,
+    refuse: &dyn Fn(String) -> OpenError,
+) -> Result<FoundTests, OpenError> {
     let mut seen = std::collections::HashSet::new();
     if let Some(name) = names.iter().find(|name| !seen.insert(name.as_str())) {
         return Err(refuse(format!("the test '{name}' is listed twice")));
     }
-    let test = |name: String| CustomTest { name, file: None, source: Source::Text(String::new()) };
-    Ok(FoundTests { listed: names.into_iter().map(test).collect(), ..FoundTests::default() })
+    let test = |name: String| CustomTest {
+        name,
+        file: None,
+        source: Source::Text(String::new()),
+    };
+    Ok(FoundTests {
+        listed: names.into_iter().map(test).collect(),
+        ..FoundTests::default()
+    })
 }
 
 /// Removes the extension of the path's file. In a file name that begins with a dot, that dot does not start an
@@ -204,8 +252,12 @@ mod tests {
 
     #[test]
     fn names_are_paths_without_extensions() {
-        for (path, name) in [("a.js", "a"), ("d.x/b.test.js", "d.x/b.test"), ("d.x/b", "d.x/b"), (".a", ".a")]
-        {
+        for (path, name) in [
+            ("a.js", "a"),
+            ("d.x/b.test.js", "d.x/b.test"),
+            ("d.x/b", "d.x/b"),
+            (".a", ".a"),
+        ] {
             assert_eq!(stem(path), name);
         }
     }

@@ -241,6 +241,9 @@ mod tests {
             std::fs::write(&path, &wanted).unwrap();
         }
         let text = std::fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(text, wanted, "UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema");
+        assert_eq!(
+            text, wanted,
+            "UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema"
+        );
     }
 }

@@ -37,7 +37,12 @@ pub struct CustomLoader {
 fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
     let dir = Path::new(name).parent().unwrap_or(Path::new(""));
     let entries = tests.list(dir).into_iter().flatten().flatten();
-    let files = entries.filter_map(|entry| dir.join(entry.file_name()).into_os_string().into_string().ok());
+    let files = entries.filter_map(|entry| {
+        dir.join(entry.file_name())
+            .into_os_string()
+            .into_string()
+            .ok()
+    });
     files.filter(move |file| (file == name || stem(file) == name) && tests.join(file).is_file())
 }
 
@@ -55,13 +60,29 @@ impl Loader for CustomLoader {
         has_file(dir)
     }
 
-    fn pattern(&self, dir: &Path, _: &str, Typed { path, inside, is_name }: Typed<'_>) -> Option<Pattern> {
+    fn pattern(
+        &self,
+        dir: &Path,
+        _: &str,
+        Typed {
+            path,
+            inside,
+            is_name,
+        }: Typed<'_>,
+    ) -> Option<Pattern> {
         if inside.is_empty() {
             return Some(Pattern::All);
         }
         // An invalid file is reported when the suite is opened.
         let (config, _) = config(&self.root, dir).ok()?;
-        let CustomKind::Files { include, exclude, keep_extensions } = config.kind else { return None };
+        let CustomKind::Files {
+            include,
+            exclude,
+            keep_extensions,
+        } = config.kind
+        else {
+            return None;
+        };
         let tests = normalize(&dir.join(&config.dir));
         // A test's name may be the path of a directory, or of another test.
         let has_name = |file: String| {
@@ -75,7 +96,9 @@ impl Loader for CustomLoader {
             return tests.starts_with(path).then_some(Pattern::All);
         };
         if path.is_file() {
-            return Some(Pattern::Exact(if keep_extensions { name } else { stem(name) }.to_owned()));
+            return Some(Pattern::Exact(
+                if keep_extensions { name } else { stem(name) }.to_owned(),
+            ));
         }
         path.is_dir().then(|| Pattern::of_path(name, true))
     }

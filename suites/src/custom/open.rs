@@ -27,7 +27,10 @@ use crate::syntax::python::Problem;
 /// The file cannot be read, or is invalid.
 pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError> {
     let path = dir.join(FILE);
-    let bytes = root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+    let bytes = root.read(&path).map_err(|source| OpenError::Read {
+        path: path.clone(),
+        source,
+    })?;
     let text = with_bytes_shown(&bytes).into_owned();
     Ok((Config::read(shown(root, &path), &text)?, text))
 }
@@ -43,11 +46,17 @@ impl CustomOpening<'_> {
     /// An invalid file of the suite, a placeholder without a value, or a failure to list the tests.
     pub fn open(&self, (config, text): (Config, String)) -> Result<Opened, OpenError> {
         let file = self.dir.path().join(FILE);
-        let refuse = |reason: String| OpenError::Suite { file: shown(self.root, &file).into(), reason };
+        let refuse = |reason: String| OpenError::Suite {
+            file: shown(self.root, &file).into(),
+            reason,
+        };
         let below = |path: &Path| Arg::below(self.root, &normalize(path));
         let test_dir = Place::new(self.root, &self.dir.path().join(&config.dir));
         if !test_dir.path().is_dir() {
-            return Err(refuse(format!("no such directory: {}", test_dir.path().display())));
+            return Err(refuse(format!(
+                "no such directory: {}",
+                test_dir.path().display()
+            )));
         }
         let mut places = SuitePlaces {
             root: self.root.clone(),
@@ -61,7 +70,9 @@ impl CustomOpening<'_> {
             program: None,
         };
         if let CustomKind::GoogleTest { program } = &config.kind {
-            let filled = self.program(program, &places).map_err(|hole| refuse(no_value_message(hole)))?;
+            let filled = self
+                .program(program, &places)
+                .map_err(|hole| refuse(no_value_message(hole)))?;
             places.program = match filled {
                 Program::Shell(path) => Some(path),
                 Program::Builtin => None,
@@ -70,15 +81,24 @@ impl CustomOpening<'_> {
         let (first, args) = config.command.clone().split_first();
         let program = match first.varies_by_test() {
             true => None,
-            false => Some(self.program(&first, &places).map_err(|hole| refuse(no_value_message(hole)))?),
+            false => Some(
+                self.program(&first, &places)
+                    .map_err(|hole| refuse(no_value_message(hole)))?,
+            ),
         };
         // A placeholder of the suite that has no value here has none for any test.
-        args.fill(&places).map_err(|hole| refuse(no_value_message(hole)))?;
+        args.fill(&places)
+            .map_err(|hole| refuse(no_value_message(hole)))?;
 
         let status = self.status()?;
         let naming = || Naming::Within(self.name.into());
-        let setup = config.setup.clone().map(|setup| self.setup(setup, &config, &places));
-        let setup = setup.transpose().map_err(|hole| refuse(no_value_message(hole)))?;
+        let setup = config
+            .setup
+            .clone()
+            .map(|setup| self.setup(setup, &config, &places));
+        let setup = setup
+            .transpose()
+            .map_err(|hole| refuse(no_value_message(hole)))?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.texts.first().map_or(0, |word| word.span().start);
             let template = words::command(text, command, SUITE_HOLES)?;
@@ -95,25 +115,48 @@ impl CustomOpening<'_> {
         );
         let tables = tables.map_err(|problem| problem.located(shown(self.root, &file), &text))?;
         let expect_file = self.expect_file(naming(), &of_tests)?;
-        let own = [&tables].into_iter().chain(&expect_file).flat_map(|file| &file.entries);
-        let setups =
-            setup.iter().chain(own.filter_map(|entry| entry.settings.setup.as_ref())).cloned().collect();
-        let listing =
-            find::TestListing { opening: self, config: &config, places: &places, test_dir: &test_dir };
-        let find::FoundTests { listed, disabled, mut warnings } = listing.find(&refuse)?;
+        let own = [&tables]
+            .into_iter()
+            .chain(&expect_file)
+            .flat_map(|file| &file.entries);
+        let setups = setup
+            .iter()
+            .chain(own.filter_map(|entry| entry.settings.setup.as_ref()))
+            .cloned()
+            .collect();
+        let listing = find::TestListing {
+            opening: self,
+            config: &config,
+            places: &places,
+            test_dir: &test_dir,
+        };
+        let find::FoundTests {
+            listed,
+            disabled,
+            mut warnings,
+        } = listing.find(&refuse)?;
         warnings.extend_from_slice(&config.warnings);
         if self.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
             let files = std::iter::once(&tables).chain(&expect_file);
             warnings.extend(files.flat_map(|file| file.unmatched(self.name, names.clone())));
         }
-        let more = disabled.into_iter().chain([tables]).chain(expect_file).collect();
+        let more = disabled
+            .into_iter()
+            .chain([tables])
+            .chain(expect_file)
+            .collect();
         // If the command passes the engine to another program, the engine is needed as well.
         let engine = args.has(Hole::Shell).then(|| self.shell.clone());
         let suite = CustomSuite {
-            probe: matches!(config.kind, CustomKind::GoogleTest { .. }).then_some("--gtest_list_tests"),
+            probe: matches!(config.kind, CustomKind::GoogleTest { .. })
+                .then_some("--gtest_list_tests"),
             variants: VariantChoice {
-                only: if config.variants { Vec::new() } else { vec!["default".into()] },
+                only: if config.variants {
+                    Vec::new()
+                } else {
+                    vec!["default".into()]
+                },
                 ..VariantChoice::default()
             },
             program_of_test: program.is_none().then_some(first),
@@ -129,14 +172,25 @@ impl CustomOpening<'_> {
             places,
             args,
         };
-        Ok(Opened { suite: Some(Box::new(Arc::new(suite))), status, more, warnings, ..Opened::default() })
+        Ok(Opened {
+            suite: Some(Box::new(Arc::new(suite))),
+            status,
+            more,
+            warnings,
+            ..Opened::default()
+        })
     }
 
     /// Returns a setup command with its placeholders filled.
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn setup(&self, command: Template, config: &Config, places: &SuitePlaces) -> Result<SetupCommand, Hole> {
+    fn setup(
+        &self,
+        command: Template,
+        config: &Config,
+        places: &SuitePlaces,
+    ) -> Result<SetupCommand, Hole> {
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
             program: self.program(&first, places)?,
@@ -169,13 +223,24 @@ impl CustomOpening<'_> {
         setup: &dyn Fn(&str, &OneOrMany) -> Result<SetupCommand, Problem>,
     ) -> Result<Option<EntryFile>, OpenError> {
         let path = self.dir.path().join(format!("{}.expect.toml", self.name));
-        let Some(text) = text_if_there(self.root, &path)? else { return Ok(None) };
+        let Some(text) = text_if_there(self.root, &path)? else {
+            return Ok(None);
+        };
         let setup = |command: &OneOrMany| setup(&text, command);
-        Ok(Some(table::read(shown(self.root, &path), &text, naming, self.reading, &setup)?))
+        Ok(Some(table::read(
+            shown(self.root, &path),
+            &text,
+            naming,
+            self.reading,
+            &setup,
+        )?))
     }
 }
 
 fn text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, OpenError> {
-    let bytes = root.read_if_there(path).map_err(|source| OpenError::Read { path: path.into(), source })?;
+    let bytes = root.read_if_there(path).map_err(|source| OpenError::Read {
+        path: path.into(),
+        source,
+    })?;
     Ok(bytes.map(|bytes| with_bytes_shown(&bytes).into_owned()))
 }

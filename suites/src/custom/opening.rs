@@ -20,7 +20,10 @@ pub const FILE: &str = "suite.toml";
 /// file: reading it will report the error.
 pub fn has_file(dir: &Path) -> bool {
     let absent = [ErrorKind::NotFound, ErrorKind::NotADirectory];
-    dir.join(FILE).symlink_metadata().err().is_none_or(|error| !absent.contains(&error.kind()))
+    dir.join(FILE)
+        .symlink_metadata()
+        .err()
+        .is_none_or(|error| !absent.contains(&error.kind()))
 }
 
 /// Inputs for opening a custom suite.
@@ -56,14 +59,23 @@ impl CustomOpening<'_> {
         match (word.only(), word.text()) {
             (Some(Hole::Shell), _) => return Ok(self.shell.clone()),
             (_, Some(name)) if !name.contains('/') => {
-                return Ok(Program::Shell(Arg::Text(crate::kit::search_path::on_path(name))));
+                return Ok(Program::Shell(Arg::Text(crate::kit::search_path::on_path(
+                    name,
+                ))));
             }
             (_, Some(path)) => {
-                return Ok(Program::Shell(Arg::below(self.root, &normalize(&self.root.join(path)))));
+                return Ok(Program::Shell(Arg::below(
+                    self.root,
+                    &normalize(&self.root.join(path)),
+                )));
             }
             _ => {}
         }
-        let filled = word.fill(places)?.into_iter().next().unwrap_or(Arg::Text(String::new()));
+        let filled = word
+            .fill(places)?
+            .into_iter()
+            .next()
+            .unwrap_or(Arg::Text(String::new()));
         Ok(Program::Shell(match filled {
             Arg::Embedded { .. } => Arg::below(self.root, Path::new(&filled.resolve(self.root))),
             other => other,

@@ -32,19 +32,37 @@ impl FilePatterns {
         let mut whole = GlobSetBuilder::new();
         for item in &value.texts {
             let text = item.get_ref();
-            let invalid = |error: globset::Error| Problem::new(item.span().start, error.kind().to_string());
+            let invalid =
+                |error: globset::Error| Problem::new(item.span().start, error.kind().to_string());
             files.add(glob(text).map_err(invalid)?);
-            directories(text).iter().flat_map(|text| glob(text)).for_each(|glob| {
-                above.add(glob);
-            });
+            directories(text)
+                .iter()
+                .flat_map(|text| glob(text))
+                .for_each(|glob| {
+                    above.add(glob);
+                });
             if let Some(dir) = text.strip_suffix("/**") {
                 whole.add(glob(dir).map_err(invalid)?);
             }
         }
-        let build = |set: GlobSetBuilder| set.build().map_err(|error| Problem::new(0, error.to_string()));
-        let names = value.texts.iter().flat_map(|text| text.get_ref().split(['/', '{', ',', '}']));
-        let hidden_names = names.filter(|name| name.starts_with('.')).map(String::from).collect();
-        Ok(Self { files: build(files)?, above: build(above)?, whole: build(whole)?, hidden_names })
+        let build = |set: GlobSetBuilder| {
+            set.build()
+                .map_err(|error| Problem::new(0, error.to_string()))
+        };
+        let names = value
+            .texts
+            .iter()
+            .flat_map(|text| text.get_ref().split(['/', '{', ',', '}']));
+        let hidden_names = names
+            .filter(|name| name.starts_with('.'))
+            .map(String::from)
+            .collect();
+        Ok(Self {
+            files: build(files)?,
+            above: build(above)?,
+            whole: build(whole)?,
+            hidden_names,
+        })
     }
 
     /// Returns the names with a leading dot that the patterns spell out.
@@ -80,7 +98,10 @@ fn directories(text: &str) -> Vec<String> {
     }
     let mut found = Vec::new();
     let ends = text.match_indices('/').map(|(slash, _)| slash);
-    for dir in ends.map(|end| &text[..end]).chain(text.ends_with(DEEP).then_some(text)) {
+    for dir in ends
+        .map(|end| &text[..end])
+        .chain(text.ends_with(DEEP).then_some(text))
+    {
         if dir == DEEP {
             return vec![ANY.to_owned()];
         }
@@ -132,7 +153,13 @@ mod tests {
     #[test]
     fn a_directory_is_excluded_by_all_that_is_in_it() {
         let excluded = patterns(&["private/**", "**/tmp/**", "a/*"]);
-        for (dir, all) in [("private", true), ("x/tmp", true), ("tmp", true), ("a", false), ("x", false)] {
+        for (dir, all) in [
+            ("private", true),
+            ("x/tmp", true),
+            ("tmp", true),
+            ("a", false),
+            ("x", false),
+        ] {
             assert_eq!(excluded.match_all_in(dir), all, "{dir}");
         }
     }

@@ -61,13 +61,18 @@ impl CustomSuite {
         };
         let filled = self.args.fill(&self.places).unwrap_or_default();
         let of_setups = self.setups.iter().flat_map(|setup| &setup.args);
-        filled.iter().chain(of_setups).find_map(outside).map_or(Ok(()), Err)
+        filled
+            .iter()
+            .chain(of_setups)
+            .find_map(outside)
+            .map_or(Ok(()), Err)
     }
 
     /// Returns the argument with which a program shows that it runs. For the engine it is an empty file; another
     /// program may do anything with such a file.
     pub fn probe(&self, program: &Program) -> Option<&'static str> {
-        let is_shell = matches!(program, Program::Shell(path) if self.places.shell.as_ref() == Some(path));
+        let is_shell =
+            matches!(program, Program::Shell(path) if self.places.shell.as_ref() == Some(path));
         if is_shell { Some(EMPTY) } else { self.probe }
     }
 }

@@ -9,7 +9,9 @@ use super::case::CustomPrepared;
 use super::suite::CustomSuite;
 use super::template::Values;
 use crate::files::select::NameFilter;
-use crate::kind::{Bound, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice};
+use crate::kind::{
+    Bound, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
+};
 use crate::kit::error::ReadError;
 
 /// The reason why predictable builds skip custom suites.
@@ -63,7 +65,8 @@ impl SuiteKind for Arc<CustomSuite> {
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {
-        self.test(test.key).map_or(Source::Text(String::new()), |test| test.source.clone())
+        self.test(test.key)
+            .map_or(Source::Text(String::new()), |test| test.source.clone())
     }
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
@@ -78,16 +81,32 @@ impl SuiteKind for Arc<CustomSuite> {
         };
         let dir = below(self.dir.path())?;
         // Tests may load V8's helpers in `mjsunit`.
-        let mut paths = vec![dir.with_file_name("mjsunit"), dir, below(self.test_dir.path())?];
+        let mut paths = vec![
+            dir.with_file_name("mjsunit"),
+            dir,
+            below(self.test_dir.path())?,
+        ];
         paths.extend_from_slice(&self.config.inputs);
         self.check_portable().map_err(Bound::Argument)?;
-        let engine = |program: &Program| Engine { program: program.clone(), probe: self.probe(program) };
+        let engine = |program: &Program| Engine {
+            program: program.clone(),
+            probe: self.probe(program),
+        };
         // One that does not exist here cannot be sent. If its tests run, they report that.
         let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.places.root())).is_file());
-        let setups = self.setups.iter().map(|setup| &setup.program).filter(exists);
+        let setups = self
+            .setups
+            .iter()
+            .map(|setup| &setup.program)
+            .filter(exists);
         Ok(Needs {
             paths,
-            engines: self.programs().into_iter().chain(setups).map(engine).collect(),
+            engines: self
+                .programs()
+                .into_iter()
+                .chain(setups)
+                .map(engine)
+                .collect(),
             // If each test has its own program, tests may be native programs.
             native: self.program_of_test.is_some(),
             rest: true,

@@ -52,7 +52,10 @@ const HOLES: [(&str, Hole); 11] = [
 impl Hole {
     /// Returns the name of the placeholder, without braces.
     pub fn name(self) -> &'static str {
-        HOLES.iter().find(|(_, hole)| *hole == self).map_or("", |(name, _)| name)
+        HOLES
+            .iter()
+            .find(|(_, hole)| *hole == self)
+            .map_or("", |(name, _)| name)
     }
 
     /// True if the placeholder stands for any number of words.
@@ -100,7 +103,11 @@ impl Template {
     /// # Errors
     /// An unmatched brace, a placeholder that is unknown or not allowed, or two paths in one word. The position is that
     /// of the placeholder.
-    pub fn read(source: &str, words: &[(usize, String)], allowed: Allowed) -> Result<Self, Problem> {
+    pub fn read(
+        source: &str,
+        words: &[(usize, String)],
+        allowed: Allowed,
+    ) -> Result<Self, Problem> {
         let read = |(start, word): &(usize, String)| {
             pieces(word, allowed).map_err(|(part, message)| {
                 let here = source.get(*start..).unwrap_or_default();
@@ -112,7 +119,10 @@ impl Template {
 
     /// True if the template contains this placeholder.
     pub fn has(&self, hole: Hole) -> bool {
-        self.0.iter().flatten().any(|piece| *piece == TemplatePiece::Hole(hole))
+        self.0
+            .iter()
+            .flatten()
+            .any(|piece| *piece == TemplatePiece::Hole(hole))
     }
 
     /// Splits off the first word.
@@ -185,24 +195,43 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
         }
         let end = here.find('}').filter(|_| here.starts_with('{'));
         let Some(end) = end else {
-            return Err((here, "unmatched brace; double it if it is meant literally".into()));
+            return Err((
+                here,
+                "unmatched brace; double it if it is meant literally".into(),
+            ));
         };
         let whole = &here[..=end];
         let name = &here[1..end];
-        let hole = HOLES.iter().find(|(known, _)| *known == name).map(|(_, hole)| *hole);
+        let hole = HOLES
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, hole)| *hole);
         let hole = hole.filter(|hole| allowed.contains(hole)).ok_or_else(|| {
             let known = || allowed.iter().map(|hole| hole.name());
             let all: Vec<String> = known().map(|name| format!("{{{name}}}")).collect();
-            let what = if hole.is_some() { "is not allowed here" } else { "is not a placeholder" };
+            let what = if hole.is_some() {
+                "is not allowed here"
+            } else {
+                "is not a placeholder"
+            };
             let near = hint(nearest(name, known()).filter(|_| hole.is_none()));
-            (whole, format!("{whole} {what}{near} (placeholders: {})", all.join(" ")))
+            (
+                whole,
+                format!("{whole} {what}{near} (placeholders: {})", all.join(" ")),
+            )
         })?;
         if hole.is_list() && whole.len() != word.len() {
-            return Err((whole, format!("{whole} must be a separate word: it stands for several")));
+            return Err((
+                whole,
+                format!("{whole} must be a separate word: it stands for several"),
+            ));
         }
         paths += usize::from(hole.is_path());
         if paths > 1 {
-            return Err((whole, format!("{whole} is the second path in this word: only one is allowed")));
+            return Err((
+                whole,
+                format!("{whole} is the second path in this word: only one is allowed"),
+            ));
         }
         if !text.is_empty() {
             pieces.push(TemplatePiece::Text(std::mem::take(&mut text)));
@@ -223,7 +252,11 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
     let mut path: Option<Arg> = None;
     let mut after = String::new();
     for piece in pieces {
-        let text = if path.is_some() { &mut after } else { &mut before };
+        let text = if path.is_some() {
+            &mut after
+        } else {
+            &mut before
+        };
         match piece {
             TemplatePiece::Text(own) => text.push_str(own),
             TemplatePiece::Hole(hole) => match values.one(*hole).ok_or(*hole)? {
@@ -236,8 +269,11 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
         None => Arg::Text(before),
         Some(Arg::Path(path)) if before.is_empty() => {
             let root = values.root();
-            let mut whole =
-                if path.is_empty() { root.as_os_str().to_owned() } else { root.join(&path).into() };
+            let mut whole = if path.is_empty() {
+                root.as_os_str().to_owned()
+            } else {
+                root.join(&path).into()
+            };
             whole.push(&after);
             match Arg::below(root, &normalize(Path::new(&whole))) {
                 // The root itself would be an empty word.
@@ -249,7 +285,11 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
         }
         Some(Arg::Path(path)) => {
             let path = if path.is_empty() { ".".into() } else { path };
-            Arg::Embedded { before, path, after }
+            Arg::Embedded {
+                before,
+                path,
+                after,
+            }
         }
         Some(other) => Arg::Text(format!("{before}{}{after}", other.relative())),
     })
@@ -261,8 +301,15 @@ mod tests {
 
     use super::*;
 
-    const ALL: Allowed =
-        &[Hole::Shell, Hole::File, Hole::Name, Hole::Flags, Hole::Dir, Hole::Root, Hole::Build];
+    const ALL: Allowed = &[
+        Hole::Shell,
+        Hole::File,
+        Hole::Name,
+        Hole::Flags,
+        Hole::Dir,
+        Hole::Root,
+        Hole::Build,
+    ];
 
     struct Test;
 
@@ -308,7 +355,14 @@ mod tests {
         let text = |text: &str| Arg::Text(text.into());
         assert_eq!(
             filled(&["{shell}", "{flags}", "{file}", "--name={name}", "x"]),
-            [text("/opt/js"), text("--a"), text("--b"), path("test/s/a.js"), text("--name=a"), text("x")]
+            [
+                text("/opt/js"),
+                text("--a"),
+                text("--b"),
+                path("test/s/a.js"),
+                text("--name=a"),
+                text("x")
+            ]
         );
         assert_eq!(
             filled(&[
@@ -338,7 +392,10 @@ mod tests {
             [embedded("-I", "test/s", "/x"), embedded("a=", ".", "")]
         );
         assert_eq!(filled(&["{root}/../x"]), [text("/x")]);
-        assert_eq!(filled(&["{{{name}}}", "{{}}", ""]), [text("{a}"), text("{}"), text("")]);
+        assert_eq!(
+            filled(&["{{{name}}}", "{{}}", ""]),
+            [text("{a}"), text("{}"), text("")]
+        );
     }
 
     #[test]
@@ -349,15 +406,20 @@ mod tests {
         };
         let (at, message) = wrong(&["ab", "x{fiel}"]);
         assert_eq!(at, 4);
+        assert!(message.starts_with(
+            "{fiel} is not a placeholder; did you mean 'file'? (placeholders: {shell} {file}"
+        ));
         assert!(
-            message.starts_with(
-                "{fiel} is not a placeholder; did you mean 'file'? (placeholders: {shell} {file}"
-            )
+            wrong(&["{seed}"])
+                .1
+                .starts_with("{seed} is not allowed here (placeholders:")
         );
-        assert!(wrong(&["{seed}"]).1.starts_with("{seed} is not allowed here (placeholders:"));
         assert_eq!(
             wrong(&["a{flags}"]),
-            (1, "{flags} must be a separate word: it stands for several".into())
+            (
+                1,
+                "{flags} must be a separate word: it stands for several".into()
+            )
         );
         assert_eq!(wrong(&["{dir}:{file}"]).0, 6);
         for word in ["{", "a}", "{}", "{name"] {

@@ -112,17 +112,29 @@ impl Variables {
     /// A name without a value, an expression that is not a condition, or a result that is neither `True` nor `False`
     /// (V8: "Make sure expressions evaluate to boolean values").
     pub fn evaluate(&self, condition: &Expr, variant: Option<&str>) -> Result<Truth, Problem> {
-        let problem = match (Evaluation { variables: self, variant }).value(condition) {
+        let problem = match (Evaluation {
+            variables: self,
+            variant,
+        })
+        .value(condition)
+        {
             Ok(Value::Bool(value)) => return Ok(Truth::Known(value)),
             Ok(Value::Unknown(problem)) => return Ok(Truth::Unknown(problem)),
             Err(Stop::NeedsVariant) => return Ok(Truth::NeedsVariant),
             Ok(value) => Problem::new(
                 condition.at,
-                format!("the condition is {}, neither True nor False", value.describe()),
+                format!(
+                    "the condition is {}, neither True nor False",
+                    value.describe()
+                ),
             ),
             Err(Stop::Problem(problem)) => problem,
         };
-        if self.lenient { Ok(Truth::Unknown(problem)) } else { Err(problem) }
+        if self.lenient {
+            Ok(Truth::Unknown(problem))
+        } else {
+            Err(problem)
+        }
     }
 }
 
@@ -192,7 +204,9 @@ impl Value<'_> {
         match (self, other) {
             (Self::Bool(a), Self::Int(b)) | (Self::Int(b), Self::Bool(a)) => i64::from(*a) == *b,
             // Two unknown values may differ, and `Other` is equal to nothing.
-            (Self::Unknown(_) | Self::Other(_), _) | (_, Self::Unknown(_) | Self::Other(_)) => false,
+            (Self::Unknown(_) | Self::Other(_), _) | (_, Self::Unknown(_) | Self::Other(_)) => {
+                false
+            }
             (a, b) => a == b,
         }
     }
@@ -241,9 +255,12 @@ impl<'a> Evaluation<'a> {
             Kind::Str(text) => Value::Text(text),
             Kind::Int(n) => Value::Int(*n),
             Kind::Name(name) => return self.name(name, expr),
-            Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => {
-                Value::Many(items.iter().map(|item| self.value(item)).collect::<Result<_, _>>()?)
-            }
+            Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => Value::Many(
+                items
+                    .iter()
+                    .map(|item| self.value(item))
+                    .collect::<Result<_, _>>()?,
+            ),
             Kind::Not(operand) => match self.value(operand)? {
                 Value::Unknown(problem) => Value::Unknown(problem),
                 value => Value::Bool(!value.truthy()),
@@ -301,8 +318,16 @@ impl<'a> Evaluation<'a> {
             (None, "None") => Ok(Value::None),
             (None, "variant") => self.variant.map(Value::Text).ok_or(Stop::NeedsVariant),
             (None, _) => {
-                let known = self.variables.values.keys().map(String::as_str).chain(["variant"]);
-                Err(Stop::at(expr, format!("unknown name '{name}'{}", hint(nearest(name, known)))))
+                let known = self
+                    .variables
+                    .values
+                    .keys()
+                    .map(String::as_str)
+                    .chain(["variant"]);
+                Err(Stop::at(
+                    expr,
+                    format!("unknown name '{name}'{}", hint(nearest(name, known))),
+                ))
             }
         }
     }
@@ -314,7 +339,12 @@ enum Compared {
     Unknown(Problem),
 }
 
-fn compare(left: &Value<'_>, comparison: Comparison, right: &Value<'_>, at: &Expr) -> Result<Compared, Stop> {
+fn compare(
+    left: &Value<'_>,
+    comparison: Comparison,
+    right: &Value<'_>,
+    at: &Expr,
+) -> Result<Compared, Stop> {
     let contains = || match (left, right) {
         (left, Value::Many(items)) => Ok(items.iter().any(|item| item.equals(left))),
         // `(x64)` is a string, not a tuple, so `arch in (x64)` is a substring search. V8's files contain such
@@ -322,12 +352,16 @@ fn compare(left: &Value<'_>, comparison: Comparison, right: &Value<'_>, at: &Exp
         (Value::Text(part), Value::Text(text)) => Ok(text.contains(part)),
         _ => Err(Stop::at(
             at,
-            format!("'in' expects a string or a list on its right, found {}", right.describe()),
+            format!(
+                "'in' expects a string or a list on its right, found {}",
+                right.describe()
+            ),
         )),
     };
     if let Some(problem) = left.unknown().or_else(|| right.unknown()) {
         // A known element can match even if other elements are unknown.
-        let found = matches!(right, Value::Many(items) if items.iter().any(|item| item.equals(left)));
+        let found =
+            matches!(right, Value::Many(items) if items.iter().any(|item| item.equals(left)));
         return Ok(match comparison {
             Comparison::In if found => Compared::Known(true),
             Comparison::NotIn if found => Compared::Known(false),
@@ -372,7 +406,10 @@ mod tests {
         variables.set("asan", false);
         variables.set("lite", true);
         variables.set("ALWAYS", true);
-        variables.set("several", Variable::Many(vec!["x64".into(), Variable::Int(1)]));
+        variables.set(
+            "several",
+            Variable::Many(vec!["x64".into(), Variable::Int(1)]),
+        );
         variables.set("odd", Variable::Other(true));
         variables
     }
@@ -408,33 +445,74 @@ mod tests {
             ("not odd", false),
             ("odd == odd", false),
         ] {
-            assert_eq!(evaluate(condition, None), Ok(Truth::Known(holds)), "{condition}");
+            assert_eq!(
+                evaluate(condition, None),
+                Ok(Truth::Known(holds)),
+                "{condition}"
+            );
         }
     }
 
     #[test]
     fn a_condition_that_reaches_variant_needs_one() {
-        assert_eq!(evaluate("variant == jitless", None), Ok(Truth::NeedsVariant));
-        assert_eq!(evaluate("variant == jitless", Some("jitless")), Ok(Truth::Known(true)));
-        assert_eq!(evaluate("variant in [jitless, stress]", Some("default")), Ok(Truth::Known(false)));
-        assert_eq!(evaluate("lite or variant == jitless", None), Ok(Truth::Known(true)), "short circuit");
-        assert_eq!(evaluate("asan and variant == jitless", None), Ok(Truth::Known(false)), "short circuit");
+        assert_eq!(
+            evaluate("variant == jitless", None),
+            Ok(Truth::NeedsVariant)
+        );
+        assert_eq!(
+            evaluate("variant == jitless", Some("jitless")),
+            Ok(Truth::Known(true))
+        );
+        assert_eq!(
+            evaluate("variant in [jitless, stress]", Some("default")),
+            Ok(Truth::Known(false))
+        );
+        assert_eq!(
+            evaluate("lite or variant == jitless", None),
+            Ok(Truth::Known(true)),
+            "short circuit"
+        );
+        assert_eq!(
+            evaluate("asan and variant == jitless", None),
+            Ok(Truth::Known(false)),
+            "short circuit"
+        );
     }
 
     #[test]
     fn invalid_conditions_are_refused_with_their_position() {
         for (condition, at, message) in [
-            ("arch", 0, "the condition is the string 'x64', neither True nor False"),
-            ("lite and default", 0, "the condition is the string 'default', neither True nor False"),
-            ("lite and ach == x64", 9, "unknown name 'ach'; did you mean 'arch'?"),
-            ("arch in lite", 8, "'in' expects a string or a list on its right, found True"),
+            (
+                "arch",
+                0,
+                "the condition is the string 'x64', neither True nor False",
+            ),
+            (
+                "lite and default",
+                0,
+                "the condition is the string 'default', neither True nor False",
+            ),
+            (
+                "lite and ach == x64",
+                9,
+                "unknown name 'ach'; did you mean 'arch'?",
+            ),
+            (
+                "arch in lite",
+                8,
+                "'in' expects a string or a list on its right, found True",
+            ),
             (
                 "f(x)",
                 0,
                 "expected a condition: names, strings and comparisons, joined by 'and', 'or' and 'not'",
             ),
         ] {
-            assert_eq!(evaluate(condition, None), Err(Problem::new(at, message)), "{condition}");
+            assert_eq!(
+                evaluate(condition, None),
+                Err(Problem::new(at, message)),
+                "{condition}"
+            );
         }
         assert_eq!(
             evaluate("asan and nonsense", None),
@@ -447,7 +525,9 @@ mod tests {
         let mut variables = variables();
         variables.allow_unknown();
         variables.set("nothing", Variable::None);
-        variables.evaluate(&parse(condition).unwrap(), variant).unwrap()
+        variables
+            .evaluate(&parse(condition).unwrap(), variant)
+            .unwrap()
     }
 
     #[test]
@@ -477,9 +557,13 @@ mod tests {
             ("brand_new == brand_new", "brand_new"),
             ("not (one or two)", "one"),
         ] {
-            let Truth::Unknown(problem) = lenient(condition, None) else { panic!("{condition}") };
+            let Truth::Unknown(problem) = lenient(condition, None) else {
+                panic!("{condition}")
+            };
             assert!(
-                problem.message.starts_with(&format!("unknown name '{name}'")),
+                problem
+                    .message
+                    .starts_with(&format!("unknown name '{name}'")),
                 "{condition}: {}",
                 problem.message
             );
@@ -493,9 +577,18 @@ mod tests {
 
     #[test]
     fn an_unknown_condition_still_asks_for_the_variant() {
-        assert_eq!(lenient("brand_new and variant == stress", None), Truth::NeedsVariant);
-        assert_eq!(lenient("brand_new and variant == stress", Some("default")), Truth::Known(false));
-        assert!(matches!(lenient("brand_new and variant == stress", Some("stress")), Truth::Unknown(_)));
+        assert_eq!(
+            lenient("brand_new and variant == stress", None),
+            Truth::NeedsVariant
+        );
+        assert_eq!(
+            lenient("brand_new and variant == stress", Some("default")),
+            Truth::Known(false)
+        );
+        assert!(matches!(
+            lenient("brand_new and variant == stress", Some("stress")),
+            Truth::Unknown(_)
+        ));
         assert_eq!(lenient("variant == brand_new", None), Truth::NeedsVariant);
     }
 

@@ -33,19 +33,31 @@ pub fn read(path: &Path, text: &str) -> Result<EntryFile, Diagnostic> {
     let mut file = EntryFile::new(path, Naming::Across);
     read_into(&mut file, text).map_err(|problem| problem.located(path, text))?;
     let reason = Some(format!("it is not listed in {}", path.display()));
-    file.unlisted = Some(Entry { reason, ..Entry::new("*", 0, Outcomes::SKIP) });
+    file.unlisted = Some(Entry {
+        reason,
+        ..Entry::new("*", 0, Outcomes::SKIP)
+    });
     Ok(file)
 }
 
 fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
     let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
         .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
-    let tests = parsed.value.as_ref().and_then(|all| all.as_object()?.get_object("tests"));
+    let tests = parsed
+        .value
+        .as_ref()
+        .and_then(|all| all.as_object()?.get_object("tests"));
     let mut line = 1;
     let mut counted = 0;
-    for test in &tests.ok_or_else(|| Problem::new(0, "expected an object with the key \"tests\""))?.properties
+    for test in &tests
+        .ok_or_else(|| Problem::new(0, "expected an object with the key \"tests\""))?
+        .properties
     {
-        line += text.get(counted..test.start()).unwrap_or_default().matches('\n').count();
+        line += text
+            .get(counted..test.start())
+            .unwrap_or_default()
+            .matches('\n')
+            .count();
         counted = test.start();
         let mut entry = Entry::new(test.name.as_str(), line, Outcomes::PASS);
         let mut skipped = false;
@@ -53,10 +65,18 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
             if !apply(key, &mut entry, &mut skipped)? {
                 let path = file.path.display();
                 let name = key.name.as_str();
-                file.warnings.push(format!("{path}:{line}: unknown key '{name}'"));
+                file.warnings
+                    .push(format!("{path}:{line}: unknown key '{name}'"));
             }
         }
-        file.entries.push(Entry { outcomes: if skipped { Outcomes::SKIP } else { entry.outcomes }, ..entry });
+        file.entries.push(Entry {
+            outcomes: if skipped {
+                Outcomes::SKIP
+            } else {
+                entry.outcomes
+            },
+            ..entry
+        });
     }
     Ok(())
 }
@@ -72,29 +92,38 @@ fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<
             entry.outcomes |= Outcomes::FLAKY;
             entry.settings.retries = Some(RETRIES);
         }
-        "exitCode" if value.as_number_lit().is_none_or(|code| code.value != "0") => entry.outcomes = fails,
+        "exitCode" if value.as_number_lit().is_none_or(|code| code.value != "0") => {
+            entry.outcomes = fails
+        }
         "flaky" | "exitCode" | "output" => {}
         "timeoutMs" => {
-            let milliseconds = value.as_number_lit().and_then(|number| number.value.parse().ok());
+            let milliseconds = value
+                .as_number_lit()
+                .and_then(|number| number.value.parse().ok());
             let milliseconds: NonZeroU64 =
                 milliseconds.ok_or_else(|| expected(value, "a whole number above 0"))?;
             entry.settings.timeout = Some(Duration::from_millis(milliseconds.get()));
         }
         "env" => {
             for variable in &object(value)?.properties {
-                entry.settings.env.insert(variable.name.as_str().into(), string(&variable.value)?);
+                entry
+                    .settings
+                    .env
+                    .insert(variable.name.as_str().into(), string(&variable.value)?);
             }
         }
         "extraDenoArgs" => {
-            let list = value.as_array().ok_or_else(|| expected(value, "a list of strings"))?;
+            let list = value
+                .as_array()
+                .ok_or_else(|| expected(value, "a list of strings"))?;
             entry.flags = list.elements.iter().map(string).collect::<Result<_, _>>()?;
         }
         name => {
             let Some((_, system, arch)) = PLATFORMS.iter().find(|(key, ..)| *key == name) else {
                 return Ok(false);
             };
-            let is_here =
-                *system == std::env::consts::OS && arch.is_none_or(|it| it == std::env::consts::ARCH);
+            let is_here = *system == std::env::consts::OS
+                && arch.is_none_or(|it| it == std::env::consts::ARCH);
             match value {
                 Value::Object(_) if is_here => entry.outcomes = fails,
                 Value::Object(_) => {}
@@ -110,15 +139,25 @@ fn expected(value: &Value<'_>, what: &str) -> Problem {
 }
 
 fn object<'v, 'a>(value: &'v Value<'a>) -> Result<&'v Object<'a>, Problem> {
-    if let Value::Object(object) = value { Ok(object) } else { Err(expected(value, "an object")) }
+    if let Value::Object(object) = value {
+        Ok(object)
+    } else {
+        Err(expected(value, "an object"))
+    }
 }
 
 fn boolean(value: &Value<'_>) -> Result<bool, Problem> {
-    value.as_boolean_lit().map(|it| it.value).ok_or_else(|| expected(value, "true or false"))
+    value
+        .as_boolean_lit()
+        .map(|it| it.value)
+        .ok_or_else(|| expected(value, "true or false"))
 }
 
 fn string(value: &Value<'_>) -> Result<String, Problem> {
-    value.as_string_lit().map(|it| it.value.to_string()).ok_or_else(|| expected(value, "a string"))
+    value
+        .as_string_lit()
+        .map(|it| it.value.to_string())
+        .ok_or_else(|| expected(value, "a string"))
 }
 
 #[cfg(test)]
@@ -141,11 +180,15 @@ mod tests {
         let file = Arc::new(read(Path::new("config.jsonc"), text).unwrap());
         assert_eq!(file.warnings, ["config.jsonc:5: unknown key 'new'"]);
         let all = Expectations::new(StatusFile::default(), vec![Layer::new(&file, "s")]);
-        let outcomes =
-            ["a", "b", "c", "d", "e", "f"].map(|test| all.outcomes(Subject::named(test)).to_string());
-        assert_eq!(outcomes, ["PASS", "SKIP", "FAIL", "SKIP", "PASS, FLAKY", "SKIP"]);
+        let outcomes = ["a", "b", "c", "d", "e", "f"]
+            .map(|test| all.outcomes(Subject::named(test)).to_string());
         assert_eq!(
-            all.why(Subject::named("b"), None, false, Outcomes::SKIP).map(|it| (it.line, it.reason)),
+            outcomes,
+            ["PASS", "SKIP", "FAIL", "SKIP", "PASS, FLAKY", "SKIP"]
+        );
+        assert_eq!(
+            all.why(Subject::named("b"), None, false, Outcomes::SKIP)
+                .map(|it| (it.line, it.reason)),
             Some((3, Some("no")))
         );
         assert_eq!(all.flags(Subject::named("e"), None, false), ["--x"]);

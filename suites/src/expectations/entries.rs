@@ -95,14 +95,18 @@ impl Entry {
 
     /// Returns the extension of JavaScript that the entry ends in, if any.
     pub fn extension(&self) -> Option<&'static str> {
-        EXTENSIONS.into_iter().find(|extension| self.text.ends_with(extension))
+        EXTENSIONS
+            .into_iter()
+            .find(|extension| self.text.ends_with(extension))
     }
 
     /// False if the entry is about scripts and the test is a module, or the other way round.
     fn fits_file_of(&self, test: Subject<'_>) -> bool {
         match (self.extension(), test.file) {
             // The name of a test may end in an extension itself.
-            (Some(extension), Some(file)) => file.ends_with(extension) || test.name.ends_with(extension),
+            (Some(extension), Some(file)) => {
+                file.ends_with(extension) || test.name.ends_with(extension)
+            }
             _ => true,
         }
     }
@@ -114,7 +118,8 @@ impl Entry {
             None => self.is_general(),
             Some((variant, strict)) => {
                 let half = if strict { Half::Strict } else { Half::Sloppy };
-                self.variant.is_none_or(|own| own == variant) && self.half.is_none_or(|own| own == half)
+                self.variant.is_none_or(|own| own == variant)
+                    && self.half.is_none_or(|own| own == half)
             }
         }
     }
@@ -122,7 +127,8 @@ impl Entry {
     /// True if the entry of a plain list applies to the variant of this name, in this mode.
     pub fn covers(&self, variant: &str, strict: bool) -> bool {
         let half = if strict { Half::Strict } else { Half::Sloppy };
-        self.half.is_none_or(|own| own == half) && self.variant_name.as_ref().is_none_or(|own| own == variant)
+        self.half.is_none_or(|own| own == half)
+            && self.variant_name.as_ref().is_none_or(|own| own == variant)
     }
 
     /// True if the entry applies to all variants and modes.
@@ -166,12 +172,20 @@ impl EntryFile {
     /// variant that is not selected applies to no test; one for an unknown variant is a warning.
     pub fn find_variants(&mut self, all: &[&str], selected: &[&str]) {
         for entry in &mut self.entries {
-            let Some(name) = &entry.variant_name else { continue };
-            entry.variant = Some(selected.iter().position(|variant| variant == name).unwrap_or(usize::MAX));
+            let Some(name) = &entry.variant_name else {
+                continue;
+            };
+            entry.variant = Some(
+                selected
+                    .iter()
+                    .position(|variant| variant == name)
+                    .unwrap_or(usize::MAX),
+            );
             if !all.contains(&name.as_str()) {
                 let near = hint(nearest(name, all.iter().copied()));
                 let place = format!("{}:{}", self.path.display(), entry.line);
-                self.warnings.push(format!("{place}: unknown variant '{name}'{near}"));
+                self.warnings
+                    .push(format!("{place}: unknown variant '{name}'{near}"));
             }
         }
     }
@@ -198,10 +212,16 @@ impl EntryFile {
         let is_file = |text: &str| {
             let name = text.rsplit('/').next().unwrap_or_default();
             !text.contains('*')
-                && name.rsplit_once('.').is_some_and(|(_, extension)| !matches!(extension, "js" | "mjs"))
+                && name
+                    .rsplit_once('.')
+                    .is_some_and(|(_, extension)| !matches!(extension, "js" | "mjs"))
         };
         if self.naming == Naming::Across && !self.literal {
-            for entry in self.entries.iter_mut().filter(|entry| !entry.quoted && is_file(&entry.text)) {
+            for entry in self
+                .entries
+                .iter_mut()
+                .filter(|entry| !entry.quoted && is_file(&entry.text))
+            {
                 entry.test = test_of(&entry.text);
             }
         }
@@ -213,15 +233,25 @@ impl EntryFile {
         file.literal = true;
         file.warnings = status.warnings().to_vec();
         // An entry holds or does not. What may hold, in a tree newer than the known versions, is left out.
-        let left_out = |problem: &String| format!("{problem}; ignored in a file for --expectations");
-        file.warnings.extend(status.not_understood().iter().map(left_out));
-        let notable =
-            Outcomes::FAIL | Outcomes::FAIL_OK | Outcomes::CRASH | Outcomes::SKIP | Outcomes::TIMEOUT;
+        let left_out =
+            |problem: &String| format!("{problem}; ignored in a file for --expectations");
+        file.warnings
+            .extend(status.not_understood().iter().map(left_out));
+        let notable = Outcomes::FAIL
+            | Outcomes::FAIL_OK
+            | Outcomes::CRASH
+            | Outcomes::SKIP
+            | Outcomes::TIMEOUT;
         for (text, rule, variant) in status.rules() {
-            let sources = || rule.sources.iter().filter_map(|source| status.sources().get(*source));
+            let sources = || {
+                rule.sources
+                    .iter()
+                    .filter_map(|source| status.sources().get(*source))
+            };
             // If several rules share a name, point to the one that users look for.
-            let Some(source) =
-                sources().find(|source| source.outcomes.has(notable)).or_else(|| sources().next())
+            let Some(source) = sources()
+                .find(|source| source.outcomes.has(notable))
+                .or_else(|| sources().next())
             else {
                 continue;
             };
@@ -239,7 +269,9 @@ impl EntryFile {
     pub fn index(&self, suite: &str) -> Index {
         let mut index = Index::default();
         for (i, entry) in self.entries.iter().enumerate() {
-            let Some(name) = self.within(suite, entry) else { continue };
+            let Some(name) = self.within(suite, entry) else {
+                continue;
+            };
             if entry.quoted || entry.test.is_some() {
                 index.exact.entry(name.into()).or_default().push(i);
                 continue;
@@ -247,7 +279,9 @@ impl EntryFile {
             index.add(i, name, self.literal);
             // People write the names of files, but test names have no extension.
             if self.naming == Naming::Across
-                && let Some(bare) = entry.extension().and_then(|extension| name.strip_suffix(extension))
+                && let Some(bare) = entry
+                    .extension()
+                    .and_then(|extension| name.strip_suffix(extension))
             {
                 index.add(i, bare, self.literal);
             }
@@ -268,19 +302,28 @@ impl EntryFile {
     /// Returns a message for each entry that is not marked as used.
     pub fn unused(&self, used: &[bool]) -> Vec<String> {
         let mut seen = BTreeSet::new();
-        let unused = self.entries.iter().zip(used).filter(|(_, used)| !**used).map(|(entry, _)| entry);
+        let unused = self
+            .entries
+            .iter()
+            .zip(used)
+            .filter(|(_, used)| !**used)
+            .map(|(entry, _)| entry);
         // An entry that holds for several variants is reported once.
         let once = unused.filter(|entry| seen.insert((entry.line, &entry.text)));
-        once.map(|entry| matches_nothing(&self.path, entry.line, &entry.text, &entry.condition)).collect()
+        once.map(|entry| matches_nothing(&self.path, entry.line, &entry.text, &entry.condition))
+            .collect()
     }
 
     /// Returns an entry's name within `suite`, or `None` if the entry cannot be about that suite.
     pub fn within<'a>(&self, suite: &str, entry: &'a Entry) -> Option<&'a str> {
         match &self.naming {
             Naming::Within(own) => (own == suite).then_some(&entry.text),
-            Naming::Across if entry.quoted || entry.test.is_some() => {
-                entry.test.as_ref().unwrap_or(&entry.text).strip_prefix(suite)?.strip_prefix('/')
-            }
+            Naming::Across if entry.quoted || entry.test.is_some() => entry
+                .test
+                .as_ref()
+                .unwrap_or(&entry.text)
+                .strip_prefix(suite)?
+                .strip_prefix('/'),
             Naming::Across => within(suite, &entry.text, self.in_test262),
         }
     }
@@ -288,8 +331,15 @@ impl EntryFile {
 
 /// Formats a message such as `test/s/s.status:3: 'a*' (ALWAYS) matches no test`.
 pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) -> String {
-    let condition = if condition.is_empty() { String::new() } else { format!(" ({condition})") };
-    format!("{}:{line}: '{text}'{condition} matches no test", file.display())
+    let condition = if condition.is_empty() {
+        String::new()
+    } else {
+        format!(" ({condition})")
+    };
+    format!(
+        "{}:{line}: '{text}'{condition} matches no test",
+        file.display()
+    )
 }
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
@@ -315,17 +365,23 @@ fn within<'a>(suite: &str, text: &'a str, is_only_suite: bool) -> Option<&'a str
         "" => Some(""),
         rest => rest.strip_prefix('/'),
     };
-    let in_test262 =
-        |rest: &&str| is_only_suite || TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default());
+    let in_test262 = |rest: &&str| {
+        is_only_suite || TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default())
+    };
     if let Some(rest) = below(text) {
-        let deeper = rest.strip_prefix("test/").filter(in_test262).filter(|_| suite == TEST262);
+        let deeper = rest
+            .strip_prefix("test/")
+            .filter(in_test262)
+            .filter(|_| suite == TEST262);
         return Some(deeper.unwrap_or(rest));
     }
     let under_test = text.strip_prefix("test/");
     if let Some(rest) = under_test.and_then(below) {
         return Some(rest);
     }
-    (suite == TEST262).then(|| under_test.unwrap_or(text)).filter(in_test262)
+    (suite == TEST262)
+        .then(|| under_test.unwrap_or(text))
+        .filter(in_test262)
 }
 
 /// Entries by the names of one suite's tests. The entries are indices into the file's entries.
@@ -364,14 +420,20 @@ impl Index {
         if literal {
             self.add_one(entry, name, literal);
         } else {
-            spellings(name).iter().for_each(|name| self.add_one(entry, name, literal));
+            spellings(name)
+                .iter()
+                .for_each(|name| self.add_one(entry, name, literal));
         }
     }
 
     fn add_one(&mut self, entry: usize, name: &str, literal: bool) {
         // A directory stands for everything below it, and the suite alone for all of its tests.
         let is_directory = name.is_empty() || !literal && name.ends_with('/');
-        let below = if is_directory { format!("{name}*") } else { String::new() };
+        let below = if is_directory {
+            format!("{name}*")
+        } else {
+            String::new()
+        };
         let name = if is_directory { below.as_str() } else { name };
         let is_plain = |start: &str| literal || !start.contains(['*', '?', '[']);
         let start = name.strip_suffix('*').filter(|start| is_plain(start));
@@ -380,7 +442,8 @@ impl Index {
         } else if !literal && name.contains('*') {
             // As on the command line, `?` and `[` are special only beside a star.
             let glob = Glob::new(name);
-            self.globs.push((glob.clone(), glob.literal_prefix(), entry));
+            self.globs
+                .push((glob.clone(), glob.literal_prefix(), entry));
         } else {
             self.exact.entry(name.into()).or_default().push(entry);
         }
@@ -390,7 +453,11 @@ impl Index {
     /// file's order. An entry can occur twice because it is indexed in several spellings.
     fn find<'a>(&'a self, name: &'a str) -> impl Iterator<Item = usize> + 'a {
         let exact = self.exact.get(name).into_iter().flatten().copied();
-        let prefixes = self.prefixes.iter().filter(|(prefix, _)| name.starts_with(prefix)).map(|(_, i)| *i);
+        let prefixes = self
+            .prefixes
+            .iter()
+            .filter(|(prefix, _)| name.starts_with(prefix))
+            .map(|(_, i)| *i);
         let globs = self
             .globs
             .iter()
@@ -413,7 +480,11 @@ impl Layer {
     /// Indexes a file for a suite.
     pub fn new(file: &std::sync::Arc<EntryFile>, suite: &str) -> Self {
         let has_settings = file.entries.iter().any(|entry| !entry.settings.is_empty());
-        Self { index: file.index(suite), file: std::sync::Arc::clone(file), has_settings }
+        Self {
+            index: file.index(suite),
+            file: std::sync::Arc::clone(file),
+            has_settings,
+        }
     }
 
     /// Returns the file.
@@ -428,9 +499,17 @@ impl Layer {
         test: Subject<'a>,
         part: Option<(usize, bool)>,
     ) -> impl Iterator<Item = &'a Entry> + 'a {
-        let entries = self.entries_of(test).filter_map(|i| self.file.entries.get(i));
-        let unlisted = self.file.unlisted.as_ref().filter(|_| self.entries_of(test).next().is_none());
-        entries.filter(move |entry| entry.concerns(part)).chain(unlisted)
+        let entries = self
+            .entries_of(test)
+            .filter_map(|i| self.file.entries.get(i));
+        let unlisted = self
+            .file
+            .unlisted
+            .as_ref()
+            .filter(|_| self.entries_of(test).next().is_none());
+        entries
+            .filter(move |entry| entry.concerns(part))
+            .chain(unlisted)
     }
 
     /// True if any entry has settings for its tests.
@@ -441,13 +520,20 @@ impl Layer {
     /// Returns the entries that match a test in any variant and mode, as indices into the file's entries. One can occur
     /// several times.
     pub fn entries_of<'a>(&'a self, test: Subject<'a>) -> impl Iterator<Item = usize> + 'a {
-        let fits = move |i: &usize| self.file.entries.get(*i).is_some_and(|entry| entry.fits_file_of(test));
+        let fits = move |i: &usize| {
+            self.file
+                .entries
+                .get(*i)
+                .is_some_and(|entry| entry.fits_file_of(test))
+        };
         self.index.find(test.name).filter(fits)
     }
 
     /// True if any entry applies to only some variants or modes of a test.
     pub fn is_specific(&self, test: Subject<'_>) -> bool {
-        self.entries_of(test).filter_map(|i| self.file.entries.get(i)).any(|entry| !entry.is_general())
+        self.entries_of(test)
+            .filter_map(|i| self.file.entries.get(i))
+            .any(|entry| !entry.is_general())
     }
 }
 
@@ -461,12 +547,18 @@ mod tests {
 
     fn layer(suite: &str, texts: &[&str]) -> Layer {
         let mut file = EntryFile::new(Path::new("f"), Naming::Across);
-        file.entries = texts.iter().map(|text| Entry::new(*text, 1, Outcomes::FAIL)).collect();
+        file.entries = texts
+            .iter()
+            .map(|text| Entry::new(*text, 1, Outcomes::FAIL))
+            .collect();
         Layer::new(&Arc::new(file), suite)
     }
 
     fn found<'a>(layer: &'a Layer, test: &'a str) -> Vec<&'a str> {
-        layer.matching(Subject::named(test), None).map(|entry| entry.text.as_str()).collect()
+        layer
+            .matching(Subject::named(test), None)
+            .map(|entry| entry.text.as_str())
+            .collect()
     }
 
     #[test]
@@ -485,10 +577,23 @@ mod tests {
             "test262",
         ] {
             let expected: &[&str] = if text == "test/*/a.js" { &[] } else { &[text] };
-            assert_eq!(found(&layer("test262", &[text]), "built-ins/a"), expected, "{text}");
+            assert_eq!(
+                found(&layer("test262", &[text]), "built-ins/a"),
+                expected,
+                "{text}"
+            );
         }
-        assert!(found(&layer("mjsunit", &["built-ins/a", "test/built-ins/a"]), "built-ins/a").is_empty());
-        assert_eq!(found(&layer("mjsunit", &["test/mjsunit/a.js", "mjsunit/a"]), "a").len(), 2);
+        assert!(
+            found(
+                &layer("mjsunit", &["built-ins/a", "test/built-ins/a"]),
+                "built-ins/a"
+            )
+            .is_empty()
+        );
+        assert_eq!(
+            found(&layer("mjsunit", &["test/mjsunit/a.js", "mjsunit/a"]), "a").len(),
+            2
+        );
         assert!(found(&layer("mjsunit", &["mjsunit2/a", "mjsunit2"]), "a").is_empty());
     }
 
@@ -501,7 +606,10 @@ mod tests {
 
     #[test]
     fn two_stars_and_a_slash_are_any_number_of_directories() {
-        let layer = layer("test262", &["built-ins/R/**/*.js", "**/x", "test/language/**/a/**/b"]);
+        let layer = layer(
+            "test262",
+            &["built-ins/R/**/*.js", "**/x", "test/language/**/a/**/b"],
+        );
         for (name, matches) in [
             ("built-ins/R/a", true),
             ("built-ins/R/d/e/a", true),
@@ -519,14 +627,23 @@ mod tests {
     fn entries_that_match_no_test_are_found() {
         let layer = layer("s", &["s/a", "s/b", "s/d/*", "s/e/*", "s/*/x", "s/*/y"]);
         let unmatched = layer.file.unmatched("s", ["a", "d/x", "f"].into_iter());
-        assert_eq!(unmatched, ["s/b", "s/e/*", "s/*/y"].map(|text| format!("f:1: '{text}' matches no test")));
+        assert_eq!(
+            unmatched,
+            ["s/b", "s/e/*", "s/*/y"].map(|text| format!("f:1: '{text}' matches no test"))
+        );
     }
 
     #[test]
     fn an_extension_tells_a_script_from_a_module_of_the_same_name() {
         let layer = layer("s", &["s/a", "s/a.js", "test/s/a.mjs", "s/*.mjs", "s/a*"]);
         let found = |file| {
-            let entries = layer.matching(Subject { name: "a", file: Some(file) }, None);
+            let entries = layer.matching(
+                Subject {
+                    name: "a",
+                    file: Some(file),
+                },
+                None,
+            );
             entries.map(|entry| entry.text.as_str()).collect::<Vec<_>>()
         };
         assert_eq!(found("a.js"), ["s/a", "s/a.js", "s/a*"]);
@@ -538,8 +655,14 @@ mod tests {
         let mut file = EntryFile::new(Path::new("f"), Naming::Within("s".into()));
         let general = Entry::new("a", 1, Outcomes::FAIL);
         file.entries = vec![
-            Entry { half: Some(Half::Strict), ..general.clone() },
-            Entry { variant: Some(1), ..general.clone() },
+            Entry {
+                half: Some(Half::Strict),
+                ..general.clone()
+            },
+            Entry {
+                variant: Some(1),
+                ..general.clone()
+            },
         ];
         let layer = Layer::new(&Arc::new(file), "s");
         let count = |part| layer.matching(Subject::named("a"), part).count();

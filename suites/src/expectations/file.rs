@@ -26,13 +26,23 @@ pub struct StatusFile {
 impl StatusFile {
     /// Creates a file without rules, for a kind of suite that finds the tests of each rule itself.
     pub fn resolved(path: &Path) -> Self {
-        Self { path: path.into(), is_resolved: true, ..Self::default() }
+        Self {
+            path: path.into(),
+            is_resolved: true,
+            ..Self::default()
+        }
     }
 
     /// Adds a rule for the tests with these names to a [resolved](Self::resolved) file.
     pub fn add(&mut self, source: SourceRule, names: &[&str]) {
-        let rule = Rule { outcomes: source.outcomes, flags: Vec::new(), sources: vec![self.sources.len()] };
-        names.iter().for_each(|name| self.always.add_exact(name, rule.clone()));
+        let rule = Rule {
+            outcomes: source.outcomes,
+            flags: Vec::new(),
+            sources: vec![self.sources.len()],
+        };
+        names
+            .iter()
+            .for_each(|name| self.always.add_exact(name, rule.clone()));
         self.sources.push(source);
     }
 
@@ -74,10 +84,19 @@ impl StatusFile {
 
     /// Returns the joined rules, each with its text and the index of its variant (`None`: all variants).
     pub(super) fn rules(&self) -> Vec<(String, &Rule, Option<usize>)> {
-        let always = self.always.all().into_iter().map(|(text, rule)| (text, rule, None));
+        let always = self
+            .always
+            .all()
+            .into_iter()
+            .map(|(text, rule)| (text, rule, None));
         let mut all: Vec<_> = always.collect();
         for (i, rules) in self.per_variant.iter().enumerate() {
-            all.extend(rules.all().into_iter().map(|(text, rule)| (text, rule, Some(i))));
+            all.extend(
+                rules
+                    .all()
+                    .into_iter()
+                    .map(|(text, rule)| (text, rule, Some(i))),
+            );
         }
         all
     }
@@ -98,7 +117,11 @@ impl StatusFile {
     /// Returns all rules that match a test in one variant, or without a variant (`None`).
     pub fn matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
         let of_variant = variant.and_then(|variant| self.per_variant.get(variant));
-        self.always.matching(test).chain(of_variant.into_iter().flat_map(move |rules| rules.matching(test)))
+        self.always.matching(test).chain(
+            of_variant
+                .into_iter()
+                .flat_map(move |rules| rules.matching(test)),
+        )
     }
 
     /// Returns the flags that rules give a test.
@@ -119,7 +142,10 @@ impl StatusFile {
     fn possibly_matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
         let (always, per_variant) = &self.may;
         let of_variant = variant.and_then(|variant| per_variant.get(variant));
-        let rules = [always].into_iter().chain(of_variant).filter(|rules| !rules.is_empty());
+        let rules = [always]
+            .into_iter()
+            .chain(of_variant)
+            .filter(|rules| !rules.is_empty());
         rules.flat_map(move |rules| rules.matching(test))
     }
 
@@ -209,7 +235,10 @@ mod tests {
         assert_eq!(file.outcomes("d/x").to_string(), "SKIP");
         assert_eq!(file.outcomes("d").to_string(), "");
         let why = file.why("d/x", None, Outcomes::SKIP).unwrap();
-        assert_eq!((why.rule.as_str(), why.condition.as_str(), why.line), ("d/*", "ALWAYS", 5));
+        assert_eq!(
+            (why.rule.as_str(), why.condition.as_str(), why.line),
+            ("d/*", "ALWAYS", 5)
+        );
     }
 
     #[test]
@@ -224,8 +253,7 @@ mod tests {
 
     #[test]
     fn variant_sections_hold_for_their_variants_only() {
-        let text =
-            "[['variant in (stress, jitless)', {'a': [SKIP], 'b': [PASS, ['variant == stress', FAIL]]}]]";
+        let text = "[['variant in (stress, jitless)', {'a': [SKIP], 'b': [PASS, ['variant == stress', FAIL]]}]]";
         let file = read(text);
         assert!(file.outcomes("a").is_empty());
         assert_eq!(file.outcomes_of_variant("a", 0), Outcomes::SKIP);
@@ -250,7 +278,10 @@ mod tests {
         assert_eq!(file.flags("a", None), ["--x", "--y"]);
         assert_eq!(file.outcomes("a").to_string(), "PASS");
         let odd = read("[[ALWAYS, {'a': ['FIAL']}]]");
-        assert_eq!(odd.warnings(), ["t.status:1: unknown outcome 'FIAL', ignored; did you mean 'FAIL'?"]);
+        assert_eq!(
+            odd.warnings(),
+            ["t.status:1: unknown outcome 'FIAL', ignored; did you mean 'FAIL'?"]
+        );
     }
 
     #[test]
@@ -260,8 +291,15 @@ mod tests {
         assert_eq!(file.outcomes("a").to_string(), "PASS, TIMEOUT");
         assert_eq!(file.outcomes("b").to_string(), "FAIL, OKAY");
         assert_eq!(file.outcomes("c").to_string(), "PASS, FAIL");
-        assert_eq!(file.flags("d", None), ["--x", "y"], "a rule with a star has none");
-        assert!(problem(text).contains("unknown outcome 'TIMEOUT'"), "no modern word");
+        assert_eq!(
+            file.flags("d", None),
+            ["--x", "y"],
+            "a rule with a star has none"
+        );
+        assert!(
+            problem(text).contains("unknown outcome 'TIMEOUT'"),
+            "no modern word"
+        );
         let modern = "[[ALWAYS, {'a': FAIL_PHASE_ONLY}]]";
         assert!(try_read_with(modern, &VARIANTS, Vocabulary::Classic).is_err());
     }
@@ -290,14 +328,32 @@ mod tests {
             ("[[ALWAYS, {'': PASS}]]", "1:12: expected a rule"),
             ("[[ALWAYS, {'a': {}}]]", "1:17: expected an outcome"),
             ("[[ALWAYS, {'a': [[]]}]]", "1:18: expected [condition"),
-            ("[[ALWAYS, {'a': [['variant == stress', FAIL]]}]]", "1:19: a condition among outcomes"),
-            ("[[ALWAYS, {'a': [['variant', FAIL]]}]]", "1:19: a condition among outcomes"),
-            ("[['variant == strss', {}]]", "1:15: unknown name 'strss'; did you mean 'stress'?"),
-            ("[['arch == arm', {'a': [FOO]}]]", "1:25: unknown outcome 'FOO'"),
-            ("[[ALWAYS, {'a': 1 + 2}]]", "1:17: expected a list of outcomes"),
+            (
+                "[[ALWAYS, {'a': [['variant == stress', FAIL]]}]]",
+                "1:19: a condition among outcomes",
+            ),
+            (
+                "[[ALWAYS, {'a': [['variant', FAIL]]}]]",
+                "1:19: a condition among outcomes",
+            ),
+            (
+                "[['variant == strss', {}]]",
+                "1:15: unknown name 'strss'; did you mean 'stress'?",
+            ),
+            (
+                "[['arch == arm', {'a': [FOO]}]]",
+                "1:25: unknown outcome 'FOO'",
+            ),
+            (
+                "[[ALWAYS, {'a': 1 + 2}]]",
+                "1:17: expected a list of outcomes",
+            ),
         ] {
             let found = problem(text);
-            assert!(found.starts_with(&format!("t.status:{expected}")), "{text}\n{found}");
+            assert!(
+                found.starts_with(&format!("t.status:{expected}")),
+                "{text}\n{found}"
+            );
         }
     }
 

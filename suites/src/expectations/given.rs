@@ -33,12 +33,17 @@ fn form(path: &Path, text: &str) -> Form {
         Some("jsonc") => return Form::Deno,
         _ => {}
     }
-    let mut lines = text.lines().map(str::trim).filter(|line| !(line.is_empty() || line.starts_with('#')));
+    let mut lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !(line.is_empty() || line.starts_with('#')));
     match lines.next() {
         Some(line) if line == "{" || line.starts_with("{\"") => Form::Deno,
         Some("---") => Form::Jsc,
         Some(line) if line.starts_with("[[expect") => Form::Table,
-        Some(line) if line == "[" || line.starts_with("[[") || line.starts_with("[ALWAYS") => Form::Status,
+        Some(line) if line == "[" || line.starts_with("[[") || line.starts_with("[ALWAYS") => {
+            Form::Status
+        }
         _ => Form::Plain,
     }
 }
@@ -61,18 +66,28 @@ pub(crate) fn given(
 ) -> Result<EntryFile, Diagnostic> {
     // Some editors begin a file with a mark of its encoding.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let of_suite = [".status", ".expect.toml"].iter().find_map(|end| name.strip_suffix(end));
+    let name = path
+        .file_name()
+        .and_then(|name| name.to_str())
+        .unwrap_or_default();
+    let of_suite = [".status", ".expect.toml"]
+        .iter()
+        .find_map(|end| name.strip_suffix(end));
     let naming = match of_suite.filter(|suite| suites.contains(suite)) {
         Some(suite) => Naming::Within(suite.into()),
         None => Naming::Across,
     };
     match form(path, text) {
-        Form::Status => StatusFile::read(path, text, reading).map(|file| EntryFile::of_status(&file, naming)),
+        Form::Status => {
+            StatusFile::read(path, text, reading).map(|file| EntryFile::of_status(&file, naming))
+        }
         Form::Table => table::read(path, text, naming, reading, &table::no_setup),
         Form::Plain => plain::read(path, text, naming).map(|mut file| {
             file.find_variants(reading.all_variants, reading.selected);
-            EntryFile { plain: true, ..file }
+            EntryFile {
+                plain: true,
+                ..file
+            }
         }),
         Form::Deno => deno::read(path, text),
         Form::Jsc => jsc::read(path, text, naming),
@@ -111,11 +126,19 @@ mod tests {
             syntax: Syntax::Python,
             keywords: None,
         };
-        let file =
-            given(Path::new("s.status"), "[\n['brand_new', {'a': [FAIL]}],\n]", &["s"], reading).unwrap();
-        let [warning] = file.warnings.as_slice() else { panic!("{:?}", file.warnings) };
+        let file = given(
+            Path::new("s.status"),
+            "[\n['brand_new', {'a': [FAIL]}],\n]",
+            &["s"],
+            reading,
+        )
+        .unwrap();
+        let [warning] = file.warnings.as_slice() else {
+            panic!("{:?}", file.warnings)
+        };
         assert!(
-            warning.starts_with("s.status:2: ") && warning.ends_with("ignored in a file for --expectations"),
+            warning.starts_with("s.status:2: ")
+                && warning.ends_with("ignored in a file for --expectations"),
             "{warning}"
         );
     }
@@ -131,8 +154,11 @@ mod tests {
             syntax: Syntax::Python,
             keywords: None,
         };
-        let naming =
-            |name: &str, text: &str| given(Path::new(name), text, &["s", "t"], reading).unwrap().naming;
+        let naming = |name: &str, text: &str| {
+            given(Path::new(name), text, &["s", "t"], reading)
+                .unwrap()
+                .naming
+        };
         assert_eq!(naming("x/s.status", "[]"), Naming::Within("s".into()));
         assert_eq!(naming("x/s.expect.toml", ""), Naming::Within("s".into()));
         assert_eq!(naming("x/u.status", "[]"), Naming::Across);

@@ -28,10 +28,17 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
         if content.is_empty() || content.starts_with('#') || content == "---" {
             // These lines contain no expectation.
         } else if !line.starts_with([' ', '\t']) {
-            let name = content.strip_suffix(':').map(|name| name.trim_matches(['\'', '"']));
-            test = Some(name.filter(|name| !name.is_empty()).ok_or_else(|| refuse("expected `TEST:`"))?);
+            let name = content
+                .strip_suffix(':')
+                .map(|name| name.trim_matches(['\'', '"']));
+            test = Some(
+                name.filter(|name| !name.is_empty())
+                    .ok_or_else(|| refuse("expected `TEST:`"))?,
+            );
         } else {
-            let (mode, result) = content.split_once(':').ok_or_else(|| refuse("expected `MODE: RESULT`"))?;
+            let (mode, result) = content
+                .split_once(':')
+                .ok_or_else(|| refuse("expected `MODE: RESULT`"))?;
             let half = match mode {
                 "default" => Some(Half::Sloppy),
                 "strict mode" => Some(Half::Strict),
@@ -44,7 +51,10 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
                 }
             };
             let name = test.ok_or_else(|| refuse("expected `TEST:` before its modes"))?;
-            file.entries.push(Entry { half, ..Entry::new(name, number, outcomes(result.trim())) });
+            file.entries.push(Entry {
+                half,
+                ..Entry::new(name, number, outcomes(result.trim()))
+            });
         }
         start += line.len() + 1;
     }
@@ -74,8 +84,12 @@ mod tests {
     fn tests_fail_in_the_modes_that_are_named() {
         let text = "# about\n---\ntest/a.js:\n  default: 3\n  strict mode: 139\n'test/b.js':\r\n  module: 134\n\
                     test/c.js:\n  default: 'Test262Error: x: y'\ntest/d.js:\n  raw: 1\n";
-        let shown =
-            |entry: &Entry| format!("{} {} {} {:?}", entry.line, entry.text, entry.outcomes, entry.half);
+        let shown = |entry: &Entry| {
+            format!(
+                "{} {} {} {:?}",
+                entry.line, entry.text, entry.outcomes, entry.half
+            )
+        };
         let shown: Vec<String> = file(text).unwrap().entries.iter().map(shown).collect();
         assert_eq!(
             shown,
@@ -93,8 +107,14 @@ mod tests {
     fn what_is_something_else_is_refused_with_its_place() {
         for (text, error) in [
             ("test/a.js\n", "e.yaml:1:1: expected `TEST:`"),
-            ("---\n  default: 3\n", "e.yaml:2:1: expected `TEST:` before its modes"),
-            ("a:\n  sloppy: 3\n", "e.yaml:2:1: expected one of the modes `default`"),
+            (
+                "---\n  default: 3\n",
+                "e.yaml:2:1: expected `TEST:` before its modes",
+            ),
+            (
+                "a:\n  sloppy: 3\n",
+                "e.yaml:2:1: expected one of the modes `default`",
+            ),
             ("a:\n  default\n", "e.yaml:2:1: expected `MODE: RESULT`"),
         ] {
             let said = file(text).unwrap_err();

@@ -76,7 +76,11 @@ impl Expectations {
         if self.layers.is_empty() {
             return general | of_variant;
         }
-        self.layered(test, self.own.outcomes(test.name) | of_variant, Some((variant, strict)))
+        self.layered(
+            test,
+            self.own.outcomes(test.name) | of_variant,
+            Some((variant, strict)),
+        )
     }
 
     fn layered(&self, test: Subject<'_>, below: Outcomes, part: Option<(usize, bool)>) -> Outcomes {
@@ -94,7 +98,10 @@ impl Expectations {
     pub fn flags(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> Vec<String> {
         let mut flags = self.own.flags(test.name, variant);
         let part = variant.map(|variant| (variant, strict));
-        let more = self.layers.iter().flat_map(|layer| layer.matching(test, part));
+        let more = self
+            .layers
+            .iter()
+            .flat_map(|layer| layer.matching(test, part));
         for flag in more.flat_map(|entry| &entry.flags) {
             if !flags.contains(flag) {
                 flags.push(flag.clone());
@@ -104,7 +111,12 @@ impl Expectations {
     }
 
     /// Returns the settings of a test in one variant, or without a variant (`None`). Later entries override earlier ones.
-    pub fn settings(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> TestSettings {
+    pub fn settings(
+        &self,
+        test: Subject<'_>,
+        variant: Option<usize>,
+        strict: bool,
+    ) -> TestSettings {
         let part = variant.map(|variant| (variant, strict));
         let layers = self.layers.iter().filter(|layer| layer.has_settings());
         let mut settings = TestSettings::default();
@@ -133,7 +145,10 @@ impl Expectations {
             let in_force = layer_outcomes(layer, test, part);
             // Words that an entry for the variant overrides are no reason.
             let sought = words.without(Outcomes::DECIDING.without(in_force));
-            if let Some(entry) = layer.matching(test, part).find(|entry| entry.outcomes.has(sought)) {
+            if let Some(entry) = layer
+                .matching(test, part)
+                .find(|entry| entry.outcomes.has(sought))
+            {
                 return Some(AppliedRule::of(entry, layer.file().path.as_path()));
             }
             if in_force.has(Outcomes::DECIDING) && words.without(Outcomes::DECIDING).is_empty() {
@@ -157,7 +172,11 @@ fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>)
     let mut all = Outcomes::default();
     let mut of_variant = Outcomes::default();
     for entry in layer.matching(test, part) {
-        *(if entry.variant_name.is_some() { &mut of_variant } else { &mut all }) |= entry.outcomes;
+        *(if entry.variant_name.is_some() {
+            &mut of_variant
+        } else {
+            &mut all
+        }) |= entry.outcomes;
     }
     if of_variant.has(Outcomes::DECIDING) {
         all.without(Outcomes::DECIDING) | of_variant
@@ -186,8 +205,15 @@ impl std::fmt::Display for AppliedRule<'_> {
         if !self.condition.is_empty() {
             write!(f, "({}) ", self.condition)?;
         }
-        write!(f, "in {}:{} says {}.", self.file.display(), self.line, self.outcomes)?;
-        self.reason.map_or(Ok(()), |reason| write!(f, " Reason: {reason}"))
+        write!(
+            f,
+            "in {}:{} says {}.",
+            self.file.display(),
+            self.line,
+            self.outcomes
+        )?;
+        self.reason
+            .map_or(Ok(()), |reason| write!(f, " Reason: {reason}"))
     }
 }
 
@@ -232,45 +258,86 @@ mod tests {
         ];
         let all = expectations(own, &lists);
         let outcomes = |test| {
-            all.outcomes_of(Subject::named(test), all.outcomes(Subject::named(test)), 0, false).to_string()
+            all.outcomes_of(
+                Subject::named(test),
+                all.outcomes(Subject::named(test)),
+                0,
+                false,
+            )
+            .to_string()
         };
         assert_eq!(outcomes("a"), "PASS, SLOW");
         assert_eq!(outcomes("b"), "CRASH, HEAVY");
         assert_eq!(outcomes("c"), "FAIL, SLOW");
-        assert_eq!(all.outcomes(Subject::named("b")).to_string(), "CRASH, HEAVY");
+        assert_eq!(
+            all.outcomes(Subject::named("b")).to_string(),
+            "CRASH, HEAVY"
+        );
     }
 
     #[test]
     fn the_place_that_decides_is_named() {
         let own = "[[ALWAYS, {'a': [FAIL], 'b': [FAIL], 'c': [FAIL]}]]";
-        let because = Entry { reason: Some("bug 1".into()), ..entry("s/b", Outcomes::FAIL) };
+        let because = Entry {
+            reason: Some("bug 1".into()),
+            ..entry("s/b", Outcomes::FAIL)
+        };
         let all = expectations(own, &[vec![entry("s/a", Outcomes::PASS), because]]);
         let why = |test| {
             all.why(Subject::named(test), None, false, Outcomes::FAIL)
                 .map(|layer_outcomes| layer_outcomes.to_string())
         };
         assert_eq!(why("a"), None, "it is no longer expected");
-        assert_eq!(why("b").unwrap(), "Rule 's/b' in list:7 says FAIL. Reason: bug 1");
-        assert_eq!(why("c").unwrap(), "Rule 'c' (ALWAYS) in s.status:1 says FAIL.");
+        assert_eq!(
+            why("b").unwrap(),
+            "Rule 's/b' in list:7 says FAIL. Reason: bug 1"
+        );
+        assert_eq!(
+            why("c").unwrap(),
+            "Rule 'c' (ALWAYS) in s.status:1 says FAIL."
+        );
     }
 
     #[test]
     fn one_mode_may_be_expected_otherwise_than_the_other() {
-        let strict = Entry { half: Some(Half::Strict), ..entry("s/a", Outcomes::FAIL) };
+        let strict = Entry {
+            half: Some(Half::Strict),
+            ..entry("s/a", Outcomes::FAIL)
+        };
         let all = expectations("[[ALWAYS, {'a': [SKIP]}]]", &[vec![strict]]);
-        let of = |strict| all.outcomes_of(Subject::named("a"), all.outcomes(Subject::named("a")), 0, strict);
-        assert!(!all.outcomes(Subject::named("a")).has(Outcomes::SKIP), "one half runs");
-        assert_eq!((of(true).to_string(), of(false).to_string()), ("FAIL".into(), "SKIP".into()));
+        let of = |strict| {
+            all.outcomes_of(
+                Subject::named("a"),
+                all.outcomes(Subject::named("a")),
+                0,
+                strict,
+            )
+        };
+        assert!(
+            !all.outcomes(Subject::named("a")).has(Outcomes::SKIP),
+            "one half runs"
+        );
+        assert_eq!(
+            (of(true).to_string(), of(false).to_string()),
+            ("FAIL".into(), "SKIP".into())
+        );
     }
 
     #[test]
     fn the_last_setting_counts_whatever_is_more_specific() {
         let with = |text: &str, line, retries, group: Option<&str>| Entry {
             line,
-            settings: TestSettings { retries, group: group.map(String::from), ..TestSettings::default() },
+            settings: TestSettings {
+                retries,
+                group: group.map(String::from),
+                ..TestSettings::default()
+            },
             ..entry(text, Outcomes::default())
         };
-        let file = vec![with("s/a", 1, Some(1), Some("db")), with("s/*", 2, Some(2), None)];
+        let file = vec![
+            with("s/a", 1, Some(1), Some("db")),
+            with("s/*", 2, Some(2), None),
+        ];
         let all = expectations("[]", &[file, vec![with("s/b", 1, Some(3), None)]]);
         let of = |test| {
             let settings = all.settings(Subject::named(test), Some(0), false);
@@ -282,9 +349,18 @@ mod tests {
 
     #[test]
     fn flags_of_all_places_are_added() {
-        let flags = |text: &str| Entry { flags: vec![text.into()], ..entry("s/a", Outcomes::default()) };
-        let all = expectations("[[ALWAYS, {'a': ['--x']}]]", &[vec![flags("--y"), flags("--x")]]);
-        assert_eq!(all.flags(Subject::named("a"), Some(0), false), ["--x", "--y"]);
+        let flags = |text: &str| Entry {
+            flags: vec![text.into()],
+            ..entry("s/a", Outcomes::default())
+        };
+        let all = expectations(
+            "[[ALWAYS, {'a': ['--x']}]]",
+            &[vec![flags("--y"), flags("--x")]],
+        );
+        assert_eq!(
+            all.flags(Subject::named("a"), Some(0), false),
+            ["--x", "--y"]
+        );
         assert!(all.outcomes(Subject::named("a")).is_empty());
     }
 }

@@ -29,7 +29,11 @@ const MAX_OPERATORS: usize = 64;
 ///
 /// # Errors
 /// An invalid expression. Unknown lines are warnings, as in V8.
-pub(super) fn read(mut file: StatusFile, text: &str, reading: Reading<'_>) -> Result<StatusFile, Problem> {
+pub(super) fn read(
+    mut file: StatusFile,
+    text: &str,
+    reading: Reading<'_>,
+) -> Result<StatusFile, Problem> {
     let mut section = ("ALWAYS".to_owned(), true);
     // The last of several equal names in one section counts.
     let mut rules: Vec<(String, Rule, usize)> = Vec::new();
@@ -41,18 +45,36 @@ pub(super) fn read(mut file: StatusFile, text: &str, reading: Reading<'_>) -> Re
         if bare.is_empty() || line.starts_with('#') || is_ignored(bare) {
             continue;
         }
-        if let Some(condition) =
-            line.strip_prefix('[').and_then(|rest| rest.split_once(']')).map(|(text, _)| text)
+        if let Some(condition) = line
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
+            .map(|(text, _)| text)
         {
             close(&mut file, &mut rules, &section.0);
             let expr = parse(condition, start + 1)?;
-            section = (condition.trim().to_owned(), holds(&expr, reading.variables)?);
+            section = (
+                condition.trim().to_owned(),
+                holds(&expr, reading.variables)?,
+            );
             continue;
         }
-        let name = line.trim_start().split([':', ' ']).next().unwrap_or_default().trim();
+        let name = line
+            .trim_start()
+            .split([':', ' '])
+            .next()
+            .unwrap_or_default()
+            .trim();
         let rest = &line[line.find(name).unwrap_or_default() + name.len()..];
-        let Some(value) = rest.trim_start().strip_prefix(':').filter(|_| !name.is_empty()) else {
-            file.warnings.push(format!("{}:{}: malformed line '{bare}'", file.path.display(), i + 1));
+        let Some(value) = rest
+            .trim_start()
+            .strip_prefix(':')
+            .filter(|_| !name.is_empty())
+        else {
+            file.warnings.push(format!(
+                "{}:{}: malformed line '{bare}'",
+                file.path.display(),
+                i + 1
+            ));
             continue;
         };
         let value = value.split('#').next().unwrap_or_default();
@@ -62,7 +84,10 @@ pub(super) fn read(mut file: StatusFile, text: &str, reading: Reading<'_>) -> Re
         outcomes(&expr, reading, &mut rule.outcomes, &mut |word| {
             let nearest = nearest(word, Vocabulary::Classic.words());
             let place = format!("{}:{}", file.path.display(), i + 1);
-            file.warnings.push(format!("{place}: unknown outcome '{word}', ignored{}", hint(nearest)));
+            file.warnings.push(format!(
+                "{place}: unknown outcome '{word}', ignored{}",
+                hint(nearest)
+            ));
         })?;
         if section.1 && !rule.outcomes.is_empty() {
             rules.retain(|(have, ..)| have != name);
@@ -77,7 +102,8 @@ pub(super) fn read(mut file: StatusFile, text: &str, reading: Reading<'_>) -> Re
 fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, condition: &str) {
     for (name, mut rule, line) in rules.drain(..) {
         rule.sources = vec![file.sources.len()];
-        file.sources.push(SourceRule::new(&name, condition, line, rule.outcomes));
+        file.sources
+            .push(SourceRule::new(&name, condition, line, rule.outcomes));
         file.always.add(&name, rule, |a, b| a | b);
     }
 }
@@ -116,7 +142,9 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
     let mut at = 0;
     while let Some(c) = text[at..].chars().next() {
         let rest = &text[at..];
-        let word = rest.find(|c: char| !(c.is_alphanumeric() || c == '_')).unwrap_or(rest.len());
+        let word = rest
+            .find(|c: char| !(c.is_alphanumeric() || c == '_'))
+            .unwrap_or(rest.len());
         let len = match c {
             c if c.is_whitespace() => {
                 at += c.len_utf8();
@@ -124,7 +152,12 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
             }
             '(' | ')' | '$' | ',' => 1,
             _ if word > 0 => word,
-            _ if ["&&", "||", "==", "!="].iter().any(|op| rest.starts_with(op)) => 2,
+            _ if ["&&", "||", "==", "!="]
+                .iter()
+                .any(|op| rest.starts_with(op)) =>
+            {
+                2
+            }
             c => {
                 let meant = match c {
                     '=' => Some("=="),
@@ -132,17 +165,28 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
                     '|' => Some("||"),
                     _ => None,
                 };
-                return Err(Problem::new(base + at, format!("unexpected '{c}'{}", hint(meant))));
+                return Err(Problem::new(
+                    base + at,
+                    format!("unexpected '{c}'{}", hint(meant)),
+                ));
             }
         };
         tokens.push((&rest[..len], base + at));
         at += len;
     }
-    let mut parser = LineParser { tokens, next: 0, end: base + text.trim_end().len(), operators: 0 };
+    let mut parser = LineParser {
+        tokens,
+        next: 0,
+        end: base + text.trim_end().len(),
+        operators: 0,
+    };
     let expr = parser.logical()?;
     match parser.peek() {
         "" => Ok(expr),
-        found => Err(Problem::new(parser.at(), format!("expected the end, found '{found}'"))),
+        found => Err(Problem::new(
+            parser.at(),
+            format!("expected the end, found '{found}'"),
+        )),
     }
 }
 
@@ -201,7 +245,10 @@ impl<'a> LineParser<'a> {
             self.count_operator()?;
             self.next += 1;
             let right = Box::new(self.comparison()?);
-            left = LineExpr { at: left.at, kind: LineExprKind::If(Box::new(left), right) };
+            left = LineExpr {
+                at: left.at,
+                kind: LineExprKind::If(Box::new(left), right),
+            };
         }
         Ok(left)
     }
@@ -216,7 +263,10 @@ impl<'a> LineParser<'a> {
         self.count_operator()?;
         self.next += 1;
         let right = Box::new(self.comparison()?);
-        Ok(LineExpr { at: left.at, kind: LineExprKind::Equal(Box::new(left), right, equal) })
+        Ok(LineExpr {
+            at: left.at,
+            kind: LineExprKind::Equal(Box::new(left), right, equal),
+        })
     }
 
     fn atom(&mut self) -> Result<LineExpr, Problem> {
@@ -243,7 +293,12 @@ impl<'a> LineParser<'a> {
             }
             token if is_word(token) => LineExprKind::Word(token.into()),
             "" => return Err(Problem::new(at, "expected a word, found the end")),
-            token => return Err(Problem::new(at, format!("expected a word, found '{token}'"))),
+            token => {
+                return Err(Problem::new(
+                    at,
+                    format!("expected a word, found '{token}'"),
+                ));
+            }
         };
         Ok(LineExpr { at, kind })
     }
@@ -255,12 +310,21 @@ fn side<'a>(expr: &'a LineExpr, variables: &'a Variables) -> Result<Variable, Pr
         LineExprKind::Word(word) => Ok(Variable::Text(word.clone())),
         LineExprKind::Variable(name) => variable(name, expr, variables).cloned(),
         LineExprKind::Constant(value) => Ok(Variable::Bool(*value)),
-        _ => Err(Problem::new(expr.at, "'==' and '!=' compare words and variables")),
+        _ => Err(Problem::new(
+            expr.at,
+            "'==' and '!=' compare words and variables",
+        )),
     }
 }
 
-fn variable<'a>(name: &str, expr: &LineExpr, variables: &'a Variables) -> Result<&'a Variable, Problem> {
-    variables.get(name).ok_or_else(|| Problem::new(expr.at, format!("unknown variable '${name}'")))
+fn variable<'a>(
+    name: &str,
+    expr: &LineExpr,
+    variables: &'a Variables,
+) -> Result<&'a Variable, Problem> {
+    variables
+        .get(name)
+        .ok_or_else(|| Problem::new(expr.at, format!("unknown variable '${name}'")))
 }
 
 /// Returns whether a condition holds.
@@ -313,7 +377,10 @@ fn outcomes(
             }
             Ok(())
         }
-        _ => Err(Problem::new(expr.at, "expected outcomes: words, commas, 'if'")),
+        _ => Err(Problem::new(
+            expr.at,
+            "expected outcomes: words, commas, 'if'",
+        )),
     }
 }
 
@@ -344,7 +411,13 @@ mod tests {
     }
 
     fn problem(text: &str) -> String {
-        try_read(text).unwrap_err().to_string().lines().next().unwrap().into()
+        try_read(text)
+            .unwrap_err()
+            .to_string()
+            .lines()
+            .next()
+            .unwrap()
+            .into()
     }
 
     #[test]
@@ -359,9 +432,16 @@ mod tests {
         assert_eq!(found("bugs/x"), "FAIL");
         assert_eq!(found("a"), "PASS, CRASH, SKIP");
         assert_eq!(found("b"), "PASS, TIMEOUT");
-        assert_eq!(found("c"), "PASS, FAIL", "the last of equal names in a section counts");
+        assert_eq!(
+            found("c"),
+            "PASS, FAIL",
+            "the last of equal names in a section counts"
+        );
         let why = file.why("a", None, Outcomes::CRASH).unwrap();
-        assert_eq!((why.condition.as_str(), why.line), ("$arch == x64 && $isolates != true", 11));
+        assert_eq!(
+            (why.condition.as_str(), why.line),
+            ("$arch == x64 && $isolates != true", 11)
+        );
         assert!(file.warnings().is_empty(), "{:?}", file.warnings());
     }
 
@@ -374,18 +454,31 @@ mod tests {
 
     #[test]
     fn and_binds_no_tighter_than_or() {
-        let file = try_read("[ $mode == debug || $mode == debug && $mode == release ]\na: SKIP\n").unwrap();
+        let file = try_read("[ $mode == debug || $mode == debug && $mode == release ]\na: SKIP\n")
+            .unwrap();
         assert!(file.outcomes("a").is_empty());
     }
 
     #[test]
     fn errors_have_a_position() {
-        assert_eq!(problem("a: PASS\n[ $arch = arm ]\n"), "t.status:2:9: unexpected '='; did you mean '=='?");
+        assert_eq!(
+            problem("a: PASS\n[ $arch = arm ]\n"),
+            "t.status:2:9: unexpected '='; did you mean '=='?"
+        );
         assert_eq!(problem("a: PASS ; FAIL"), "t.status:1:9: unexpected ';'");
-        assert_eq!(problem("a: SKIP if $mod == debug"), "t.status:1:12: unknown variable '$mod'");
+        assert_eq!(
+            problem("a: SKIP if $mod == debug"),
+            "t.status:1:12: unknown variable '$mod'"
+        );
         assert_eq!(problem("a: (PASS"), "t.status:1:9: expected ')'");
-        assert_eq!(problem("a: PASS,"), "t.status:1:9: expected a word, found the end");
-        assert_eq!(problem("a: PASS FAIL"), "t.status:1:9: expected the end, found 'FAIL'");
+        assert_eq!(
+            problem("a: PASS,"),
+            "t.status:1:9: expected a word, found the end"
+        );
+        assert_eq!(
+            problem("a: PASS FAIL"),
+            "t.status:1:9: expected the end, found 'FAIL'"
+        );
         assert_eq!(problem("[ debug ]"), "t.status:1:3: expected a condition");
         assert!(problem(&format!("a: {}", "(".repeat(10_000))).contains("more than 64"));
         let odd = try_read("nonsense here\na: FIAL\n").unwrap();

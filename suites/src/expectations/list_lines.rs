@@ -23,7 +23,12 @@ impl ListLines {
     /// Reads a list; `None` if the text is none.
     pub fn read(text: &str) -> Option<Self> {
         let file = Arc::new(plain::read(Path::new(""), text, Naming::Across).ok()?);
-        Some(Self { file, layers: BTreeMap::new(), tried: BTreeSet::new(), untried: BTreeSet::new() })
+        Some(Self {
+            file,
+            layers: BTreeMap::new(),
+            tried: BTreeSet::new(),
+            untried: BTreeSet::new(),
+        })
     }
 
     /// Notes that a test ran in a variant and mode.
@@ -50,15 +55,36 @@ impl ListLines {
             let is_settled = self.tried.contains(index) && !entry.is_pattern();
             !is_settled && (is_narrowed || self.untried.contains(index))
         };
-        self.file.entries.iter().enumerate().filter(stays).map(|(_, entry)| entry.line).collect()
+        self.file
+            .entries
+            .iter()
+            .enumerate()
+            .filter(stays)
+            .map(|(_, entry)| entry.line)
+            .collect()
     }
 
     fn entries_of(&mut self, test: &str) -> Vec<usize> {
-        let Some((suite, name)) = test.split_once('/') else { return Vec::new() };
-        let layer = self.layers.entry(suite.to_owned()).or_insert_with(|| Layer::new(&self.file, suite));
-        let as_script = Subject { name, file: Some(".js") };
-        let as_module = name.strip_suffix(".mjs").map(|name| Subject { name, file: Some(".mjs") });
-        [as_script].into_iter().chain(as_module).flat_map(|subject| layer.entries_of(subject)).collect()
+        let Some((suite, name)) = test.split_once('/') else {
+            return Vec::new();
+        };
+        let layer = self
+            .layers
+            .entry(suite.to_owned())
+            .or_insert_with(|| Layer::new(&self.file, suite));
+        let as_script = Subject {
+            name,
+            file: Some(".js"),
+        };
+        let as_module = name.strip_suffix(".mjs").map(|name| Subject {
+            name,
+            file: Some(".mjs"),
+        });
+        [as_script]
+            .into_iter()
+            .chain(as_module)
+            .flat_map(|subject| layer.entries_of(subject))
+            .collect()
     }
 }
 

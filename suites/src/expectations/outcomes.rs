@@ -116,12 +116,18 @@ impl Outcomes {
 
     /// Returns the versions that accept `word`, or `None` if the word is not limited to some versions.
     pub fn known_to(word: &str) -> Option<&'static str> {
-        VERSIONS.iter().find(|(name, _)| *name == word).map(|(_, versions)| *versions)
+        VERSIONS
+            .iter()
+            .find(|(name, _)| *name == word)
+            .map(|(_, versions)| *versions)
     }
 
     /// Returns the set of this single word, whichever version accepts it.
     pub fn word(word: &str) -> Option<Self> {
-        WORDS.iter().find(|(name, _)| *name == word).map(|(_, set)| *set)
+        WORDS
+            .iter()
+            .find(|(name, _)| *name == word)
+            .map(|(_, set)| *set)
     }
 
     /// Returns every word, whichever version accepts it.
@@ -201,8 +207,16 @@ impl Outcomes {
     #[must_use]
     pub fn join(self, other: Self) -> Self {
         let fails = |set: Self| set.has(Self::FAIL | Self::FAIL_OK);
-        let mine = if self.lone_pass() && fails(other) { self.without(Self::PASS) } else { self };
-        let others = if other.lone_pass() && fails(mine) { other.without(Self::PASS) } else { other };
+        let mine = if self.lone_pass() && fails(other) {
+            self.without(Self::PASS)
+        } else {
+            self
+        };
+        let others = if other.lone_pass() && fails(mine) {
+            other.without(Self::PASS)
+        } else {
+            other
+        };
         mine | others
     }
 }
@@ -238,7 +252,11 @@ mod tests {
     use super::*;
 
     fn set(words: &str) -> Outcomes {
-        words.split_whitespace().fold(Outcomes::default(), |set, word| set | Outcomes::word(word).unwrap())
+        words
+            .split_whitespace()
+            .fold(Outcomes::default(), |set, word| {
+                set | Outcomes::word(word).unwrap()
+            })
     }
 
     #[test]

@@ -16,8 +16,11 @@ use flotilla_messages::quoted::{quote, unquote};
 use flotilla_messages::untrusted::is_harmful;
 
 /// Words that restrict an entry to one mode of a test.
-const MODES: [(&str, Half); 3] =
-    [("strict", Half::Strict), ("sloppy", Half::Sloppy), ("default", Half::Sloppy)];
+const MODES: [(&str, Half); 3] = [
+    ("strict", Half::Strict),
+    ("sloppy", Half::Sloppy),
+    ("default", Half::Sloppy),
+];
 
 /// Returns the set that a word of a list or a table stands for, whichever version accepts it. Case is ignored.
 pub(super) fn word(word: &str) -> Option<Outcomes> {
@@ -31,7 +34,11 @@ pub(super) fn word(word: &str) -> Option<Outcomes> {
 pub(super) fn unknown_word(word: &str) -> String {
     let known: Vec<&str> = Outcomes::words().chain(["PASS_OR_FAIL"]).collect();
     let near = nearest(word, known.iter().copied());
-    format!("unknown outcome '{word}'{} (outcomes: {})", hint(near), known.join(", "))
+    format!(
+        "unknown outcome '{word}'{} (outcomes: {})",
+        hint(near),
+        known.join(", ")
+    )
 }
 
 /// Returns a test's full name as a list must have it, so that it is read as this test alone: in quotes unless its plain
@@ -47,7 +54,11 @@ pub fn written(name: &str) -> Cow<'_, str> {
         || name.starts_with("test/")
         || name.starts_with("test262/test/")
         || TEST262_DIRS.iter().any(|dir| name.strip_prefix(dir).is_some_and(|rest| rest.starts_with('/')));
-    if may_be_other || name.contains(is_special) { quote(name).into() } else { name.into() }
+    if may_be_other || name.contains(is_special) {
+        quote(name).into()
+    } else {
+        name.into()
+    }
 }
 
 /// Reads a plain list.
@@ -64,8 +75,9 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
     let mut file = EntryFile::new(path, naming);
     let mut start = 0;
     for (number, line) in (1..).zip(text.split('\n')) {
-        let entry = entry(line, number)
-            .map_err(|problem| Problem::new(start + problem.at, problem.message).located(path, text))?;
+        let entry = entry(line, number).map_err(|problem| {
+            Problem::new(start + problem.at, problem.message).located(path, text)
+        })?;
         file.entries.extend(entry);
         start += line.len() + 1;
     }
@@ -77,14 +89,22 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
 fn is_configuration(line: &str) -> bool {
     let line = line.split('#').next().unwrap_or_default().trim();
     let is_section = line.starts_with('[') && line.ends_with(']') && !line.contains('*');
-    let is_key = |key: &str| key.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
-    is_section || line.split_once('=').is_some_and(|(key, _)| is_key(key.trim_end()))
+    let is_key = |key: &str| {
+        key.chars()
+            .all(|c| c.is_alphanumeric() || "_-.".contains(c))
+    };
+    is_section
+        || line
+            .split_once('=')
+            .is_some_and(|(key, _)| is_key(key.trim_end()))
 }
 
 /// Returns the words of a line, each with its byte offset in the line, up to a comment: a `#` at the line's start or
 /// after whitespace.
 fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
-    let words = line.split_whitespace().map(|word| (word.as_ptr() as usize - line.as_ptr() as usize, word));
+    let words = line
+        .split_whitespace()
+        .map(|word| (word.as_ptr() as usize - line.as_ptr() as usize, word));
     words.take_while(|(_, word)| !word.starts_with('#'))
 }
 
@@ -92,17 +112,25 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
     let start = line.len() - line.trim_start().len();
     if let Some(read) = unquote(&line[start..]) {
         let (name, rest) = read.map_err(|(at, message)| Problem::new(start + at, message))?;
-        let entry = Entry { quoted: true, ..Entry::new(name, number, Outcomes::default()) };
+        let entry = Entry {
+            quoted: true,
+            ..Entry::new(name, number, Outcomes::default())
+        };
         return with_rest(entry, line, line.len() - rest.len()).map(Some);
     }
     let mut words = words(line);
-    let Some((at, name)) = words.next() else { return Ok(None) };
+    let Some((at, name)) = words.next() else {
+        return Ok(None);
+    };
     let after = at + name.len();
     if let Some(name) = reported(name) {
         let strict = words.next().is_some_and(|(_, word)| word == "strict")
             && words.next().is_some_and(|(_, word)| word == "mode:");
         let half = if strict { Half::Strict } else { Half::Sloppy };
-        return Ok(Some(Entry { half: Some(half), ..Entry::new(name, number, Outcomes::FAIL) }));
+        return Ok(Some(Entry {
+            half: Some(half),
+            ..Entry::new(name, number, Outcomes::FAIL)
+        }));
     }
     with_rest(Entry::new(name, number, Outcomes::default()), line, after).map(Some)
 }
@@ -113,7 +141,11 @@ fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Proble
     if let Some((variation, end)) = variation(line, after)? {
         let (variant, mode) = variation.split_once(',').unwrap_or((variation, ""));
         entry.variant_name = Some(variant.trim().to_owned());
-        entry.half = Some(if mode.is_empty() { Half::Sloppy } else { Half::Strict });
+        entry.half = Some(if mode.is_empty() {
+            Half::Sloppy
+        } else {
+            Half::Strict
+        });
         start = end;
     }
     with_outcomes(entry, words(&line[start..]))
@@ -127,15 +159,20 @@ fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Proble
 fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem> {
     let rest = line[after..].trim_start();
     let at = line.len() - rest.len();
-    let Some(inner) = rest.strip_prefix('(') else { return Ok(None) };
+    let Some(inner) = rest.strip_prefix('(') else {
+        return Ok(None);
+    };
     let inner = inner.split_once(')').map(|(inner, _)| inner);
     let is_known = |inner: &&str| {
         let mut parts = inner.split(',').map(str::trim);
         parts.next().is_some_and(|variant| !variant.is_empty())
             && matches!((parts.next(), parts.next()), (None | Some("strict"), None))
     };
-    let expected = "expected a variant in brackets, as reports print it: (stress) or (default, strict)";
-    let inner = inner.filter(is_known).ok_or_else(|| Problem::new(at, expected))?;
+    let expected =
+        "expected a variant in brackets, as reports print it: (stress) or (default, strict)";
+    let inner = inner
+        .filter(is_known)
+        .ok_or_else(|| Problem::new(at, expected))?;
     Ok(Some((inner, at + inner.len() + 2)))
 }
 
@@ -155,7 +192,9 @@ pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
     let after = line.len() - line.trim_start().len() + name.len();
     let after = variation(line, after).ok()?.map_or(after, |(_, end)| end);
     let (name, rest) = line.split_at(after);
-    let stays = |part: &&str| !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING));
+    let stays = |part: &&str| {
+        !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING))
+    };
     let mut text = name.to_owned();
     let mut done = 0;
     let mut new = Some(outcomes);
@@ -164,7 +203,11 @@ pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
         if word_text.split(',').all(|part| stays(&part)) {
             text.push_str(&rest[done..end]);
         } else {
-            let kept: Vec<&str> = new.take().into_iter().chain(word_text.split(',').filter(stays)).collect();
+            let kept: Vec<&str> = new
+                .take()
+                .into_iter()
+                .chain(word_text.split(',').filter(stays))
+                .collect();
             text.push_str(if kept.is_empty() { "" } else { &rest[done..at] });
             text.push_str(&kept.join(" "));
         }
@@ -184,7 +227,10 @@ fn with_outcomes<'a>(
     let mut strict = false;
     for (at, word_text) in words {
         for part in word_text.split(',').filter(|part| !part.is_empty()) {
-            let mode = MODES.iter().find(|(mode, _)| part.eq_ignore_ascii_case(mode)).map(|(_, half)| *half);
+            let mode = MODES
+                .iter()
+                .find(|(mode, _)| part.eq_ignore_ascii_case(mode))
+                .map(|(_, half)| *half);
             match (word(part), mode) {
                 (Some(outcome), _) => entry.outcomes |= outcome,
                 (None, Some(half)) => {
@@ -224,15 +270,21 @@ mod tests {
     }
 
     fn shown(text: &str) -> Vec<String> {
-        let shown =
-            |entry: &Entry| format!("{} {} {} {:?}", entry.line, entry.text, entry.outcomes, entry.half);
+        let shown = |entry: &Entry| {
+            format!(
+                "{} {} {} {:?}",
+                entry.line, entry.text, entry.outcomes, entry.half
+            )
+        };
         list(text).unwrap().entries.iter().map(shown).collect()
     }
 
     #[test]
     fn a_name_alone_is_expected_to_fail() {
         assert_eq!(
-            shown("# known\n\nmjsunit/a\n  webkit/b*  CRASH # why\r\ns/c pass,fail SLOW\ns/d#e flaky"),
+            shown(
+                "# known\n\nmjsunit/a\n  webkit/b*  CRASH # why\r\ns/c pass,fail SLOW\ns/d#e flaky"
+            ),
             [
                 "3 mjsunit/a FAIL None",
                 "4 webkit/b* CRASH None",
@@ -248,36 +300,60 @@ mod tests {
         for (line, expected) in [
             ("s/a FAIL", "s/a PASS"),
             ("  s/a   FAIL  SLOW # bug 7", "  s/a   PASS  SLOW # bug 7"),
-            ("s/a\tSLOW pass,fail,heavy CRASH\r", "s/a\tSLOW PASS heavy\r"),
+            (
+                "s/a\tSLOW pass,fail,heavy CRASH\r",
+                "s/a\tSLOW PASS heavy\r",
+            ),
             ("s/a # why", "s/a PASS # why"),
             ("\"s/a b\" (stress) FAIL", "\"s/a b\" (stress) PASS"),
             ("test/x.js strict mode", "test/x.js strict mode PASS"),
         ] {
             assert_eq!(with_new_outcomes(line, "PASS").as_deref(), Some(expected));
         }
-        assert_eq!(with_new_outcomes("test262/test/a.js:33: strict mode: x", "PASS"), None);
+        assert_eq!(
+            with_new_outcomes("test262/test/a.js:33: strict mode: x", "PASS"),
+            None
+        );
     }
 
     #[test]
     fn a_variant_may_stand_in_brackets_as_in_reports() {
         let parts = |text: &str| {
             let entry = list(text).unwrap().entries.remove(0);
-            (entry.text, entry.variant_name.unwrap(), entry.half.unwrap(), entry.outcomes)
+            (
+                entry.text,
+                entry.variant_name.unwrap(),
+                entry.half.unwrap(),
+                entry.outcomes,
+            )
         };
-        let entry = |variant: &str, half| ("s/a".to_owned(), variant.to_owned(), half, Outcomes::CRASH);
+        let entry =
+            |variant: &str, half| ("s/a".to_owned(), variant.to_owned(), half, Outcomes::CRASH);
         assert_eq!(parts("s/a (stress) CRASH"), entry("stress", Half::Sloppy));
-        assert_eq!(parts("\"s/a\" (default, strict) CRASH # x"), entry("default", Half::Strict));
+        assert_eq!(
+            parts("\"s/a\" (default, strict) CRASH # x"),
+            entry("default", Half::Strict)
+        );
         for wrong in ["s/a (stress CRASH", "s/a () CRASH", "s/a (default, odd)"] {
             let error = list(wrong).unwrap_err();
-            assert!(error.starts_with("list.txt:1:5: expected a variant in brackets"), "{error}");
+            assert!(
+                error.starts_with("list.txt:1:5: expected a variant in brackets"),
+                "{error}"
+            );
         }
-        assert!(list("s/a (stress) FIAL").unwrap_err().starts_with("list.txt:1:14: unknown outcome"));
+        assert!(
+            list("s/a (stress) FIAL")
+                .unwrap_err()
+                .starts_with("list.txt:1:14: unknown outcome")
+        );
     }
 
     #[test]
     fn modes_are_those_of_test262() {
         assert_eq!(
-            shown("test/x.js strict\ntest/x.js default SKIP\ntest/y.js strict mode\ntest/z.js sloppy FAIL"),
+            shown(
+                "test/x.js strict\ntest/x.js default SKIP\ntest/y.js strict mode\ntest/z.js sloppy FAIL"
+            ),
             [
                 "1 test/x.js FAIL Some(Strict)",
                 "2 test/x.js SKIP Some(Sloppy)",
@@ -293,7 +369,10 @@ mod tests {
             shown(
                 "test262/test/a.js:33: strict mode: Test262Error: x #1\ntest262/test/b.js:7: SyntaxError: y"
             ),
-            ["1 test262/test/a.js FAIL Some(Strict)", "2 test262/test/b.js FAIL Some(Sloppy)"]
+            [
+                "1 test262/test/a.js FAIL Some(Strict)",
+                "2 test262/test/b.js FAIL Some(Sloppy)"
+            ]
         );
     }
 
@@ -301,7 +380,9 @@ mod tests {
     fn an_unknown_word_is_refused_with_its_place() {
         let error = list("a\nb  FIAL\n").unwrap_err();
         assert!(
-            error.starts_with("list.txt:2:4: unknown outcome 'FIAL'; did you mean 'FAIL'? (outcomes: PASS"),
+            error.starts_with(
+                "list.txt:2:4: unknown outcome 'FIAL'; did you mean 'FAIL'? (outcomes: PASS"
+            ),
             "{error}"
         );
         assert!(error.ends_with("    b  FIAL\n       ^"), "{error}");
@@ -311,37 +392,61 @@ mod tests {
     fn a_configuration_file_is_refused_at_its_first_section_or_setting() {
         for (text, place) in [
             ("s/a\n[exclude] # why\r\nk=v", "list.txt:2:1"),
-            ("; no comment here\n\n  Array.prototype.at = skip\n[a]", "list.txt:3:1"),
+            (
+                "; no comment here\n\n  Array.prototype.at = skip\n[a]",
+                "list.txt:3:1",
+            ),
             ("harnessdir=test262/harness", "list.txt:1:1"),
         ] {
             let error = list(text).unwrap_err();
-            assert!(error.starts_with(&format!("{place}: expected a test")), "{error}");
+            assert!(
+                error.starts_with(&format!("{place}: expected a test")),
+                "{error}"
+            );
         }
-        assert_eq!(shown("# k=v\ns/a=b\n[ab]*/[cd]\n\"k=v/a\"\ns # k=v\na.js:3: x = y").len(), 5);
+        assert_eq!(
+            shown("# k=v\ns/a=b\n[ab]*/[cd]\n\"k=v/a\"\ns # k=v\na.js:3: x = y").len(),
+            5
+        );
     }
 
     #[test]
     fn a_name_in_quotes_is_one_test() {
         assert_eq!(
             shown("\"s/a b\" CRASH # why\n  \"s/#*\"\n\"s/c\\n\"  strict PASS"),
-            ["1 s/a b CRASH None", "2 s/#* FAIL None", "3 s/c\n PASS Some(Strict)"]
+            [
+                "1 s/a b CRASH None",
+                "2 s/#* FAIL None",
+                "3 s/c\n PASS Some(Strict)"
+            ]
         );
         let error = list("ok\n  \"s/a\\x\" FAIL").unwrap_err();
         assert!(error.starts_with("list.txt:2:7: expected \\\","), "{error}");
-        assert!(list("\"s/a\" FIAL").unwrap_err().starts_with("list.txt:1:7: unknown outcome 'FIAL'"));
+        assert!(
+            list("\"s/a\" FIAL")
+                .unwrap_err()
+                .starts_with("list.txt:1:7: unknown outcome 'FIAL'")
+        );
     }
 
     /// Names with blanks or stars were left out of lists, or taken for patterns.
     fn reads_back(suites: &[&str], names: &[String]) {
-        let all = suites.iter().flat_map(|suite| names.iter().map(move |name| (*suite, name)));
+        let all = suites
+            .iter()
+            .flat_map(|suite| names.iter().map(move |name| (*suite, name)));
         for (suite, name) in all.clone() {
             let whole = format!("{suite}/{name}");
             let text = format!("{} FAIL\n", written(&whole));
             let file = std::sync::Arc::new(list(&text).unwrap());
             let found = all.clone().filter(|(suite, name)| {
-                Layer::new(&file, suite).matching(Subject::named(name), None).next().is_some()
+                Layer::new(&file, suite)
+                    .matching(Subject::named(name), None)
+                    .next()
+                    .is_some()
             });
-            let found: BTreeSet<String> = found.map(|(suite, name)| format!("{suite}/{name}")).collect();
+            let found: BTreeSet<String> = found
+                .map(|(suite, name)| format!("{suite}/{name}"))
+                .collect();
             assert_eq!(found, BTreeSet::from([whole]), "{text}");
         }
     }
@@ -377,7 +482,10 @@ mod tests {
             "a ",
         ];
         let names = names.map(String::from);
-        reads_back(&["s", "test", "test262", "built-ins", "#s", "[s", "-s", "k=v"], &names);
+        reads_back(
+            &["s", "test", "test262", "built-ins", "#s", "[s", "-s", "k=v"],
+            &names,
+        );
     }
 
     proptest! {

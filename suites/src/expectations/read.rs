@@ -21,12 +21,20 @@ impl StatusFile {
         let file = Self {
             path: path.into(),
             per_variant: vec![Rules::default(); reading.selected.len()],
-            may: (Rules::default(), vec![Rules::default(); reading.selected.len()]),
+            may: (
+                Rules::default(),
+                vec![Rules::default(); reading.selected.len()],
+            ),
             ..Self::default()
         };
         let result = match reading.syntax {
             Syntax::Python => {
-                let mut reader = Reader { text, reading, lines: Lines::new(text), file };
+                let mut reader = Reader {
+                    text,
+                    reading,
+                    lines: Lines::new(text),
+                    file,
+                };
                 reader.read().map(|()| reader.file)
             }
             Syntax::Lines => lines::read(file, text, reading),

@@ -71,7 +71,10 @@ impl Reader<'_> {
 
     fn section(&mut self, section: &Expr) -> Result<(), Problem> {
         let Kind::List(parts) = &section.kind else {
-            return Err(Problem::new(section.at, "expected a section [condition, {rule: outcomes}]"));
+            return Err(Problem::new(
+                section.at,
+                "expected a section [condition, {rule: outcomes}]",
+            ));
         };
         let [condition, rules] = parts.as_slice() else {
             return Err(Problem::new(
@@ -83,10 +86,16 @@ impl Reader<'_> {
             ));
         };
         let Some(text) = word(condition) else {
-            return Err(Problem::new(condition.at, "expected the section's condition: ALWAYS or a string"));
+            return Err(Problem::new(
+                condition.at,
+                "expected the section's condition: ALWAYS or a string",
+            ));
         };
         let Kind::Dict(rules_of) = &rules.kind else {
-            return Err(Problem::new(rules.at, "expected the section's rules: {rule: outcomes}"));
+            return Err(Problem::new(
+                rules.at,
+                "expected the section's rules: {rule: outcomes}",
+            ));
         };
         let truth = self.evaluate(condition, text, None)?;
         if truth != Truth::NeedsVariant {
@@ -109,10 +118,19 @@ impl Reader<'_> {
     ) -> Result<(), Problem> {
         let unknown = match holds {
             Truth::Known(true) => None,
-            Truth::Unknown(problem) => Some(self.not_understood(&problem, "the rules below it may hold")),
+            Truth::Unknown(problem) => {
+                Some(self.not_understood(&problem, "the rules below it may hold"))
+            }
             Truth::Known(false) | Truth::NeedsVariant => return Ok(()),
         };
-        self.rules(rules, &Section { condition, variant, unknown })
+        self.rules(
+            rules,
+            &Section {
+                condition,
+                variant,
+                unknown,
+            },
+        )
     }
 
     /// Records once that something in a newer tree is not understood. Returns the problem's message.
@@ -130,7 +148,12 @@ impl Reader<'_> {
     }
 
     /// Evaluates the condition in the string `condition`. Positions of problems are relative to the file.
-    fn evaluate(&self, condition: &Expr, text: &str, variant: Option<&str>) -> Result<Truth, Problem> {
+    fn evaluate(
+        &self,
+        condition: &Expr,
+        text: &str,
+        variant: Option<&str>,
+    ) -> Result<Truth, Problem> {
         if text == ALWAYS {
             return Ok(Truth::Known(true));
         }
@@ -138,8 +161,15 @@ impl Reader<'_> {
             // A plain string stands in the file as it is, after its opening quote. A string with escapes, triple quotes
             // or several parts does not; its problems get the position of the string's start.
             let inner = condition.at + 1;
-            let plain = self.text.get(inner..).is_some_and(|rest| rest.starts_with(text));
-            let at = if plain { inner + problem.at } else { condition.at };
+            let plain = self
+                .text
+                .get(inner..)
+                .is_some_and(|rest| rest.starts_with(text));
+            let at = if plain {
+                inner + problem.at
+            } else {
+                condition.at
+            };
             Problem::new(at, problem.message)
         };
         let truth = match parse(text) {
@@ -158,7 +188,12 @@ impl Reader<'_> {
         for (i, (key, _)) in rules.iter().enumerate() {
             match &key.kind {
                 Kind::Str(text) if !text.is_empty() => last.insert(text, i),
-                _ => return Err(Problem::new(key.at, "expected a rule: a test's name, or a prefix and '*'")),
+                _ => {
+                    return Err(Problem::new(
+                        key.at,
+                        "expected a rule: a test's name, or a prefix and '*'",
+                    ));
+                }
             };
         }
         for (i, (key, outcomes)) in rules.iter().enumerate() {
@@ -182,7 +217,14 @@ impl Reader<'_> {
                 }
                 Some(unknown) => {
                     parsed.rule.outcomes |= parsed.may.outcomes;
-                    self.add(text, parsed.rule, section, parsed.held, line, Some(unknown.clone()));
+                    self.add(
+                        text,
+                        parsed.rule,
+                        section,
+                        parsed.held,
+                        line,
+                        Some(unknown.clone()),
+                    );
                 }
             }
         }
@@ -209,7 +251,11 @@ impl Reader<'_> {
         let rules = match section.variant {
             None => always,
             Some(variant) => {
-                let selected = self.reading.selected.iter().position(|selected| *selected == variant);
+                let selected = self
+                    .reading
+                    .selected
+                    .iter()
+                    .position(|selected| *selected == variant);
                 match selected.and_then(|at| per_variant.get_mut(at)) {
                     Some(rules) => rules,
                     None => return,
@@ -279,7 +325,10 @@ impl Reader<'_> {
             return Err(Problem::new(item.at, "expected [condition, outcome, ...]"));
         };
         let Some(text) = word(condition) else {
-            return Err(Problem::new(condition.at, "expected a condition: ALWAYS or a string"));
+            return Err(Problem::new(
+                condition.at,
+                "expected a condition: ALWAYS or a string",
+            ));
         };
         match self.evaluate(condition, text, section.variant)? {
             Truth::Known(false) => {}
@@ -310,16 +359,26 @@ impl Reader<'_> {
 
     fn outcome(&mut self, outcome: &Expr, parsed: &mut Parsed) -> Result<(), Problem> {
         let Some(text) = word(outcome) else {
-            return Err(Problem::new(outcome.at, "expected an outcome or [condition, outcome, ...]"));
+            return Err(Problem::new(
+                outcome.at,
+                "expected an outcome or [condition, outcome, ...]",
+            ));
         };
         let vocabulary = self.reading.vocabulary;
         let rule = &mut parsed.rule;
-        let classic_flags = text.strip_prefix("Flags: ").filter(|_| vocabulary == Vocabulary::Classic);
+        let classic_flags = text
+            .strip_prefix("Flags: ")
+            .filter(|_| vocabulary == Vocabulary::Classic);
         match vocabulary.word(text).filter(|_| self.reading.knows(text)) {
             Some(word) => rule.outcomes |= word,
             None if classic_flags.is_some() => {
                 self.file.has_flags = true;
-                rule.flags.extend(classic_flags.unwrap_or_default().split_whitespace().map(String::from));
+                rule.flags.extend(
+                    classic_flags
+                        .unwrap_or_default()
+                        .split_whitespace()
+                        .map(String::from),
+                );
             }
             None if text.starts_with("--") => {
                 self.file.has_flags = true;
@@ -336,7 +395,9 @@ impl Reader<'_> {
                 let place = format!("{}:{}", self.file.path.display(), self.lines.of(outcome.at));
                 let warning = match Outcomes::known_to(text) {
                     Some(versions) => {
-                        format!("{place}: unknown outcome '{text}', ignored: it exists only in {versions}")
+                        format!(
+                            "{place}: unknown outcome '{text}', ignored: it exists only in {versions}"
+                        )
                     }
                     None => {
                         let hint = hint(nearest(text, vocabulary.words()));
@@ -354,7 +415,10 @@ impl Reader<'_> {
 
 /// True if a text could be a word of status files: a Python name.
 fn is_name(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
+    !text.is_empty()
+        && text
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || letter == '_')
 }
 
 /// Returns the text of a string or a name. [`check_names`] has found each name to be a word of status files; a name
@@ -376,9 +440,13 @@ fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
         Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) | Kind::Sum(items) => {
             items.iter().try_for_each(|item| check_names(item, words))
         }
-        Kind::Dict(pairs) => {
-            pairs.iter().flat_map(|(key, value)| [key, value]).try_for_each(|part| check_names(part, words))
-        }
-        _ => Err(Problem::new(expr.at, "expected a string, a name, a list or a dictionary")),
+        Kind::Dict(pairs) => pairs
+            .iter()
+            .flat_map(|(key, value)| [key, value])
+            .try_for_each(|part| check_names(part, words)),
+        _ => Err(Problem::new(
+            expr.at,
+            "expected a string, a name, a list or a dictionary",
+        )),
     }
 }

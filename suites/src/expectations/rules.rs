@@ -83,32 +83,56 @@ impl Rules {
         let joined = match text.strip_suffix('*') {
             None => self.exact.entry(text.into()).or_default(),
             Some(prefix) => {
-                let at = self.prefixes.iter().position(|(have, _)| have == prefix).unwrap_or_else(|| {
-                    self.prefixes.push((prefix.into(), Rule::default()));
-                    self.prefixes.len() - 1
-                });
+                let at = self
+                    .prefixes
+                    .iter()
+                    .position(|(have, _)| have == prefix)
+                    .unwrap_or_else(|| {
+                        self.prefixes.push((prefix.into(), Rule::default()));
+                        self.prefixes.len() - 1
+                    });
                 &mut self.prefixes[at].1
             }
         };
-        if joined.sources.is_empty() { *joined = rule } else { joined.join(rule, join) }
+        if joined.sources.is_empty() {
+            *joined = rule
+        } else {
+            joined.join(rule, join)
+        }
     }
 
     /// Adds the words of a rule to those of the test with this very name.
     pub(super) fn add_exact(&mut self, name: &str, rule: Rule) {
-        self.exact.entry(name.into()).or_default().join(rule, |one, other| one | other);
+        self.exact
+            .entry(name.into())
+            .or_default()
+            .join(rule, |one, other| one | other);
     }
 
     /// Returns the rules that match a test's name.
     pub(super) fn matching(&self, name: &str) -> impl Iterator<Item = &Rule> {
-        let prefixes = self.prefixes.iter().filter(move |(prefix, _)| name.starts_with(prefix.as_str()));
-        self.exact.get(name).into_iter().chain(prefixes.map(|(_, rule)| rule))
+        let prefixes = self
+            .prefixes
+            .iter()
+            .filter(move |(prefix, _)| name.starts_with(prefix.as_str()));
+        self.exact
+            .get(name)
+            .into_iter()
+            .chain(prefixes.map(|(_, rule)| rule))
     }
 
     /// Returns all rules with their texts: whole names in byte order, then prefixes with their star.
     pub(super) fn all(&self) -> Vec<(String, &Rule)> {
-        let mut exact: Vec<_> = self.exact.iter().map(|(name, rule)| (name.clone(), rule)).collect();
+        let mut exact: Vec<_> = self
+            .exact
+            .iter()
+            .map(|(name, rule)| (name.clone(), rule))
+            .collect();
         exact.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        let prefixes = self.prefixes.iter().map(|(prefix, rule)| (format!("{prefix}*"), rule));
+        let prefixes = self
+            .prefixes
+            .iter()
+            .map(|(prefix, rule)| (format!("{prefix}*"), rule));
         exact.into_iter().chain(prefixes).collect()
     }
 
@@ -123,22 +147,39 @@ mod tests {
     use super::*;
 
     fn rule(word: &str, source: usize) -> Rule {
-        Rule { outcomes: Outcomes::word(word).unwrap(), flags: Vec::new(), sources: vec![source] }
+        Rule {
+            outcomes: Outcomes::word(word).unwrap(),
+            flags: Vec::new(),
+            sources: vec![source],
+        }
     }
 
     #[test]
     fn rules_match_whole_names_or_prefixes() {
         let mut rules = Rules::default();
-        for (i, (text, word)) in
-            [("a/b", "FAIL"), ("a*", "SLOW"), ("*", "PASS"), ("a/*b", "SKIP"), ("a/", "SKIP")]
-                .iter()
-                .enumerate()
+        for (i, (text, word)) in [
+            ("a/b", "FAIL"),
+            ("a*", "SLOW"),
+            ("*", "PASS"),
+            ("a/*b", "SKIP"),
+            ("a/", "SKIP"),
+        ]
+        .iter()
+        .enumerate()
         {
             rules.add(text, rule(word, i), Outcomes::join);
         }
-        let found =
-            |name: &str| rules.matching(name).map(|rule| rule.outcomes.to_string()).collect::<Vec<_>>();
-        assert_eq!(found("a/b"), ["FAIL", "SLOW", "PASS"], "a star counts at the end only");
+        let found = |name: &str| {
+            rules
+                .matching(name)
+                .map(|rule| rule.outcomes.to_string())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            found("a/b"),
+            ["FAIL", "SLOW", "PASS"],
+            "a star counts at the end only"
+        );
         assert_eq!(found("b"), ["PASS"]);
     }
 
@@ -151,6 +192,10 @@ mod tests {
         let found: Vec<&Rule> = rules.matching("a").collect();
         assert_eq!(found[0].outcomes, Outcomes::FAIL);
         assert_eq!(found[0].sources, [0, 1]);
-        assert_eq!(found[1].outcomes, Outcomes::PASS, "different rules meet by plain union only");
+        assert_eq!(
+            found[1].outcomes,
+            Outcomes::PASS,
+            "different rules meet by plain union only"
+        );
     }
 }

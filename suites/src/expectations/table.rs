@@ -65,7 +65,11 @@ impl Expect {
     }
 
     fn settings(&self, setup: ReadSetup<'_>) -> Result<TestSettings, Problem> {
-        if let Some(group) = self.group.as_ref().filter(|group| group.get_ref().trim().is_empty()) {
+        if let Some(group) = self
+            .group
+            .as_ref()
+            .filter(|group| group.get_ref().trim().is_empty())
+        {
             return Err(Problem::new(group.span().start, "a group needs a name"));
         }
         Ok(TestSettings {
@@ -87,7 +91,10 @@ pub type ReadSetup<'a> = &'a dyn Fn(&OneOrMany) -> Result<SetupCommand, Problem>
 /// Always.
 pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
     let at = command.texts.first().map_or(0, |text| text.span().start);
-    Err(Problem::new(at, "only a suite.toml and the SUITE.expect.toml beside it can have a setup command"))
+    Err(Problem::new(
+        at,
+        "only a suite.toml and the SUITE.expect.toml beside it can have a setup command",
+    ))
 }
 
 /// Reads a time limit.
@@ -95,8 +102,15 @@ pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
 /// # Errors
 /// A value that is not more than 0.
 pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
-    let limit = Duration::try_from_secs_f64(*value.get_ref()).ok().filter(|limit| !limit.is_zero());
-    limit.ok_or_else(|| Problem::new(value.span().start, "expected a number of seconds, more than 0"))
+    let limit = Duration::try_from_secs_f64(*value.get_ref())
+        .ok()
+        .filter(|limit| !limit.is_zero());
+    limit.ok_or_else(|| {
+        Problem::new(
+            value.span().start,
+            "expected a number of seconds, more than 0",
+        )
+    })
 }
 
 /// A file that contains only `[[expect]]` tables.
@@ -149,7 +163,10 @@ impl<'de> Deserialize<'de> for OneOrMany {
         let span = value.span();
         let TableValue((mut texts, is_list)) = value.into_inner();
         if !is_list {
-            texts = texts.into_iter().map(|text| Spanned::new(span.clone(), text.into_inner())).collect();
+            texts = texts
+                .into_iter()
+                .map(|text| Spanned::new(span.clone(), text.into_inner()))
+                .collect();
         }
         Ok(Self { texts, is_list })
     }
@@ -177,10 +194,16 @@ pub fn toml_problem(error: &toml::de::Error) -> Problem {
     ];
     let at = error.span().map_or(0, |span| span.start);
     let message = error.message().lines().collect::<Vec<_>>().join(", ");
-    let word =
-        TYPES.iter().find_map(|(theirs, ours)| Some(format!("{}{ours}", message.strip_suffix(theirs)?)));
+    let word = TYPES
+        .iter()
+        .find_map(|(theirs, ours)| Some(format!("{}{ours}", message.strip_suffix(theirs)?)));
     // A variant is something else in a test suite.
-    let word = word.or_else(|| Some(format!("unknown value {}", message.strip_prefix("unknown variant ")?)));
+    let word = word.or_else(|| {
+        Some(format!(
+            "unknown value {}",
+            message.strip_prefix("unknown variant ")?
+        ))
+    });
     Problem::new(at, word.unwrap_or(message))
 }
 
@@ -236,14 +259,18 @@ pub fn entries(
             None => Some(vec![None]),
             Some(when) => holds(text, when, reading)?,
         };
-        for (test, variant) in table
-            .tests
-            .texts
-            .iter()
-            .flat_map(|test| variants.iter().flatten().map(move |variant| (test, *variant)))
-        {
+        for (test, variant) in table.tests.texts.iter().flat_map(|test| {
+            variants
+                .iter()
+                .flatten()
+                .map(move |variant| (test, *variant))
+        }) {
             file.entries.push(Entry {
-                condition: table.when.as_ref().map(|when| when.get_ref().clone()).unwrap_or_default(),
+                condition: table
+                    .when
+                    .as_ref()
+                    .map(|when| when.get_ref().clone())
+                    .unwrap_or_default(),
                 flags: table.flags.clone(),
                 settings: settings.clone(),
                 reason: table.reason.clone(),
@@ -258,7 +285,10 @@ pub fn entries(
 /// Creates the entry for a name or a pattern, or for a name in quotes.
 fn entry(text: &str, line: usize, outcomes: Outcomes) -> Entry {
     match unquote(text) {
-        Some(Ok((name, ""))) => Entry { quoted: true, ..Entry::new(name, line, outcomes) },
+        Some(Ok((name, ""))) => Entry {
+            quoted: true,
+            ..Entry::new(name, line, outcomes)
+        },
         _ => Entry::new(text, line, outcomes),
     }
 }
@@ -267,7 +297,11 @@ fn entry(text: &str, line: usize, outcomes: Outcomes) -> Entry {
 /// variants; `None` means that the condition does not hold.
 type MatchingVariants = Option<Vec<Option<usize>>>;
 
-fn holds(text: &str, when: &Spanned<String>, reading: Reading<'_>) -> Result<MatchingVariants, Problem> {
+fn holds(
+    text: &str,
+    when: &Spanned<String>,
+    reading: Reading<'_>,
+) -> Result<MatchingVariants, Problem> {
     let condition = when.get_ref();
     let start = place_in(text, &when.span(), condition);
     let evaluate = |variant| {
@@ -281,7 +315,10 @@ fn holds(text: &str, when: &Spanned<String>, reading: Reading<'_>) -> Result<Mat
         Truth::NeedsVariant => {
             let mut held = Vec::new();
             for variant in reading.all_variants {
-                let selected = reading.selected.iter().position(|selected| selected == variant);
+                let selected = reading
+                    .selected
+                    .iter()
+                    .position(|selected| selected == variant);
                 match evaluate(Some(variant))? {
                     Truth::Known(true) => held.extend(selected.map(Some)),
                     Truth::Known(false) | Truth::NeedsVariant => {}
@@ -314,7 +351,14 @@ mod tests {
             syntax: Syntax::Python,
             keywords: None,
         };
-        read(Path::new("e.toml"), text, Naming::Across, reading, &no_setup).map_err(|e| e.to_string())
+        read(
+            Path::new("e.toml"),
+            text,
+            Naming::Across,
+            reading,
+            &no_setup,
+        )
+        .map_err(|e| e.to_string())
     }
 
     #[test]
@@ -331,16 +375,28 @@ mod tests {
             keywords: None,
         };
         for when in ["brand_new", "variant == stress and brand_new"] {
-            let text = format!("[[expect]]\ntests = ['a/b']\nwhen = '{when}'\noutcomes = ['FAIL']\n");
-            let error =
-                read(Path::new("e.toml"), &text, Naming::Across, reading, &no_setup).unwrap_err().to_string();
+            let text =
+                format!("[[expect]]\ntests = ['a/b']\nwhen = '{when}'\noutcomes = ['FAIL']\n");
+            let error = read(
+                Path::new("e.toml"),
+                &text,
+                Naming::Across,
+                reading,
+                &no_setup,
+            )
+            .unwrap_err()
+            .to_string();
             assert!(error.contains("brand_new"), "{error}");
         }
     }
 
     fn shown(text: &str) -> Vec<String> {
-        let shown =
-            |entry: &Entry| format!("{} {} {} {:?}", entry.line, entry.text, entry.outcomes, entry.variant);
+        let shown = |entry: &Entry| {
+            format!(
+                "{} {} {} {:?}",
+                entry.line, entry.text, entry.outcomes, entry.variant
+            )
+        };
         file(text).unwrap().entries.iter().map(shown).collect()
     }
 
@@ -350,18 +406,25 @@ mod tests {
             shown(
                 "[[expect]]\ntests = [\"s/a\",\n  \"s/b*\"]\noutcomes = [\"FAIL\", \"slow\"]\n[[expect]]\ntests = 's/c'\n"
             ),
-            ["2 s/a FAIL, SLOW None", "3 s/b* FAIL, SLOW None", "6 s/c FAIL None"]
+            [
+                "2 s/a FAIL, SLOW None",
+                "3 s/b* FAIL, SLOW None",
+                "6 s/c FAIL None"
+            ]
         );
         let with = file("[[expect]]\ntests = 'a'\nflags = ['--x']\nreason = 'why'\n").unwrap();
         let entry = with.entries.first().unwrap();
         assert!(
-            entry.outcomes.is_empty() && entry.flags == ["--x"] && entry.reason.as_deref() == Some("why")
+            entry.outcomes.is_empty()
+                && entry.flags == ["--x"]
+                && entry.reason.as_deref() == Some("why")
         );
     }
 
     #[test]
     fn a_table_may_have_settings_and_then_expects_nothing() {
-        let with = file("[[expect]]\ntests = 'a'\ntimeout = 1.5\nretries = 2\ngroup = 'db'\n").unwrap();
+        let with =
+            file("[[expect]]\ntests = 'a'\ntimeout = 1.5\nretries = 2\ngroup = 'db'\n").unwrap();
         let entry = with.entries.first().unwrap();
         assert!(entry.outcomes.is_empty());
         let settings = TestSettings {
@@ -372,7 +435,10 @@ mod tests {
         };
         assert_eq!(entry.settings, settings);
         let whole = file("[[expect]]\ntests = 'a'\ntimeout = 5\n").unwrap();
-        assert_eq!(whole.entries.first().unwrap().settings.timeout, Some(Duration::from_secs(5)));
+        assert_eq!(
+            whole.entries.first().unwrap().settings.timeout,
+            Some(Duration::from_secs(5))
+        );
     }
 
     #[test]
@@ -391,14 +457,26 @@ mod tests {
                 "[[expect]]\ntests = 'a'\noutcomes = 'FIAL'\n",
                 "e.toml:3:12: unknown outcome 'FIAL'; did you mean 'FAIL'?",
             ),
-            ("[[expect]]\ntests = 'a'\noutcomes = ['PASS', 'x']\n", "e.toml:3:21: unknown outcome 'x'"),
+            (
+                "[[expect]]\ntests = 'a'\noutcomes = ['PASS', 'x']\n",
+                "e.toml:3:21: unknown outcome 'x'",
+            ),
             (
                 "[[expect]]\ntests = 'a'\nwhen = 'ach == x64'\n",
                 "e.toml:3:9: unknown name 'ach'; did you mean 'arch'?",
             ),
-            ("[[expect]]\ntest = 'a'\n", "e.toml:2:1: unknown field `test`, expected one of `tests`, `when`"),
-            ("[[expects]]\n", "e.toml:1:3: unknown field `expects`, expected `expect`"),
-            ("[[expect]]\noutcomes = 'FAIL'\n", "e.toml:1:1: missing field `tests`"),
+            (
+                "[[expect]]\ntest = 'a'\n",
+                "e.toml:2:1: unknown field `test`, expected one of `tests`, `when`",
+            ),
+            (
+                "[[expects]]\n",
+                "e.toml:1:3: unknown field `expects`, expected `expect`",
+            ),
+            (
+                "[[expect]]\noutcomes = 'FAIL'\n",
+                "e.toml:1:1: missing field `tests`",
+            ),
             (
                 "[[expect]]\ntests = 3\n",
                 "e.toml:2:9: invalid type: integer `3`, expected a string or a list of strings",
@@ -416,8 +494,14 @@ mod tests {
                 "[[expect]]\ntests = 'a'\ntimeout = '5s'\n",
                 "e.toml:3:11: invalid type: string \"5s\", expected a number",
             ),
-            ("[[expect]]\ntests = 'a'\ngroup = ' '\n", "e.toml:3:9: a group needs a name"),
-            ("[[expect]]\ntests = 'a'\nsetup = 'make'\n", "e.toml:3:9: only a suite.toml and the"),
+            (
+                "[[expect]]\ntests = 'a'\ngroup = ' '\n",
+                "e.toml:3:9: a group needs a name",
+            ),
+            (
+                "[[expect]]\ntests = 'a'\nsetup = 'make'\n",
+                "e.toml:3:9: only a suite.toml and the",
+            ),
         ] {
             let error = file(text).unwrap_err();
             assert!(error.starts_with(start), "{error}");

@@ -45,12 +45,18 @@ impl TestSettings {
     /// Returns those that are set, such as `retries = 2`.
     pub fn described(&self) -> Vec<String> {
         let settings = [
-            self.timeout.map(|timeout| format!("timeout = {}", timeout.as_secs_f64())),
+            self.timeout
+                .map(|timeout| format!("timeout = {}", timeout.as_secs_f64())),
             self.retries.map(|retries| format!("retries = {retries}")),
             self.group.as_ref().map(|group| format!("group = {group}")),
-            self.setup.as_ref().map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),
+            self.setup
+                .as_ref()
+                .map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),
         ];
-        let env = self.env.iter().map(|(name, value)| format!("env = {name}={value}"));
+        let env = self
+            .env
+            .iter()
+            .map(|(name, value)| format!("env = {name}={value}"));
         settings.into_iter().flatten().chain(env).collect()
     }
 

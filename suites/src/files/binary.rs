@@ -56,9 +56,16 @@ pub fn list(
     argv.push(binary.into());
     argv.push(format.option().into());
     argv.extend(extra.iter().map(OsString::from));
-    let asked = ListedBy { argv, env: BTreeMap::new(), unset: Vec::new() };
+    let asked = ListedBy {
+        argv,
+        env: BTreeMap::new(),
+        unset: Vec::new(),
+    };
     let mut names = asked.names(listings, |output| match format {
-        Format::Words => Ok(with_bytes_shown(output).split_whitespace().map(String::from).collect()),
+        Format::Words => Ok(with_bytes_shown(output)
+            .split_whitespace()
+            .map(String::from)
+            .collect()),
         Format::Marked => marked_tests(&with_bytes_shown(output)),
         Format::GoogleTest => google_tests(output),
     })?;
@@ -74,11 +81,21 @@ pub fn list(
 fn marked_tests(text: &str) -> Result<Vec<String>, ListError> {
     const MARK: &str = "**>Test: ";
     const TOTAL: &str = "Total number of tests: ";
-    let names = text.lines().filter_map(|line| line.split_once(MARK)).map(|(_, name)| name.to_owned());
+    let names = text
+        .lines()
+        .filter_map(|line| line.split_once(MARK))
+        .map(|(_, name)| name.to_owned());
     let names: Vec<String> = names.collect();
-    let total = text.lines().filter_map(|line| line.strip_prefix(TOTAL)).next_back().unwrap_or("none");
+    let total = text
+        .lines()
+        .filter_map(|line| line.strip_prefix(TOTAL))
+        .next_back()
+        .unwrap_or("none");
     if !names.is_empty() && total.parse() != Ok(names.len()) {
-        return Err(ListError::Miscounted { named: names.len(), stated: total.to_owned() });
+        return Err(ListError::Miscounted {
+            named: names.len(),
+            stated: total.to_owned(),
+        });
     }
     Ok(names)
 }
@@ -127,7 +144,11 @@ impl ListedBy {
             }
         };
         let names = read(&output.stdout)?;
-        if names.is_empty() { Err(ListError::Nothing(printed(&output))) } else { Ok(names) }
+        if names.is_empty() {
+            Err(ListError::Nothing(printed(&output)))
+        } else {
+            Ok(names)
+        }
     }
 }
 
@@ -167,7 +188,9 @@ pub fn google_tests(output: &[u8]) -> Result<Vec<String>, ListError> {
             None => {
                 // A message such as `Loading...` may lack its newline.
                 let before_comment = line.split('#').next().unwrap_or_default();
-                let rest = before_comment.rsplit_once("...").map_or(&*line, |(_, rest)| rest.trim_start());
+                let rest = before_comment
+                    .rsplit_once("...")
+                    .map_or(&*line, |(_, rest)| rest.trim_start());
                 if let Some(name) = only_word(rest).filter(|word| word.ends_with('.')) {
                     suite = text(name, matches!(line, Cow::Owned(_)))?;
                 }
@@ -192,7 +215,11 @@ fn only_word(line: &str) -> Option<&str> {
 
 /// Returns a name as text, unless bytes of its line had to be escaped.
 fn text(name: &str, is_escaped: bool) -> Result<String, ListError> {
-    if is_escaped { Err(ListError::NotText(name.to_owned())) } else { Ok(name.to_owned()) }
+    if is_escaped {
+        Err(ListError::NotText(name.to_owned()))
+    } else {
+        Ok(name.to_owned())
+    }
 }
 
 /// Formats the command's output as indented lines below a message.
@@ -231,33 +258,61 @@ mod tests {
             runner: Some(Arc::new(PlainListRunner(root.path().to_owned()))),
             ..Listings::default()
         };
-        list(&path, format, &["/bin/sh".into()], &["--extra".into()], &listings).map_err(|e| e.to_string())
+        list(
+            &path,
+            format,
+            &["/bin/sh".into()],
+            &["--extra".into()],
+            &listings,
+        )
+        .map_err(|e| e.to_string())
     }
 
     #[test]
     fn words_are_names() {
-        assert_eq!(run("echo b/2 a/1; echo c", Format::Words).unwrap(), ["a/1", "b/2", "c"]);
+        assert_eq!(
+            run("echo b/2 a/1; echo c", Format::Words).unwrap(),
+            ["a/1", "b/2", "c"]
+        );
     }
 
     #[test]
     fn other_output_of_a_listing_program_is_not_a_test() {
         let listing = "Running main() from gtest_main.cc\nLoading plugins.\n  [INFO] ready\nB.\n  two  # comment\n\
                        loaded 3 modules\n  one\r\n   deeper\n  take care\n\tx\nA/0.  # TypeParam = int\n  x/0  # GetParam() = 5\n";
-        assert_eq!(google_tests(listing.as_bytes()).unwrap(), ["B.two", "B.one", "A/0.x/0"]);
+        assert_eq!(
+            google_tests(listing.as_bytes()).unwrap(),
+            ["B.two", "B.one", "A/0.x/0"]
+        );
         assert_eq!(google_tests(b"A.\n\xff\n  x\n").unwrap(), ["A.x"]);
-        assert_eq!(google_tests(b"Loading...\n  plugin\ninit... B.\n  x\n").unwrap(), ["B.x"]);
+        assert_eq!(
+            google_tests(b"Loading...\n  plugin\ninit... B.\n  x\n").unwrap(),
+            ["B.x"]
+        );
         // Regression: names that no macro makes were left out, and with them their tests.
         let registered = b"Files.\n  parser/basic.js\n  a-b\n  loading...\n  Note:\n";
-        assert_eq!(google_tests(registered).unwrap(), ["Files.parser/basic.js", "Files.a-b"]);
+        assert_eq!(
+            google_tests(registered).unwrap(),
+            ["Files.parser/basic.js", "Files.a-b"]
+        );
     }
 
     #[test]
     fn names_that_are_not_utf8_are_refused_and_shown() {
         assert_eq!(lines(b" a b \n\n\xc3\xa9\r\n").unwrap(), ["a b", "\u{e9}"]);
         let refused = |names: Result<Vec<String>, ListError>| names.unwrap_err().to_string();
-        assert_eq!(refused(lines(b"a\nb\xff\n")), "the name b\\xff is not UTF-8");
-        assert_eq!(refused(google_tests(b"A.\n  x\xff\n")), "the name A.x\\xff is not UTF-8");
-        assert_eq!(refused(google_tests(b"A\xff.\n  x\n")), "the name A\\xff. is not UTF-8");
+        assert_eq!(
+            refused(lines(b"a\nb\xff\n")),
+            "the name b\\xff is not UTF-8"
+        );
+        assert_eq!(
+            refused(google_tests(b"A.\n  x\xff\n")),
+            "the name A.x\\xff is not UTF-8"
+        );
+        assert_eq!(
+            refused(google_tests(b"A\xff.\n  x\n")),
+            "the name A\\xff. is not UTF-8"
+        );
     }
 
     #[test]
@@ -276,13 +331,19 @@ mod tests {
             run("echo '**>Test: a'", Format::Marked).unwrap_err(),
             "it lists 1 tests, but reports a total of none"
         );
-        assert_eq!(run("echo a b", Format::Marked).unwrap_err(), "it lists no tests\n    stdout: a b");
+        assert_eq!(
+            run("echo a b", Format::Marked).unwrap_err(),
+            "it lists no tests\n    stdout: a b"
+        );
     }
 
     #[test]
     fn the_option_and_extra_flags_are_given_and_shards_taken_away() {
         let script = "echo \"$1\" \"$2\" \"${GTEST_TOTAL_SHARDS:-none}\"";
-        assert_eq!(run(script, Format::Words).unwrap(), ["--extra", "--list", "none"]);
+        assert_eq!(
+            run(script, Format::Words).unwrap(),
+            ["--extra", "--list", "none"]
+        );
     }
 
     #[test]
@@ -292,7 +353,13 @@ mod tests {
             "it ended with exit code 3\n    stdout: x\n    stderr: why"
         );
         assert_eq!(run("echo", Format::Words).unwrap_err(), "it lists no tests");
-        let missing = list(Path::new("/nonexistent/x"), Format::Words, &[], &[], &Listings::default());
+        let missing = list(
+            Path::new("/nonexistent/x"),
+            Format::Words,
+            &[],
+            &[],
+            &Listings::default(),
+        );
         assert!(matches!(missing, Err(ListError::Start(_))));
     }
 
@@ -327,15 +394,26 @@ mod tests {
                 timeout: Duration::from_secs(60),
                 end: None,
             };
-            list(Path::new("x"), Format::Words, &[], &[], &listings).unwrap_err().to_string()
+            list(Path::new("x"), Format::Words, &[], &[], &listings)
+                .unwrap_err()
+                .to_string()
         };
-        let late = error(ListOutput { timed_out: true, ..printed.clone() });
+        let late = error(ListOutput {
+            timed_out: true,
+            ..printed.clone()
+        });
         assert!(
             late.starts_with("it did not finish within 60 s (--list-timeout)\n    stdout: y\n"),
             "{late}"
         );
-        let long = error(ListOutput { too_long: true, ..printed.clone() });
-        assert!(long.starts_with("it printed more than 64 MiB\n    stdout: y\n"), "{long}");
+        let long = error(ListOutput {
+            too_long: true,
+            ..printed.clone()
+        });
+        assert!(
+            long.starts_with("it printed more than 64 MiB\n    stdout: y\n"),
+            "{long}"
+        );
         assert_eq!(long.lines().count(), 21);
         assert!(error(printed).starts_with("it ended with signal 9\n"));
     }

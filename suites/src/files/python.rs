@@ -38,12 +38,21 @@ impl PythonScript {
     /// # Errors
     /// Python does not start, fails, takes too long or prints too much.
     pub fn run(&self, args: Vec<OsString>, listings: &Listings) -> Result<ScriptOutput, ListError> {
-        let code = format!("import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}", self.purpose);
+        let code = format!(
+            "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
+            self.purpose
+        );
         let mut argv = ["python3", "-B", "-c", &code].map(OsString::from).to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
         let (timeout, limit) = listings.limit(Instant::now());
-        let command = ListCommand { argv, env, unset_env: Vec::new(), timeout, max_output: self.max_output };
+        let command = ListCommand {
+            argv,
+            env,
+            unset_env: Vec::new(),
+            timeout,
+            max_output: self.max_output,
+        };
         let output = listings.run(&command)?;
         match ListError::from_output(&output, self.max_output, &limit, last_lines) {
             Some(error) => Err(error),
@@ -71,7 +80,9 @@ impl ScriptOutput {
     /// Returns the first line that has no value and is not blank.
     pub fn other_line(&self) -> Option<String> {
         let mut others = self.lines().filter(|line| !line.starts_with(MARK));
-        others.find(|line| !line.trim_ascii().is_empty()).map(|line| untrusted_text(line, LONG))
+        others
+            .find(|line| !line.trim_ascii().is_empty())
+            .map(|line| untrusted_text(line, LONG))
     }
 
     fn lines(&self) -> impl Iterator<Item = &[u8]> {
@@ -81,9 +92,15 @@ impl ScriptOutput {
 
 /// Formats the end of stderr as indented lines below a message.
 fn last_lines(output: &ListOutput) -> String {
-    let lines = output.stderr.trim_ascii_end().rsplit(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    let mut shown: Vec<String> =
-        lines.take(SHOWN_LINES).map(|line| format!("\n    stderr: {}", untrusted_text(line, LONG))).collect();
+    let lines = output
+        .stderr
+        .trim_ascii_end()
+        .rsplit(|byte| *byte == b'\n')
+        .filter(|line| !line.is_empty());
+    let mut shown: Vec<String> = lines
+        .take(SHOWN_LINES)
+        .map(|line| format!("\n    stderr: {}", untrusted_text(line, LONG)))
+        .collect();
     shown.reverse();
     shown.concat()
 }

@@ -68,13 +68,23 @@ impl Selector {
                 None => Pattern::Exact(path.into()),
             },
         };
-        Self { text: text.into(), suite: suite.into(), pattern, origin }
+        Self {
+            text: text.into(),
+            suite: suite.into(),
+            pattern,
+            origin,
+        }
     }
 
     /// Selects the one test with this full name (`suite/name`), if it exists.
     pub fn exact(name: &str, origin: Origin) -> Self {
         let (suite, test) = name.split_once('/').unwrap_or((name, ""));
-        Self { text: name.into(), suite: suite.into(), pattern: Pattern::Exact(test.into()), origin }
+        Self {
+            text: name.into(),
+            suite: suite.into(),
+            pattern: Pattern::Exact(test.into()),
+            origin,
+        }
     }
 
     /// Returns whether a pattern for whole names can match a test of this suite.
@@ -130,8 +140,17 @@ impl NameFilter {
                 }),
                 Pattern::Whole(glob) => {
                     let before = format!("{}/", selector.suite);
-                    let start = glob.literal_prefix().strip_prefix(&before).unwrap_or_default().to_owned();
-                    filter.globs.push(NameGlob { glob: glob.clone(), before, start, selector: i });
+                    let start = glob
+                        .literal_prefix()
+                        .strip_prefix(&before)
+                        .unwrap_or_default()
+                        .to_owned();
+                    filter.globs.push(NameGlob {
+                        glob: glob.clone(),
+                        before,
+                        start,
+                        selector: i,
+                    });
                 }
             }
         }
@@ -147,8 +166,15 @@ impl NameFilter {
     pub fn takes(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
         let mut taken = false;
         let exact = self.exact.get(name).into_iter().flatten();
-        let below = self.below.iter().filter(|(dir, _)| name.starts_with(dir.as_str())).map(|(_, i)| i);
-        let matches = |own: &&NameGlob| own.glob.matches_chars(own.before.chars().chain(name.chars()));
+        let below = self
+            .below
+            .iter()
+            .filter(|(dir, _)| name.starts_with(dir.as_str()))
+            .map(|(_, i)| i);
+        let matches = |own: &&NameGlob| {
+            own.glob
+                .matches_chars(own.before.chars().chain(name.chars()))
+        };
         let globs = self.globs.iter().filter(matches).map(|own| &own.selector);
         for i in self.all.iter().chain(exact).chain(below).chain(globs) {
             matched(*i);
@@ -162,16 +188,27 @@ impl NameFilter {
     pub fn directories(&self) -> impl Iterator<Item = &str> {
         let of_name = |name: &'_ str| name.rfind('/').unwrap_or(0);
         let exact = self.exact.keys().map(move |name| &name[..of_name(name)]);
-        let globs = self.globs.iter().map(move |own| &own.start[..of_name(&own.start)]);
+        let globs = self
+            .globs
+            .iter()
+            .map(move |own| &own.start[..of_name(&own.start)]);
         let below = self.below.iter().map(|(dir, _)| dir.trim_end_matches('/'));
-        self.all.iter().map(|_| "").chain(exact).chain(below).chain(globs)
+        self.all
+            .iter()
+            .map(|_| "")
+            .chain(exact)
+            .chain(below)
+            .chain(globs)
     }
 
     /// True if tests whose names begin with `prefix` can match.
     pub fn may_take_below(&self, prefix: &str) -> bool {
         self.takes_all()
             || self.exact.keys().any(|name| name.starts_with(prefix))
-            || self.below.iter().any(|(dir, _)| dir.starts_with(prefix) || prefix.starts_with(dir.as_str()))
+            || self
+                .below
+                .iter()
+                .any(|(dir, _)| dir.starts_with(prefix) || prefix.starts_with(dir.as_str()))
             || self
                 .globs
                 .iter()
@@ -191,12 +228,19 @@ pub struct Unmatched {
 /// Returns a suggestion for a selector that matched none of the tests `names`, as it must be typed.
 pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     let suite = &selector.suite;
-    let Pattern::Exact(path) = &selector.pattern else { return None };
+    let Pattern::Exact(path) = &selector.pattern else {
+        return None;
+    };
     // Names have no extension, or one that is easily forgotten.
-    let stem =
-        |name: &'_ str| name.rfind('.').filter(|dot| !name[*dot..].contains('/')).unwrap_or(name.len());
+    let stem = |name: &'_ str| {
+        name.rfind('.')
+            .filter(|dot| !name[*dot..].contains('/'))
+            .unwrap_or(name.len())
+    };
     let bare = &path[..stem(path)];
-    let alike = names.iter().find(|name| **name == bare || &name[..stem(name)] == path);
+    let alike = names
+        .iter()
+        .find(|name| **name == bare || &name[..stem(name)] == path);
     if let Some(name) = alike {
         return Some(typed(&format!("{suite}/{name}")).into_owned());
     }
@@ -213,13 +257,16 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     }
     // Often, the directory is missing or wrong.
     let last = bare.rsplit('/').next().unwrap_or(bare);
-    let elsewhere = names.iter().find(|name| name.rsplit('/').next() == Some(last))?;
+    let elsewhere = names
+        .iter()
+        .find(|name| name.rsplit('/').next() == Some(last))?;
     Some(typed(&format!("{suite}/{elsewhere}")).into_owned())
 }
 
 /// Returns the directories that a test is in, the innermost first.
 fn directories(name: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(name.rsplit_once('/'), |(outer, _)| outer.rsplit_once('/')).map(|(outer, _)| outer)
+    std::iter::successors(name.rsplit_once('/'), |(outer, _)| outer.rsplit_once('/'))
+        .map(|(outer, _)| outer)
 }
 
 #[cfg(test)]
@@ -227,7 +274,10 @@ mod tests {
     use super::*;
 
     fn filter(texts: &[&str]) -> NameFilter {
-        let selectors: Vec<Selector> = texts.iter().map(|text| Selector::new(text, Origin::Named)).collect();
+        let selectors: Vec<Selector> = texts
+            .iter()
+            .map(|text| Selector::new(text, Origin::Named))
+            .collect();
         NameFilter::new(selectors.iter().enumerate())
     }
 
@@ -242,23 +292,35 @@ mod tests {
         let filter = filter(&["s/a/b", "s/fast/*", "s/x?y"]);
         assert_eq!(taken_by(&filter, "a/b"), [0]);
         assert_eq!(taken_by(&filter, "fast/js/a"), [1]);
-        assert!(taken_by(&filter, "xzy").is_empty(), "without a star nothing is special");
+        assert!(
+            taken_by(&filter, "xzy").is_empty(),
+            "without a star nothing is special"
+        );
         assert_eq!(taken_by(&filter, "x?y"), [2]);
         assert!(taken_by(&filter, "a").is_empty());
         for all in ["s", "s/", "s/*"] {
-            assert_eq!(Selector::new(all, Origin::Named).pattern, Pattern::All, "{all}");
+            assert_eq!(
+                Selector::new(all, Origin::Named).pattern,
+                Pattern::All,
+                "{all}"
+            );
         }
     }
 
     #[test]
     fn a_directory_takes_what_is_below_it() {
-        let below = Selector { pattern: Pattern::Below("a/b".into()), ..Selector::new("s", Origin::Named) };
+        let below = Selector {
+            pattern: Pattern::Below("a/b".into()),
+            ..Selector::new("s", Origin::Named)
+        };
         let filter = NameFilter::new([(0, &below)].into_iter());
         assert_eq!(taken_by(&filter, "a/b/c"), [0]);
         assert_eq!(taken_by(&filter, "a/b/c/d"), [0]);
         assert!(taken_by(&filter, "a/b").is_empty() && taken_by(&filter, "a/bc").is_empty());
         assert!(
-            filter.may_take_below("a/") && filter.may_take_below("a/b/c/") && !filter.may_take_below("b/")
+            filter.may_take_below("a/")
+                && filter.may_take_below("a/b/c/")
+                && !filter.may_take_below("b/")
         );
         assert_eq!(filter.directories().collect::<Vec<_>>(), ["a/b"]);
     }
@@ -267,21 +329,39 @@ mod tests {
     fn a_pattern_for_whole_names_sees_the_suite() {
         let of = |suite: &str, pattern: &str| {
             let pattern = Pattern::Whole(Glob::new(pattern));
-            Selector { pattern, ..Selector::new(suite, Origin::Pattern) }
+            Selector {
+                pattern,
+                ..Selector::new(suite, Origin::Pattern)
+            }
         };
-        let filter =
-            NameFilter::new([of("mjsunit", "*array*"), of("mjsunit", "mjs*/es6/a*")].iter().enumerate());
+        let filter = NameFilter::new(
+            [of("mjsunit", "*array*"), of("mjsunit", "mjs*/es6/a*")]
+                .iter()
+                .enumerate(),
+        );
         assert_eq!(taken_by(&filter, "d/array-sort"), [0]);
         assert_eq!(taken_by(&filter, "es6/array"), [0, 1]);
         assert!(taken_by(&filter, "es6/x").is_empty());
-        for (pattern, may) in [("*a", true), ("mjs*/a", true), ("mjsunit/*", true), ("webkit*", false)] {
-            assert_eq!(Selector::may_be_in(&Glob::new(pattern), "mjsunit"), may, "{pattern}");
+        for (pattern, may) in [
+            ("*a", true),
+            ("mjs*/a", true),
+            ("mjsunit/*", true),
+            ("webkit*", false),
+        ] {
+            assert_eq!(
+                Selector::may_be_in(&Glob::new(pattern), "mjsunit"),
+                may,
+                "{pattern}"
+            );
         }
     }
 
     #[test]
     fn every_selector_that_takes_a_test_is_told() {
-        assert_eq!(taken_by(&filter(&["s", "s/a*", "s/a", "s/a"]), "a"), [0, 2, 3, 1]);
+        assert_eq!(
+            taken_by(&filter(&["s", "s/a*", "s/a", "s/a"]), "a"),
+            [0, 2, 3, 1]
+        );
     }
 
     #[test]
@@ -306,7 +386,10 @@ mod tests {
             dirs.sort();
             dirs
         };
-        assert_eq!(dirs(&["s/a/b/c", "s/fast/j*", "s/x/y/*"]), ["a/b", "fast", "x/y"]);
+        assert_eq!(
+            dirs(&["s/a/b/c", "s/fast/j*", "s/x/y/*"]),
+            ["a/b", "fast", "x/y"]
+        );
         assert_eq!(dirs(&["s"]), [""]);
         assert_eq!(dirs(&["s/*a"]), [""]);
     }
@@ -317,9 +400,15 @@ mod tests {
         let suggest = |text: &str| suggestion(&Selector::new(text, Origin::Named), &names);
         assert_eq!(suggest("mjsunit/foo.js").as_deref(), Some("mjsunit/foo"));
         assert_eq!(suggest("mjsunit/dir").as_deref(), Some("mjsunit/dir/*"));
-        assert_eq!(suggest("mjsunit/aray-join").as_deref(), Some("mjsunit/array-join"));
+        assert_eq!(
+            suggest("mjsunit/aray-join").as_deref(),
+            Some("mjsunit/array-join")
+        );
         assert_eq!(suggest("mjsunit/dri").as_deref(), Some("mjsunit/dir/*"));
-        assert_eq!(suggest("mjsunit/some/where/baz").as_deref(), Some("mjsunit/dir/baz"));
+        assert_eq!(
+            suggest("mjsunit/some/where/baz").as_deref(),
+            Some("mjsunit/dir/baz")
+        );
         assert_eq!(suggest("mjsunit/entirely-else"), None);
         assert_eq!(suggest("mjsunit/q*"), None);
         let names = ["a.sh", "with blank"];

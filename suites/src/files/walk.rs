@@ -31,7 +31,10 @@ pub struct WalkRules {
 impl WalkRules {
     /// Returns rules that treat every file as a test. The test's name includes the extension.
     pub fn all_files() -> Self {
-        Self { extensions: vec![String::new()], ..Self::default() }
+        Self {
+            extensions: vec![String::new()],
+            ..Self::default()
+        }
     }
 
     /// Whether directories of this name are walked.
@@ -75,7 +78,11 @@ impl FileKey {
     /// Restores a key from the result of [`Self::pack`].
     pub fn unpack(packed: u32) -> Self {
         let [dir, extension, utf8, _] = packed.to_le_bytes();
-        Self { dir, extension, utf8: utf8 != 0 }
+        Self {
+            dir,
+            extension,
+            utf8: utf8 != 0,
+        }
     }
 }
 
@@ -95,22 +102,37 @@ pub fn walk(
     mut visit: impl FnMut(FoundFile<'_>),
     warnings: &mut Vec<String>,
 ) -> Result<(), ReadError> {
-    let mut pending =
-        vec![Directory { path: root.to_path_buf(), prefix: String::new(), utf8: true, links: None }];
+    let mut pending = vec![Directory {
+        path: root.to_path_buf(),
+        prefix: String::new(),
+        utf8: true,
+        links: None,
+    }];
     let mut name = String::new();
     while let Some(directory) = pending.pop() {
         let (mut files, mut subdirectories) = match directory.read(root) {
             Ok(entries) => entries,
             // The root is optional, and another directory was removed after its name was read.
             Err(e) if e.kind() == ErrorKind::NotFound => continue,
-            Err(source) => return Err(ReadError { path: directory.path, source }),
+            Err(source) => {
+                return Err(ReadError {
+                    path: directory.path,
+                    source,
+                });
+            }
         };
         // If only some directories contain tests, files in the root are not tests.
         let top = directory.prefix.is_empty() && !rules.top_dirs.is_empty();
         if top {
-            files.retain(|(name, dangles)| *dangles && rules.top_dirs.iter().any(|dir| name == dir.as_str()));
-            subdirectories
-                .retain(|(name, _)| rules.top_dirs.iter().any(|dir| name.as_os_str() == dir.as_str()));
+            files.retain(|(name, dangles)| {
+                *dangles && rules.top_dirs.iter().any(|dir| name == dir.as_str())
+            });
+            subdirectories.retain(|(name, _)| {
+                rules
+                    .top_dirs
+                    .iter()
+                    .any(|dir| name.as_os_str() == dir.as_str())
+            });
         }
         for (file, dangles) in &files {
             let text = text_of(file);
@@ -118,7 +140,10 @@ pub fn walk(
             let Some((stem, extension)) = test_name(&text, rules) else {
                 if dangles && enter(&format!("{}{text}/", directory.prefix)) {
                     let source = std::io::Error::other("it is a broken link");
-                    return Err(ReadError { path: directory.path.join(file), source });
+                    return Err(ReadError {
+                        path: directory.path.join(file),
+                        source,
+                    });
                 }
                 continue;
             };
@@ -129,14 +154,22 @@ pub fn walk(
             });
             if let Some(first) = first {
                 let path = directory.path.join(file);
-                warnings.push(format!("skipping {}: {stem}{first} is the same test", path.display()));
+                warnings.push(format!(
+                    "skipping {}: {stem}{first} is the same test",
+                    path.display()
+                ));
                 continue;
             }
             name.clear();
             name.push_str(&directory.prefix);
             name.push_str(stem);
             let utf8 = directory.utf8 && file.to_str().is_some();
-            visit(FoundFile { name: &name, extension, utf8, dangles });
+            visit(FoundFile {
+                name: &name,
+                extension,
+                utf8,
+                dangles,
+            });
         }
         subdirectories.retain(|(name, _)| rules.walks(name));
         // The last directory pushed is walked next.
@@ -151,7 +184,9 @@ pub fn walk(
                     Ok(Some(links)) => Some(links),
                     Ok(None) => {
                         let path = path.display();
-                        warnings.push(format!("not following {path}: it links to a directory above it"));
+                        warnings.push(format!(
+                            "not following {path}: it links to a directory above it"
+                        ));
                         continue;
                     }
                     Err(source) => return Err(ReadError { path, source }),
@@ -160,7 +195,12 @@ pub fn walk(
                 directory.links.clone()
             };
             let utf8 = directory.utf8 && name.to_str().is_some();
-            pending.push(Directory { path, prefix, utf8, links });
+            pending.push(Directory {
+                path,
+                prefix,
+                utf8,
+                links,
+            });
         }
     }
     Ok(())
@@ -168,7 +208,9 @@ pub fn walk(
 
 /// Whether a name looks like that of a file: `notes.txt`, but not `v1.2`.
 fn has_extension(name: &str) -> bool {
-    name.split('.').skip(1).any(|part| part.starts_with(char::is_alphabetic))
+    name.split('.')
+        .skip(1)
+        .any(|part| part.starts_with(char::is_alphabetic))
 }
 
 fn text_of(name: &OsStr) -> std::borrow::Cow<'_, str> {
@@ -203,7 +245,11 @@ impl Directory {
             // The file type comes with the name; only links need another system call.
             let kind = entry.file_type()?;
             if !kind.is_symlink() {
-                let entries = if kind.is_dir() { &mut subdirectories } else { &mut files };
+                let entries = if kind.is_dir() {
+                    &mut subdirectories
+                } else {
+                    &mut files
+                };
                 entries.push((entry.file_name(), false));
                 continue;
             }
@@ -236,7 +282,12 @@ impl Directory {
             within |= from.starts_with(&target);
             link = before;
         }
-        Ok((!within).then(|| Rc::new(Link { from, before: self.links.clone() })))
+        Ok((!within).then(|| {
+            Rc::new(Link {
+                from,
+                before: self.links.clone(),
+            })
+        }))
     }
 }
 
@@ -249,7 +300,10 @@ fn test_name<'a>(file: &'a str, rules: &WalkRules) -> Option<(&'a str, usize)> {
         .enumerate()
         .find_map(|(i, extension)| file.strip_suffix(extension.as_str()).map(|stem| (stem, i)))?;
     let excluded = rules.excluded_files.iter().any(|excluded| excluded == file)
-        || rules.excluded_suffixes.iter().any(|suffix| file.ends_with(suffix.as_str()));
+        || rules
+            .excluded_suffixes
+            .iter()
+            .any(|suffix| file.ends_with(suffix.as_str()));
     (!excluded).then_some(found)
 }
 
@@ -259,13 +313,23 @@ mod tests {
     use crate::kit::for_tests::tree;
 
     fn rules() -> WalkRules {
-        WalkRules { extensions: vec![".js".into(), ".mjs".into()], ..WalkRules::default() }
+        WalkRules {
+            extensions: vec![".js".into(), ".mjs".into()],
+            ..WalkRules::default()
+        }
     }
 
     fn names(root: &Path, enter: impl Fn(&str) -> bool) -> (Vec<String>, Vec<String>) {
         let mut names = Vec::new();
         let mut warnings = Vec::new();
-        walk(&root.into(), &rules(), enter, |file| names.push(file.name.to_string()), &mut warnings).unwrap();
+        walk(
+            &root.into(),
+            &rules(),
+            enter,
+            |file| names.push(file.name.to_string()),
+            &mut warnings,
+        )
+        .unwrap();
         (names, warnings)
     }
 
@@ -282,8 +346,17 @@ mod tests {
             "a/.x.js",
             ".git/a.js",
         ]);
-        assert_eq!(names(root.path(), |_| true).0, ["Z", "a-b", "b", "a/.x", "a/z", "a/b/c", "d/e"]);
-        assert_eq!(names(root.path(), |dir| dir.starts_with("a/")).0.last().unwrap(), "a/b/c");
+        assert_eq!(
+            names(root.path(), |_| true).0,
+            ["Z", "a-b", "b", "a/.x", "a/z", "a/b/c", "d/e"]
+        );
+        assert_eq!(
+            names(root.path(), |dir| dir.starts_with("a/"))
+                .0
+                .last()
+                .unwrap(),
+            "a/b/c"
+        );
     }
 
     #[test]
@@ -291,20 +364,38 @@ mod tests {
         let root = tree(&["a.js", "a.k.js", "a.mjs"]);
         let (names, warnings) = names(root.path(), |_| true);
         assert_eq!(names, ["a", "a.k"]);
-        assert!(warnings[0].ends_with("a.mjs: a.js is the same test"), "{warnings:?}");
+        assert!(
+            warnings[0].ends_with("a.mjs: a.js is the same test"),
+            "{warnings:?}"
+        );
     }
 
     #[test]
     fn a_missing_root_holds_no_tests() {
-        assert_eq!(names(Path::new("/nonexistent/x"), |_| true), (vec![], vec![]));
+        assert_eq!(
+            names(Path::new("/nonexistent/x"), |_| true),
+            (vec![], vec![])
+        );
     }
 
     #[test]
     fn keys_come_apart_as_they_were_packed() {
         for key in [
-            FileKey { dir: 0, extension: 0, utf8: true },
-            FileKey { dir: 255, extension: 1, utf8: false },
-            FileKey { dir: 1, extension: 255, utf8: true },
+            FileKey {
+                dir: 0,
+                extension: 0,
+                utf8: true,
+            },
+            FileKey {
+                dir: 255,
+                extension: 1,
+                utf8: false,
+            },
+            FileKey {
+                dir: 1,
+                extension: 255,
+                utf8: true,
+            },
         ] {
             assert_eq!(FileKey::unpack(key.pack()), key);
         }
@@ -320,7 +411,10 @@ mod tests {
         symlink("..", root.path().join("z/up")).unwrap();
         symlink("nowhere", root.path().join("broken.js")).unwrap();
         let (names, warnings) = names(root.path(), |_| true);
-        assert_eq!(names, ["broken", "x/a", "x/to_y/b", "y/b", "y/to_x/a", "z/c"]);
+        assert_eq!(
+            names,
+            ["broken", "x/a", "x/to_y/b", "y/b", "y/to_x/a", "z/c"]
+        );
         assert_eq!(warnings.len(), 3, "{warnings:?}");
     }
 
@@ -344,7 +438,18 @@ mod tests {
     #[test]
     fn what_cannot_be_listed_is_an_error_and_not_an_empty_directory() {
         let root = tree(&["a.js"]);
-        let walked = walk(&root.path().join("a.js").into(), &rules(), |_| true, |_| (), &mut vec![]);
-        assert!(walked.unwrap_err().to_string().contains("/a.js: Not a directory"));
+        let walked = walk(
+            &root.path().join("a.js").into(),
+            &rules(),
+            |_| true,
+            |_| (),
+            &mut vec![],
+        );
+        assert!(
+            walked
+                .unwrap_err()
+                .to_string()
+                .contains("/a.js: Not a directory")
+        );
     }
 }

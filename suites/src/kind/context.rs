@@ -57,7 +57,9 @@ impl CaseContext<'_> {
 
 impl fmt::Debug for CaseContext<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CaseContext").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("CaseContext")
+            .field("id", &self.id)
+            .finish_non_exhaustive()
     }
 }
 

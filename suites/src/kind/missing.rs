@@ -18,7 +18,15 @@ pub struct Missing {
 /// Formats as `cctest: out/x64.release/cctest is not built (ninja -C out/x64.release cctest)`.
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { suite, program, target, dir } = self;
-        write!(f, "{suite}: {program} is not built (ninja -C {dir} {target})")
+        let Self {
+            suite,
+            program,
+            target,
+            dir,
+        } = self;
+        write!(
+            f,
+            "{suite}: {program} is not built (ninja -C {dir} {target})"
+        )
     }
 }

@@ -68,7 +68,10 @@ pub trait Loader: Send + Sync {
 
 /// Returns whether `is_suite` holds for any entry of `root/test`. It gets the entry's path and name.
 pub fn any_suite(root: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
-    let mut entries = fs::read_dir(root.join("test")).into_iter().flatten().flatten();
+    let mut entries = fs::read_dir(root.join("test"))
+        .into_iter()
+        .flatten()
+        .flatten();
     entries.any(|entry| is_suite(&entry.path(), &entry.file_name().to_string_lossy()))
 }
 
@@ -104,7 +107,10 @@ pub struct Candidate<'a> {
 
 impl fmt::Debug for Candidate<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Candidate").field("name", &self.name).field("dir", &self.dir).finish_non_exhaustive()
+        f.debug_struct("Candidate")
+            .field("name", &self.name)
+            .field("dir", &self.dir)
+            .finish_non_exhaustive()
     }
 }
 

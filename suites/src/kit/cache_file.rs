@@ -21,10 +21,15 @@ pub fn hash(value: impl Hash) -> u64 {
 
 /// Returns a hash of the metadata that change with a file; `None` if a change after `now` might not change them. `now` must
 /// be from before the metadata were read, and `file_system` is the `f_type` of `statfs`.
-#[allow(clippy::unnecessary_cast, reason = "the types of these fields differ between architectures")]
+#[allow(
+    clippy::unnecessary_cast,
+    reason = "the types of these fields differ between architectures"
+)]
 pub fn stamp(it: &Stat, file_system: u32, now: SystemTime) -> Option<u64> {
     let now = i64::try_from(now.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
-    let changed = (it.st_ctime as i64).saturating_mul(1_000_000_000).saturating_add(it.st_ctime_nsec as i64);
+    let changed = (it.st_ctime as i64)
+        .saturating_mul(1_000_000_000)
+        .saturating_add(it.st_ctime_nsec as i64);
     file_times::are_reliable(file_system, changed, now)
         .then(|| hash((it.st_dev, it.st_ino, it.st_size, changed)))
 }
@@ -33,7 +38,9 @@ pub fn stamp(it: &Stat, file_system: u32, now: SystemTime) -> Option<u64> {
 pub fn load(file: &Path) -> Option<String> {
     let mut bytes = flotilla_roots::read(file).ok()?;
     let digest = bytes.split_off(bytes.len().checked_sub(Digest::SIZE)?);
-    String::from_utf8(bytes).ok().filter(|text| Digest::of(text.as_bytes()).0[..] == digest)
+    String::from_utf8(bytes)
+        .ok()
+        .filter(|text| Digest::of(text.as_bytes()).0[..] == digest)
 }
 
 /// Replaces a file atomically by one with this text and its digest. Creates its directory.
@@ -44,7 +51,10 @@ pub fn save(file: &Path, text: String) -> io::Result<()> {
     let mut bytes = text.into_bytes();
     bytes.extend(Digest::of(&bytes).0);
     // To exceed `ulimit -f` would kill the runner.
-    if getrlimit(Resource::Fsize).current.is_some_and(|limit| bytes.len() as u64 > limit) {
+    if getrlimit(Resource::Fsize)
+        .current
+        .is_some_and(|limit| bytes.len() as u64 > limit)
+    {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
     flotilla_roots::create_dirs(file.parent().unwrap_or(file))?;

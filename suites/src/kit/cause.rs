@@ -20,12 +20,20 @@ pub struct Cause {
 impl Cause {
     /// A cause that is in no file.
     pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self { what: what.into(), file: None, line: None }
+        Self {
+            what: what.into(),
+            file: None,
+            line: None,
+        }
     }
 
     /// The same on this line of a file.
     pub(crate) fn at(self, file: &Path, line: usize) -> Self {
-        Self { file: Some(file.display().to_string()), line: Some(line), ..self }
+        Self {
+            file: Some(file.display().to_string()),
+            line: Some(line),
+            ..self
+        }
     }
 
     /// The same on the first line of a file that has `marker` and `word` and is no comment of Python or TOML. Unchanged
@@ -51,15 +59,22 @@ impl fmt::Display for Cause {
 fn line_of(text: &str, marker: &str, word: &str) -> Option<usize> {
     let continues = |char: char| char.is_alphanumeric() || "-_=.".contains(char);
     let has_word = |line: &str| {
-        let is_whole =
-            |at| !line[..at].ends_with(continues) && !line[at + word.len()..].starts_with(continues);
+        let is_whole = |at| {
+            !line[..at].ends_with(continues) && !line[at + word.len()..].starts_with(continues)
+        };
         line.match_indices(word).any(|(at, _)| is_whole(at))
     };
     // A marker may itself be in a comment, as a directive is.
     let counts = |line: &str| {
-        if marker.is_empty() { !line.trim_start().starts_with('#') } else { line.contains(marker) }
+        if marker.is_empty() {
+            !line.trim_start().starts_with('#')
+        } else {
+            line.contains(marker)
+        }
     };
-    text.lines().position(|line| counts(line) && has_word(line)).map(|index| index + 1)
+    text.lines()
+        .position(|line| counts(line) && has_word(line))
+        .map(|index| index + 1)
 }
 
 #[cfg(test)]
@@ -68,7 +83,8 @@ mod tests {
 
     #[test]
     fn only_whole_words_on_lines_that_count_are_found() {
-        let text = "# --opt\nx = ['--opt-more', '--no--opt', '--opt=1']\ny = ['--opt']\n# Flags: --opt";
+        let text =
+            "# --opt\nx = ['--opt-more', '--no--opt', '--opt=1']\ny = ['--opt']\n# Flags: --opt";
         assert_eq!(line_of(text, "", "--opt"), Some(3));
         assert_eq!(line_of(text, "Flags:", "--opt"), Some(4));
         assert_eq!(line_of(text, "", "--op"), None);

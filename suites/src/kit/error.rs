@@ -238,7 +238,11 @@ fn lines(of: &[String]) -> String {
 }
 
 fn builds(found: &[String]) -> String {
-    if found.is_empty() { String::new() } else { format!("\n    builds here: {}", found.join(" ")) }
+    if found.is_empty() {
+        String::new()
+    } else {
+        format!("\n    builds here: {}", found.join(" "))
+    }
 }
 
 impl OpenError {
@@ -379,11 +383,20 @@ impl ListError {
         printed: fn(&ListOutput) -> String,
     ) -> Option<Self> {
         if output.too_long {
-            Some(Self::TooLong { mebibytes: max_output >> 20, printed: printed(output) })
+            Some(Self::TooLong {
+                mebibytes: max_output >> 20,
+                printed: printed(output),
+            })
         } else if output.timed_out {
-            Some(Self::Late { limit: limit.to_owned(), printed: printed(output) })
+            Some(Self::Late {
+                limit: limit.to_owned(),
+                printed: printed(output),
+            })
         } else if !output.exit.success() {
-            Some(Self::Failed { exit: output.exit, printed: printed(output) })
+            Some(Self::Failed {
+                exit: output.exit,
+                printed: printed(output),
+            })
         } else {
             None
         }
@@ -399,7 +412,9 @@ pub enum HostError {
     )]
     Cold(String),
     /// The shell's name does not determine a host.
-    #[error("unknown kind of shell '{shell}': set it with --host\n    kinds: {kinds}, or a host file")]
+    #[error(
+        "unknown kind of shell '{shell}': set it with --host\n    kinds: {kinds}, or a host file"
+    )]
     Shell {
         /// The known kinds of hosts, separated by spaces.
         kinds: String,

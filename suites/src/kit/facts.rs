@@ -27,7 +27,10 @@ impl ChangedFiles {
         let mut stems = HashSet::new();
         for path in paths {
             let stem = path.with_extension("");
-            if let Some(name) = stem.file_name().and_then(|name| name.to_str()?.strip_suffix(EXPECTED)) {
+            if let Some(name) = stem
+                .file_name()
+                .and_then(|name| name.to_str()?.strip_suffix(EXPECTED))
+            {
                 stems.insert(stem.with_file_name(name));
             }
             stems.insert(stem);

@@ -181,7 +181,10 @@ pub struct Listings {
 impl Listings {
     /// Runs a command.
     pub(crate) fn run(&self, command: &ListCommand) -> Result<ListOutput, ListError> {
-        let runner = self.runner.as_ref().ok_or_else(|| ListError::Start("no command may run".into()))?;
+        let runner = self
+            .runner
+            .as_ref()
+            .ok_or_else(|| ListError::Start("no command may run".into()))?;
         runner.run(command).map_err(ListError::Start)
     }
 
@@ -189,15 +192,25 @@ impl Listings {
     pub fn limit(&self, now: Instant) -> (Duration, String) {
         let left = self.end.map(|end| end.saturating_duration_since(now));
         match left.filter(|left| *left < self.timeout) {
-            Some(left) => (left, "before the run's time was over (--total-timeout-sec)".into()),
-            None => (self.timeout, format!("within {} s (--list-timeout)", self.timeout.as_secs())),
+            Some(left) => (
+                left,
+                "before the run's time was over (--total-timeout-sec)".into(),
+            ),
+            None => (
+                self.timeout,
+                format!("within {} s (--list-timeout)", self.timeout.as_secs()),
+            ),
         }
     }
 }
 
 impl Default for Listings {
     fn default() -> Self {
-        Self { runner: None, timeout: Duration::from_secs(60), end: None }
+        Self {
+            runner: None,
+            timeout: Duration::from_secs(60),
+            end: None,
+        }
     }
 }
 

@@ -22,7 +22,11 @@ pub fn map_in_parallel<I: Sync, T: Send>(
         let mut all = work();
         for other in others {
             // Going on would lose its results.
-            all.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            all.extend(
+                other
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            );
         }
         all
     });

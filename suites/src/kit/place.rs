@@ -35,9 +35,9 @@ impl Place {
     pub fn arg(&self, name: &str) -> Arg {
         match &self.relative {
             Some(relative) => Arg::Path(format!("{relative}{name}")),
-            None => {
-                Arg::Text(with_bytes_shown(self.path.join(name).as_os_str().as_encoded_bytes()).into_owned())
-            }
+            None => Arg::Text(
+                with_bytes_shown(self.path.join(name).as_os_str().as_encoded_bytes()).into_owned(),
+            ),
         }
     }
 
@@ -55,8 +55,14 @@ mod tests {
     fn files_are_named_relative_to_the_root_where_they_can_be() {
         let root = Path::new("/v8");
         let inside = Place::new(root, Path::new("/v8/test/./mjsunit"));
-        assert_eq!(inside.arg("a/b.js"), Arg::Path("test/mjsunit/a/b.js".into()));
-        assert_eq!(inside.arg_normalized(root, "../x.js"), Arg::Path("test/x.js".into()));
+        assert_eq!(
+            inside.arg("a/b.js"),
+            Arg::Path("test/mjsunit/a/b.js".into())
+        );
+        assert_eq!(
+            inside.arg_normalized(root, "../x.js"),
+            Arg::Path("test/x.js".into())
+        );
         let outside = Place::new(root, Path::new("/other/mjsunit"));
         assert_eq!(outside.arg("b.js"), Arg::Text("/other/mjsunit/b.js".into()));
         assert_eq!(Place::new(root, root).arg("b.js"), Arg::Path("b.js".into()));

@@ -17,7 +17,11 @@ pub struct Warming {
 impl Warming {
     /// `checked` is the share of passes, from 0 to 1, that run again in a process of their own.
     pub fn new(tests: NonZeroU32, checked: f64) -> Self {
-        Self { tests, checked, ended: Arc::default() }
+        Self {
+            tests,
+            checked,
+            ended: Arc::default(),
+        }
     }
 
     /// Makes all further tests run cold.
@@ -46,7 +50,9 @@ mod tests {
     fn the_sample_has_its_share_and_depends_on_the_seed() {
         let sample = |share, seed| {
             let warming = Warming::new(NonZeroU32::MIN, share);
-            (0..10_000).filter(|number| warming.checks(&format!("t{number}"), seed)).collect::<Vec<_>>()
+            (0..10_000)
+                .filter(|number| warming.checks(&format!("t{number}"), seed))
+                .collect::<Vec<_>>()
         };
         assert!((60..140).contains(&sample(0.01, 1).len()));
         assert_ne!(sample(0.01, 1), sample(0.01, 2));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Arg, Expectation, Judge, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup, Streams, Supplied,
-    TestCase,
+    Arg, Expectation, Judge, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup, Streams,
+    Supplied, TestCase,
 };
 
 use super::checkout::{NodeCheckout, relative};
@@ -25,8 +25,10 @@ use crate::kind::{CaseContext, Labels, OwnFlags, PreparedTest, SkippedByHost, TE
 use crate::kit::node_options::FlakyTests;
 use crate::v8::mode::Mode;
 
-const ERROR_REPORTER: [&str; 2] =
-    ["--test-reporter=./test/common/test-error-reporter.js", "--test-reporter-destination=stdout"];
+const ERROR_REPORTER: [&str; 2] = [
+    "--test-reporter=./test/common/test-error-reporter.js",
+    "--test-reporter-destination=stdout",
+];
 /// The time from SIGABRT to SIGKILL, in which a process writes its core file.
 const ABORT_GRACE: Duration = Duration::from_secs(30);
 /// The number of reruns with `--flaky-tests=keep_retrying`.
@@ -49,31 +51,64 @@ impl NodePrepared {
     pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, String> {
         let NodeCheckout { run, runtime, .. } = &*suite.checkout;
         let path = suite.dir.path().join(&test.file);
-        let source =
-            run.root().read(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+        let source = run
+            .root()
+            .read(&path)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let source = String::from_utf8_lossy(&source);
         let directives = NodeDirectives::read(&source);
-        let by_option =
-            run.options.node.skip_tests.iter().find(|part| path.to_string_lossy().contains(*part));
+        let by_option = run
+            .options
+            .node
+            .skip_tests
+            .iter()
+            .find(|part| path.to_string_lossy().contains(*part));
         let skipped = match by_option {
             Some(part) => Some((format!("--skip-tests={part}"), false)),
-            None => runtime.lack(&suite.name, &directives.flags, &source).map(|reason| (reason.into(), true)),
+            None => runtime
+                .lack(&suite.name, &directives.flags, &source)
+                .map(|reason| (reason.into(), true)),
         };
-        let skipped = skipped.map(|(reason, by_host)| SkippedByHost { reason, by_host, line: None });
-        Ok(Self { suite: Arc::clone(suite), test: test.clone(), directives, skipped })
+        let skipped = skipped.map(|(reason, by_host)| SkippedByHost {
+            reason,
+            by_host,
+            line: None,
+        });
+        Ok(Self {
+            suite: Arc::clone(suite),
+            test: test.clone(),
+            directives,
+            skipped,
+        })
     }
 
     /// Whether its output is compared with a file. Such suites have rules of their own, and ignore most options.
     fn has_expected_output(&self) -> bool {
-        matches!(self.suite.config.class, SuiteClass::Message | SuiteClass::Terminal)
+        matches!(
+            self.suite.config.class,
+            SuiteClass::Message | SuiteClass::Terminal
+        )
     }
 
     fn env(&self) -> Result<BTreeMap<String, String>, String> {
-        let NodeSuite { checkout, config, serial, .. } = &*self.suite;
-        let mut env: BTreeMap<String, String> =
-            checkout.own.env.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        let NodeSuite {
+            checkout,
+            config,
+            serial,
+            ..
+        } = &*self.suite;
+        let mut env: BTreeMap<String, String> = checkout
+            .own
+            .env
+            .iter()
+            .map(|(name, value)| ((*name).into(), (*value).into()))
+            .collect();
         env.extend(checkout.runtime.env.clone());
-        let reads_env = if self.has_expected_output() { config.reads_env } else { checkout.own.reads_env };
+        let reads_env = if self.has_expected_output() {
+            config.reads_env
+        } else {
+            checkout.own.reads_env
+        };
         for word in self.directives.env.iter().filter(|_| reads_env) {
             let pair = word.split_once('=').filter(|(name, _)| !name.is_empty());
             let (name, value) =
@@ -85,24 +120,55 @@ impl NodePrepared {
     }
 
     fn args(&self, context: &CaseContext<'_>, env: &mut BTreeMap<String, String>) -> Vec<Arg> {
-        let NodeCheckout { run, own, runtime, facts, around, .. } = &*self.suite.checkout;
-        let NodeDirectives { flags, uses_node_test, imports_node_test, .. } = &self.directives;
+        let NodeCheckout {
+            run,
+            own,
+            runtime,
+            facts,
+            around,
+            ..
+        } = &*self.suite.checkout;
+        let NodeDirectives {
+            flags,
+            uses_node_test,
+            imports_node_test,
+            ..
+        } = &self.directives;
         let options = &run.options.node;
         let is_plain = !self.has_expected_output();
-        let flags = if is_plain && facts.refuses(flags) { &[] } else { &flags[..] };
+        let flags = if is_plain && facts.refuses(flags) {
+            &[]
+        } else {
+            &flags[..]
+        };
         let mut words = runtime.args(flags, *imports_node_test, env);
-        let reporter =
-            |is_wanted: bool| ERROR_REPORTER.into_iter().filter(move |_| is_wanted && runtime.is_node);
+        let reporter = |is_wanted: bool| {
+            ERROR_REPORTER
+                .into_iter()
+                .filter(move |_| is_wanted && runtime.is_node)
+        };
         if is_plain {
             words.extend(
-                reporter(own.error_reporter == ErrorReporter::WhereUsed && *uses_node_test).map(String::from),
+                reporter(own.error_reporter == ErrorReporter::WhereUsed && *uses_node_test)
+                    .map(String::from),
             );
             words.extend_from_slice(&options.args);
             let deopts = ["--trace-opt", "--trace-file-names", own.always_optimize];
-            words.extend(deopts.into_iter().filter(|_| options.check_deopts).map(String::from));
+            words.extend(
+                deopts
+                    .into_iter()
+                    .filter(|_| options.check_deopts)
+                    .map(String::from),
+            );
             words.extend(reporter(own.error_reporter == ErrorReporter::Always).map(String::from));
         }
-        words.extend(context.status_flags.iter().chain(context.extra_flags).cloned());
+        words.extend(
+            context
+                .status_flags
+                .iter()
+                .chain(context.extra_flags)
+                .cloned(),
+        );
         let worker = (is_plain && options.worker).then(|| Arg::Path("tools/run-worker.js".into()));
         let after = around[1].iter().cloned().map(Arg::Text);
         words
@@ -123,12 +189,19 @@ impl NodePrepared {
     fn process(&self) -> ProcessSetup {
         let suite = &self.suite;
         let class = self.suite.config.class;
-        let asked = self.directives.address_space.filter(|_| suite.checkout.own.reads_address_space);
+        let asked = self
+            .directives
+            .address_space
+            .filter(|_| suite.checkout.own.reads_address_space);
         let address_space = asked
             .filter(|_| !self.has_expected_output())
             .or((class == SuiteClass::WasmAllocation).then_some(5 << 30))
             .filter(|_| cfg!(target_os = "linux"));
-        let input = || Some(self.beside("in")).filter(|(path, _)| path.exists()).map(|(_, arg)| arg);
+        let input = || {
+            Some(self.beside("in"))
+                .filter(|(path, _)| path.exists())
+                .map(|(_, arg)| arg)
+        };
         let supplied = [
             ("TEST_SERIAL_ID", Supplied::LeaseNumber),
             ("TEST_THREAD_ID", Supplied::SlotNumber),
@@ -152,7 +225,10 @@ impl NodePrepared {
     /// Returns the factor for the time limit (`TIMEOUT_SCALEFACTOR`, `GetTimeout`). SLOW does not count.
     fn patience(&self) -> f64 {
         let is_slow_host = ["arm", "aarch64", "riscv64"].contains(&std::env::consts::ARCH);
-        let of_build = match (self.suite.checkout.run.build.mode == Mode::Debug, is_slow_host) {
+        let of_build = match (
+            self.suite.checkout.run.build.mode == Mode::Debug,
+            is_slow_host,
+        ) {
             (false, false) => 1.0,
             (false, true) => 3.0,
             (true, false) => 4.0,
@@ -169,11 +245,16 @@ impl NodePrepared {
     fn check_built(&self) -> Result<(), String> {
         let suite = &self.suite;
         let root = self.suite.checkout.run.root();
-        let Some((addon, _)) = self.test.file.split_once('/') else { return Ok(()) };
+        let Some((addon, _)) = self.test.file.split_once('/') else {
+            return Ok(());
+        };
         let dir = suite.dir.path().join(addon);
         if dir.join("binding.gyp").exists() && !dir.join("build").exists() {
-            let target =
-                if suite.name == "addons" { "addons".into() } else { format!("{}-tests", suite.name) };
+            let target = if suite.name == "addons" {
+                "addons".into()
+            } else {
+                format!("{}-tests", suite.name)
+            };
             return Err(format!(
                 "its addon is not built: {}/build is missing (make build-{target})",
                 relative(root, &dir).display()
@@ -185,10 +266,19 @@ impl NodePrepared {
 
 /// Adds all outcomes to the expected ones, and returns those that were not among them.
 fn excuse(expectation: &mut Expectation) -> Vec<Outcome> {
-    let all = [Outcome::Pass, Outcome::Fail, Outcome::Crash, Outcome::Timeout];
-    let excused: Vec<Outcome> = all.into_iter().filter(|outcome| !expectation.allows(*outcome)).collect();
+    let all = [
+        Outcome::Pass,
+        Outcome::Fail,
+        Outcome::Crash,
+        Outcome::Timeout,
+    ];
+    let excused: Vec<Outcome> = all
+        .into_iter()
+        .filter(|outcome| !expectation.allows(*outcome))
+        .collect();
     expectation.outcomes.extend(&excused);
-    expectation.reason = Some("It is marked FLAKY, and --flaky-tests=dontcare accepts any outcome.".into());
+    expectation.reason =
+        Some("It is marked FLAKY, and --flaky-tests=dontcare accepts any outcome.".into());
     excused
 }
 
@@ -199,15 +289,27 @@ impl PreparedTest for NodePrepared {
 
     fn own_flags(&self) -> OwnFlags {
         let suite_file = self.suite.dir.path().join(TESTCFG);
-        OwnFlags { build: Vec::new(), written: self.directives.flags.clone(), suite_file }
+        OwnFlags {
+            build: Vec::new(),
+            written: self.directives.flags.clone(),
+            suite_file,
+        }
     }
 
     fn labels(&self, name: &str) -> Option<Labels> {
-        Some(Labels { area: module(&self.suite.name, name).into(), ..Labels::default() })
+        Some(Labels {
+            area: module(&self.suite.name, name).into(),
+            ..Labels::default()
+        })
     }
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
-        let NodeSuite { checkout, config, serial, .. } = &*self.suite;
+        let NodeSuite {
+            checkout,
+            config,
+            serial,
+            ..
+        } = &*self.suite;
         let options = &checkout.run.options.node;
         if context.runs && !checkout.run.options.lists {
             self.check_built()?;
@@ -219,18 +321,34 @@ impl PreparedTest for NodePrepared {
             terminal: config.class == SuiteClass::Terminal,
         });
         let mut expectation = context.expectation(None);
-        let flaky = context.outcomes.has(Outcomes::FLAKY).then_some(options.flaky_tests);
-        let excused = if flaky == Some(FlakyTests::DontCare) { excuse(&mut expectation) } else { Vec::new() };
+        let flaky = context
+            .outcomes
+            .has(Outcomes::FLAKY)
+            .then_some(options.flaky_tests);
+        let excused = if flaky == Some(FlakyTests::DontCare) {
+            excuse(&mut expectation)
+        } else {
+            Vec::new()
+        };
         Ok(TestCase {
             warm: None,
             prefix: [context.prefix, &checkout.around[0]].concat(),
             program: checkout.program.clone(),
             args,
             recipe: None,
-            unset_env: UNSET.into_iter().filter(|name| !env.contains_key(*name)).map(String::from).collect(),
+            unset_env: UNSET
+                .into_iter()
+                .filter(|name| !env.contains_key(*name))
+                .map(String::from)
+                .collect(),
             env,
-            timeout: Duration::try_from_secs_f64(context.timeout * self.patience()).unwrap_or(Duration::MAX),
-            term_grace: Some(if options.abort_on_timeout { ABORT_GRACE } else { TERM_GRACE }),
+            timeout: Duration::try_from_secs_f64(context.timeout * self.patience())
+                .unwrap_or(Duration::MAX),
+            term_grace: Some(if options.abort_on_timeout {
+                ABORT_GRACE
+            } else {
+                TERM_GRACE
+            }),
             expected_file: template.as_ref().map(|_| self.beside("out").1),
             judge: Judge::Node(NodeJudge {
                 // Another runtime need not have the bugs that `known_issues` records.

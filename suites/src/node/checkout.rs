@@ -46,24 +46,39 @@ impl NodeCheckout {
         let program = run.program(run.dialect.shell);
         let Program::Shell(path) = &program else {
             let reason = "the built-in shell cannot run Node's tests".into();
-            return Err(OpenError::Option { option: "--shell", value: "builtin".into(), reason });
+            return Err(OpenError::Option {
+                option: "--shell",
+                value: "builtin".into(),
+                reason,
+            });
         };
         let binary = PathBuf::from(path.resolve(root));
         let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
         if is_own && !options.lists && !binary.exists() {
             let shown = |(dir, _): &(PathBuf, &str)| {
-                relative(root, &dir.join(run.dialect.shell)).display().to_string()
+                relative(root, &dir.join(run.dialect.shell))
+                    .display()
+                    .to_string()
             };
-            return Err(OpenError::NoNode { tried: tree::build_dirs(options).iter().map(shown).collect() });
+            return Err(OpenError::NoNode {
+                tried: tree::build_dirs(options).iter().map(shown).collect(),
+            });
         }
-        let around =
-            options.node.special_command.as_deref().map(special_command).transpose()?.unwrap_or_default();
+        let around = options
+            .node
+            .special_command
+            .as_deref()
+            .map(special_command)
+            .transpose()?
+            .unwrap_or_default();
         let runtime = Runtime::choose(options.host.as_deref(), &binary)?;
         let status = status_files(run)?;
         let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
         let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
         let version = tree::version(root);
-        if let Some((own, its)) = version.zip(facts.version.as_deref()).filter(|_| runtime.is_node)
+        if let Some((own, its)) = version
+            .zip(facts.version.as_deref())
+            .filter(|_| runtime.is_node)
             && its.split('-').next() != Some(&own)
         {
             let binary = relative(root, &binary).display();
@@ -73,7 +88,8 @@ impl NodeCheckout {
         }
         if root.join("src").is_dir() && !root.join("deps").is_dir() {
             warnings.push(
-                "the tree has no deps/: tests that read files there will fail or skip themselves".into(),
+                "the tree has no deps/: tests that read files there will fail or skip themselves"
+                    .into(),
             );
         }
         Ok(Self {
@@ -95,13 +111,29 @@ impl NodeCheckout {
         let facts = &self.facts;
         let options = &self.run.options.node;
         let switch = |is_on| if is_on { "on" } else { "off" };
-        let is_fips = facts.openssl.as_ref().is_some_and(|version| version.contains("fips"));
+        let is_fips = facts
+            .openssl
+            .as_ref()
+            .is_some_and(|version| version.contains("fips"));
         let variables = [
             ("mode", self.run.build.mode.label()),
             ("system", std::env::consts::OS),
             ("arch", &facts.arch),
-            ("type", options.build_type.as_deref().unwrap_or(if is_fips { "fips" } else { "simple" })),
-            ("asan", switch(if self.own.asan_by_variable { options.has_asan_variable } else { facts.asan })),
+            (
+                "type",
+                options
+                    .build_type
+                    .as_deref()
+                    .unwrap_or(if is_fips { "fips" } else { "simple" }),
+            ),
+            (
+                "asan",
+                switch(if self.own.asan_by_variable {
+                    options.has_asan_variable
+                } else {
+                    facts.asan
+                }),
+            ),
             ("pointer_compression", switch(facts.pointer_compression)),
         ];
         Ok(NodeStatus::active(&self.status, &variables)?)
@@ -118,14 +150,18 @@ pub fn relative<'a>(root: &Path, path: &'a Path) -> &'a Path {
 /// # Errors
 /// Why it cannot be read or is not understood.
 pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, String> {
-    Testcfg::read(&String::from_utf8_lossy(&dir.read(TESTCFG).map_err(|error| error.to_string())?))
+    Testcfg::read(&String::from_utf8_lossy(
+        &dir.read(TESTCFG).map_err(|error| error.to_string())?,
+    ))
 }
 
 fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     let test_root = run.test_root();
     let of_suite = |suite: String| {
         let dir = test_root.join(suite);
-        testcfg(&run.root().at(&dir)).ok().map(|config| dir.join(config.section + ".status"))
+        testcfg(&run.root().at(&dir))
+            .ok()
+            .map(|config| dir.join(config.section + ".status"))
     };
     let mut files = Vec::new();
     for path in [test_root.join("root.status")]
@@ -135,9 +171,15 @@ fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
         if let Some(bytes) = run
             .root()
             .read_if_there(&path)
-            .map_err(|source| OpenError::Read { path: path.clone(), source })?
+            .map_err(|source| OpenError::Read {
+                path: path.clone(),
+                source,
+            })?
         {
-            files.push(NodeStatus::read(relative(run.root(), &path), &String::from_utf8_lossy(&bytes))?);
+            files.push(NodeStatus::read(
+                relative(run.root(), &path),
+                &String::from_utf8_lossy(&bytes),
+            )?);
         }
     }
     Ok(files)
@@ -158,13 +200,16 @@ fn ask(
     let file = relative(run.root(), binary).to_owned();
     match BinaryFacts::ask(binary, runtime, &run.options.listings) {
         Ok(Ok(facts)) => Ok(facts),
-        Ok(Err(reason)) if !run.options.lists && !is_wrapped => {
-            Err(OpenError::Suite { file, reason: format!("cannot ask it for its architecture: {reason}") })
-        }
+        Ok(Err(reason)) if !run.options.lists && !is_wrapped => Err(OpenError::Suite {
+            file,
+            reason: format!("cannot ask it for its architecture: {reason}"),
+        }),
         Ok(Err(reason)) | Err(reason) => {
             let file = file.display();
             let arch = &assumed.arch;
-            warnings.push(format!("assuming that {file} is an ordinary build for {arch}: {reason}"));
+            warnings.push(format!(
+                "assuming that {file} is an ordinary build for {arch}: {reason}"
+            ));
             Ok(assumed)
         }
     }
@@ -174,9 +219,14 @@ fn ask(
 fn special_command(value: &str) -> Result<[Vec<String>; 2], OpenError> {
     let Some(parts) = value.split_once('@') else {
         let reason = "expected PREFIX@SUFFIX, where @ stands for the test's command".into();
-        return Err(OpenError::Option { option: "--special-command", value: value.into(), reason });
+        return Err(OpenError::Option {
+            option: "--special-command",
+            value: value.into(),
+            reason,
+        });
     };
-    Ok(<[&str; 2]>::from(parts).map(|part| unquote(part).split_whitespace().map(String::from).collect()))
+    Ok(<[&str; 2]>::from(parts)
+        .map(|part| unquote(part).split_whitespace().map(String::from).collect()))
 }
 
 /// Python's `urllib.parse.unquote`.
@@ -184,9 +234,11 @@ fn unquote(text: &str) -> String {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
     for piece in pieces {
-        let digits =
-            piece.split_at_checked(2).filter(|(digits, _)| digits.bytes().all(|it| it.is_ascii_hexdigit()));
-        let decoded = digits.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
+        let digits = piece
+            .split_at_checked(2)
+            .filter(|(digits, _)| digits.bytes().all(|it| it.is_ascii_hexdigit()));
+        let decoded =
+            digits.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
         let (first, rest) = decoded.unwrap_or((b'%', piece));
         bytes.push(first);
         bytes.extend(rest.bytes());
@@ -201,7 +253,10 @@ mod tests {
     #[test]
     fn a_special_command_is_decoded_and_split() {
         let [before, after] = special_command("nice%20-n 5%40 %é 9%@--x @").unwrap();
-        assert_eq!((before.join("|"), after.join("|")), ("nice|-n|5@|%é|9%".into(), "--x|@".into()));
+        assert_eq!(
+            (before.join("|"), after.join("|")),
+            ("nice|-n|5@|%é|9%".into(), "--x|@".into())
+        );
         assert!(special_command("nice").is_err());
     }
 }

@@ -20,10 +20,21 @@ impl NodeDirectives {
     /// Reads a source.
     pub fn read(source: &str) -> Self {
         let words = |name| {
-            values(source, name).next().unwrap_or_default().split_whitespace().map(String::from).collect()
+            values(source, name)
+                .next()
+                .unwrap_or_default()
+                .split_whitespace()
+                .map(String::from)
+                .collect()
         };
-        let number =
-            |value: &str| value.trim_start().split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+        let number = |value: &str| {
+            value
+                .trim_start()
+                .split(|c: char| !c.is_ascii_digit())
+                .next()?
+                .parse()
+                .ok()
+        };
         let mentions = || {
             ["'node:test'", "\"node:test\"", "`node:test`"]
                 .into_iter()
@@ -31,7 +42,9 @@ impl NodeDirectives {
         };
         let imports = |(at, _)| {
             let before = source[..at].trim_end().trim_end_matches('(');
-            ["require", "import", "from"].iter().any(|word| before.ends_with(word))
+            ["require", "import", "from"]
+                .iter()
+                .any(|word| before.ends_with(word))
         };
         Self {
             flags: words("Flags:"),
@@ -48,7 +61,8 @@ fn values<'a>(source: &'a str, name: &'static str) -> impl Iterator<Item = &'a s
     memchr::memmem::find_iter(source.as_bytes(), name).filter_map(move |at| {
         let before = source.get(..at)?;
         let rest = source.get(at + name.len()..)?;
-        let is_directive = before.ends_with(char::is_whitespace) && before.trim_end().ends_with("//");
+        let is_directive =
+            before.ends_with(char::is_whitespace) && before.trim_end().ends_with("//");
         rest.split(['\n', '\r']).next().filter(|_| is_directive)
     })
 }
@@ -62,7 +76,10 @@ mod tests {
         let source = "//Flags: --no\n/* Flags: --no */\nx; //  Flags: --title='a b'\r\n// Flags: --later\n// Env: A=1\n\
                       // RLIMIT_AS: many\n// RLIMIT_AS: 42 bytes\nrequire('node:test/reporters')";
         let read = NodeDirectives::read(source);
-        assert_eq!((read.flags.join("|"), read.env.join("|")), ("--title='a|b'".into(), "A=1".into()));
+        assert_eq!(
+            (read.flags.join("|"), read.env.join("|")),
+            ("--title='a|b'".into(), "A=1".into())
+        );
         assert_eq!((read.address_space, read.uses_node_test), (Some(42), false));
         assert!(NodeDirectives::read("import `node:test`").imports_node_test);
         let mentioned = NodeDirectives::read("isBuiltin('node:test')");

@@ -46,12 +46,14 @@ impl<'a> StatusTokens<'a> {
         let mut rest = text.trim_start();
         while let Some(first) = rest.chars().next() {
             let at = offset + text.len() - rest.len();
-            let length =
-                match ["&&", "||", "==", "!=", "(", ")", "$", ","].iter().find(|it| rest.starts_with(**it)) {
-                    Some(sign) => sign.len(),
-                    None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
-                    None => return Err(Problem::new(at, format!("unexpected character {first:?}"))),
-                };
+            let length = match ["&&", "||", "==", "!=", "(", ")", "$", ","]
+                .iter()
+                .find(|it| rest.starts_with(**it))
+            {
+                Some(sign) => sign.len(),
+                None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
+                None => return Err(Problem::new(at, format!("unexpected character {first:?}"))),
+            };
             if left.len() == MAX_TOKENS {
                 return Err(Problem::new(at, "the expression is too long"));
             }
@@ -59,7 +61,10 @@ impl<'a> StatusTokens<'a> {
             rest = rest[length..].trim_start();
         }
         left.reverse();
-        Ok(Self { left, end: offset + text.trim_end().len() })
+        Ok(Self {
+            left,
+            end: offset + text.trim_end().len(),
+        })
     }
 
     fn next(&mut self) -> (usize, &'a str) {
@@ -67,14 +72,20 @@ impl<'a> StatusTokens<'a> {
     }
 
     fn binary(&mut self, level: usize) -> Result<StatusExpr, Problem> {
-        let Some(operators) = LEVELS.get(level) else { return self.atom() };
+        let Some(operators) = LEVELS.get(level) else {
+            return self.atom();
+        };
         let mut left = self.binary(level + 1)?;
-        while let Some(operator) =
-            operators.iter().find(|it| self.left.last().is_some_and(|(_, next)| next == *it))
+        while let Some(operator) = operators
+            .iter()
+            .find(|it| self.left.last().is_some_and(|(_, next)| next == *it))
         {
             let (at, _) = self.next();
             let right = self.binary(level + 1)?;
-            left = StatusExpr { at, term: StatusTerm::Binary(Box::new(left), operator, Box::new(right)) };
+            left = StatusExpr {
+                at,
+                term: StatusTerm::Binary(Box::new(left), operator, Box::new(right)),
+            };
         }
         Ok(left)
     }
@@ -132,23 +143,35 @@ impl StatusExpr {
         let expression = tokens.binary(0)?;
         match tokens.next() {
             (_, "") => expression.check(is_condition).map(|()| expression),
-            (at, token) => Err(Problem::new(at, format!("expected an operator before '{token}'"))),
+            (at, token) => Err(Problem::new(
+                at,
+                format!("expected an operator before '{token}'"),
+            )),
         }
     }
 
     /// Finds what would raise an exception in Node's runner.
     fn check(&self, is_condition: bool) -> Result<(), Problem> {
         match (&self.term, is_condition) {
-            (StatusTerm::Constant(_), true) | (StatusTerm::Word(_) | StatusTerm::Variable(_), false) => {
-                Ok(())
+            (StatusTerm::Constant(_), true)
+            | (StatusTerm::Word(_) | StatusTerm::Variable(_), false) => Ok(()),
+            (StatusTerm::Binary(left, "==" | "!=", right), true) => {
+                left.check(false).and(right.check(false))
             }
-            (StatusTerm::Binary(left, "==" | "!=", right), true) => left.check(false).and(right.check(false)),
-            (StatusTerm::Binary(left, "if", right), _) => left.check(is_condition).and(right.check(true)),
+            (StatusTerm::Binary(left, "if", right), _) => {
+                left.check(is_condition).and(right.check(true))
+            }
             (StatusTerm::Binary(left, "&&" | "||" | ",", right), _) => {
                 left.check(is_condition).and(right.check(is_condition))
             }
-            (_, true) => Err(Problem::new(self.at, "expected a condition, such as $system==linux")),
-            (_, false) => Err(Problem::new(self.at, "expected outcomes, such as PASS, FLAKY")),
+            (_, true) => Err(Problem::new(
+                self.at,
+                "expected a condition, such as $system==linux",
+            )),
+            (_, false) => Err(Problem::new(
+                self.at,
+                "expected outcomes, such as PASS, FLAKY",
+            )),
         }
     }
 
@@ -181,7 +204,9 @@ impl StatusExpr {
             term => return Some(matches!(term, StatusTerm::Constant(true))),
         };
         Some(match operator {
-            "==" => !left.set(scope, expanded)?.is_disjoint(&right.set(scope, expanded)?),
+            "==" => !left
+                .set(scope, expanded)?
+                .is_disjoint(&right.set(scope, expanded)?),
             "!=" => left.set(scope, expanded)? != right.set(scope, expanded)?,
             "&&" => left.truth(scope, expanded)? && right.truth(scope, expanded)?,
             "if" => false,
@@ -192,9 +217,12 @@ impl StatusExpr {
     fn set(&self, scope: &StatusScope<'_>, expanded: &mut u32) -> Option<BTreeSet<String>> {
         Some(match &self.term {
             StatusTerm::Constant(_) => BTreeSet::new(),
-            StatusTerm::Variable(name) => {
-                scope.variables.get(&**name).map(|it| (*it).to_owned()).into_iter().collect()
-            }
+            StatusTerm::Variable(name) => scope
+                .variables
+                .get(&**name)
+                .map(|it| (*it).to_owned())
+                .into_iter()
+                .collect(),
             StatusTerm::Word(word) => match scope.definitions.get(&**word) {
                 Some(_) if *expanded == MAX_EXPANSIONS => return None,
                 Some(definition) => {
@@ -224,7 +252,10 @@ mod tests {
     use super::*;
 
     fn scope() -> StatusScope<'static> {
-        StatusScope { variables: [("system", "linux"), ("arch", "x64")].into(), ..StatusScope::default() }
+        StatusScope {
+            variables: [("system", "linux"), ("arch", "x64")].into(),
+            ..StatusScope::default()
+        }
     }
 
     #[test]
@@ -238,7 +269,11 @@ mod tests {
             ("true || false && false", false),
             ("true || (false && false)", true),
         ] {
-            assert_eq!(StatusExpr::condition(text, 0).unwrap().holds(&scope()), Ok(expected), "{text}");
+            assert_eq!(
+                StatusExpr::condition(text, 0).unwrap().holds(&scope()),
+                Ok(expected),
+                "{text}"
+            );
         }
     }
 
@@ -246,22 +281,40 @@ mod tests {
     fn values_are_sets_with_conditions_and_definitions() {
         let flaky = StatusExpr::value("PASS, FLAKY", 0).unwrap();
         let endless = StatusExpr::value("x", 0).unwrap();
-        let scope = StatusScope { definitions: [("shaky", &flaky), ("x", &endless)].into(), ..scope() };
-        let words =
-            |text| StatusExpr::value(text, 0).unwrap().words(&scope).map(|it| Vec::from_iter(it).join(" "));
-        assert_eq!(words("SLOW, FAIL if $arch==x64, CRASH if $arch==arm").unwrap(), "fail slow");
+        let scope = StatusScope {
+            definitions: [("shaky", &flaky), ("x", &endless)].into(),
+            ..scope()
+        };
+        let words = |text| {
+            StatusExpr::value(text, 0)
+                .unwrap()
+                .words(&scope)
+                .map(|it| Vec::from_iter(it).join(" "))
+        };
+        assert_eq!(
+            words("SLOW, FAIL if $arch==x64, CRASH if $arch==arm").unwrap(),
+            "fail slow"
+        );
         assert_eq!(words("Shaky && PASS").unwrap(), "pass");
         assert!(words("x").unwrap_err().message.contains("uses itself"));
     }
 
     #[test]
     fn errors_have_their_place() {
-        for (text, at) in
-            [("PASS FAIL", 15), ("PASS,", 15), ("(PASS", 15), ("PASS; FAIL", 14), ("a==b", 11), ("", 10)]
-        {
+        for (text, at) in [
+            ("PASS FAIL", 15),
+            ("PASS,", 15),
+            ("(PASS", 15),
+            ("PASS; FAIL", 14),
+            ("a==b", 11),
+            ("", 10),
+        ] {
             assert_eq!(StatusExpr::value(text, 10).unwrap_err().at, at, "{text}");
         }
-        assert_eq!(StatusExpr::condition("$a==b && linux", 0).unwrap_err().at, 9);
+        assert_eq!(
+            StatusExpr::condition("$a==b && linux", 0).unwrap_err().at,
+            9
+        );
         assert!(StatusExpr::value(&"(".repeat(100_000), 0).is_err());
     }
 

@@ -17,8 +17,8 @@ use super::tree::{TESTCFG, is_tree};
 use crate::files::select::{NameFilter, Pattern, Selector};
 use crate::kind::opening::Typed;
 use crate::kind::{
-    Bound, Candidate, Loader, Needs, Opened, Opening, PreparedTest, Source, SuiteKind, TestKey, TestRef,
-    VariantChoice,
+    Bound, Candidate, Loader, Needs, Opened, Opening, PreparedTest, Source, SuiteKind, TestKey,
+    TestRef, VariantChoice,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::v8::facts::RunFacts;
@@ -34,7 +34,10 @@ pub struct NodeLoader {
 impl NodeLoader {
     /// Returns the loader for a run.
     pub fn new(run: Arc<RunFacts>) -> Self {
-        Self { run, checkout: OnceLock::new() }
+        Self {
+            run,
+            checkout: OnceLock::new(),
+        }
     }
 
     fn test_root(&self) -> ReadRoot {
@@ -56,14 +59,19 @@ impl NodeLoader {
             Ok(config) => config,
             Err(reason) => {
                 let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
-                return Ok(Opened { refused: Some(refused), ..Opened::default() });
+                return Ok(Opened {
+                    refused: Some(refused),
+                    ..Opened::default()
+                });
             }
         };
         let mut warnings = Vec::new();
         let checkout = Arc::clone(self.checkout(&mut warnings)?);
         if !config.is_exact {
-            warnings
-                .push(format!("{} differs from those of Node 18 to 25, whose rules apply", file.display()));
+            warnings.push(format!(
+                "{} differs from those of Node 18 to 25, whose rules apply",
+                file.display()
+            ));
         }
         let tests = find(&self.run.root().at(dir.path()), config.class)?;
         let ruled = RuledSuite {
@@ -72,7 +80,8 @@ impl NodeLoader {
             tests: &tests,
             by_file_too: config.class == SuiteClass::Message,
         };
-        let (status, unknown_words) = ruled.status(&checkout.rules()?, &self.run.options.node.known_flaky);
+        let (status, unknown_words) =
+            ruled.status(&checkout.rules()?, &self.run.options.node.known_flaky);
         warnings.extend(unknown_words);
         let suite = NodeSuite {
             name: (*name).into(),
@@ -83,7 +92,12 @@ impl NodeLoader {
             config,
             tests,
         };
-        Ok(Opened { suite: Some(Box::new(Arc::new(suite))), status, warnings, ..Opened::default() })
+        Ok(Opened {
+            suite: Some(Box::new(Arc::new(suite))),
+            status,
+            warnings,
+            ..Opened::default()
+        })
     }
 }
 
@@ -102,12 +116,15 @@ impl Loader for NodeLoader {
 
     fn unused_options(&self) -> Option<&'static str> {
         let features = &self.run.options.features;
-        (!features.is_empty()).then_some("--features is ignored: it applies only to a checkout of test262")
+        (!features.is_empty())
+            .then_some("--features is ignored: it applies only to a checkout of test262")
     }
 
     fn pattern(&self, _: &Path, _: &str, Typed { path, inside, .. }: Typed<'_>) -> Option<Pattern> {
         // The files beside a test with expected output stand for it.
-        let name = inside.strip_suffix(".out").or_else(|| inside.strip_suffix(".in"));
+        let name = inside
+            .strip_suffix(".out")
+            .or_else(|| inside.strip_suffix(".in"));
         let name = name.unwrap_or_else(|| without_extension(inside));
         let has_file = |extension| Path::new(&format!("{}.{extension}", path.display())).is_file();
         if path.is_file() || has_file("js") || has_file("mjs") {
@@ -146,7 +163,9 @@ impl SuiteKind for Arc<NodeSuite> {
         visit: &mut dyn FnMut(&str, TestKey),
         _: &mut Vec<String>,
     ) -> Result<(), ReadError> {
-        (0..).zip(&self.tests).for_each(|(number, test)| visit(test.name(), TestKey(number)));
+        (0..)
+            .zip(&self.tests)
+            .for_each(|(number, test)| visit(test.name(), TestKey(number)));
         Ok(())
     }
 
@@ -184,7 +203,8 @@ impl SuiteKind for Arc<NodeSuite> {
     }
 
     fn sources_choose(&self) -> bool {
-        self.checkout.runtime.lacks_anything() || !self.checkout.run.options.node.skip_tests.is_empty()
+        self.checkout.runtime.lacks_anything()
+            || !self.checkout.run.options.node.skip_tests.is_empty()
     }
 
     /// Returns false: Node's runner has no such limit, and other runtimes fail many of these tests.
@@ -197,11 +217,18 @@ impl SuiteKind for Arc<NodeSuite> {
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {
-        Source::File(self.dir.path().join(self.test(test.key).map_or("", |test| &test.file)))
+        Source::File(
+            self.dir
+                .path()
+                .join(self.test(test.key).map_or("", |test| &test.file)),
+        )
     }
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
-        Ok(Box::new(NodePrepared::read(self, self.test(test.key).ok_or("there is no such test")?)?))
+        Ok(Box::new(NodePrepared::read(
+            self,
+            self.test(test.key).ok_or("there is no such test")?,
+        )?))
     }
 
     fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, Bound> {

@@ -10,7 +10,9 @@ use crate::expectations::entries::matches_nothing;
 use crate::expectations::{Outcomes, SourceRule, StatusFile};
 
 /// The words of Node's status files.
-const WORDS: [&str; 8] = ["PASS", "FAIL", "OKAY", "CRASH", "TIMEOUT", "SKIP", "SLOW", "FLAKY"];
+const WORDS: [&str; 8] = [
+    "PASS", "FAIL", "OKAY", "CRASH", "TIMEOUT", "SKIP", "SLOW", "FLAKY",
+];
 
 /// The tests of a suite, sorted by name, with its name and the path of its own status file.
 #[derive(Clone, Copy)]
@@ -27,19 +29,35 @@ pub struct RuledSuite<'a> {
 
 impl RuledSuite<'_> {
     /// Returns the expectations of the suite, and warnings about unknown words. `known_flaky` are full names.
-    pub fn status(self, rules: &[ActiveRule<'_>], known_flaky: &[String]) -> (StatusFile, Vec<String>) {
+    pub fn status(
+        self,
+        rules: &[ActiveRule<'_>],
+        known_flaky: &[String],
+    ) -> (StatusFile, Vec<String>) {
         let mut status = StatusFile::resolved(self.file);
         let mut warnings = Vec::new();
-        for ActiveRule { rule, file, condition, words } in rules {
+        for ActiveRule {
+            rule,
+            file,
+            condition,
+            words,
+        } in rules
+        {
             let is_about = rule.pattern.matches_suite(self.name);
             let start = rule.pattern.start_of_name();
-            let stem = if self.by_file_too { start.split('.').next().unwrap_or(start) } else { start };
+            let stem = if self.by_file_too {
+                start.split('.').next().unwrap_or(start)
+            } else {
+                start
+            };
             let from = &self.tests[self.tests.partition_point(|test| test.name() < stem)..];
             let matches = |test: &&NodeTest| {
                 rule.pattern.matches_name(test.name())
                     || self.by_file_too && rule.pattern.matches_name(&test.file)
             };
-            let candidates = from.iter().take_while(|test| is_about && test.name().starts_with(stem));
+            let candidates = from
+                .iter()
+                .take_while(|test| is_about && test.name().starts_with(stem));
             let names: Vec<&str> = candidates.filter(matches).map(NodeTest::name).collect();
             if names.is_empty() {
                 if is_about || *file == self.file {
@@ -63,12 +81,25 @@ impl RuledSuite<'_> {
                 }
             }
             let source = SourceRule::new(&rule.text, condition, rule.line, outcomes);
-            status.add(SourceRule { file: Some(file.into()), ..source }, &names);
+            status.add(
+                SourceRule {
+                    file: Some(file.into()),
+                    ..source
+                },
+                &names,
+            );
         }
-        let flaky = known_flaky.iter().filter_map(|name| name.strip_prefix(self.name)?.strip_prefix('/'));
-        let flaky: Vec<&str> = flaky.filter(|name| !status.outcomes(name).has(Outcomes::FLAKY)).collect();
+        let flaky = known_flaky
+            .iter()
+            .filter_map(|name| name.strip_prefix(self.name)?.strip_prefix('/'));
+        let flaky: Vec<&str> = flaky
+            .filter(|name| !status.outcomes(name).has(Outcomes::FLAKY))
+            .collect();
         let outcomes = Outcomes::FLAKY | Outcomes::FLAKY_IN_HISTORY;
-        status.add(SourceRule::new("--flaky-from-history", "", 0, outcomes), &flaky);
+        status.add(
+            SourceRule::new("--flaky-from-history", "", 0, outcomes),
+            &flaky,
+        );
         (status, warnings)
     }
 }

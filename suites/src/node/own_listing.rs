@@ -21,7 +21,12 @@ const SCRIPT: PythonScript = PythonScript {
 /// Returns the question for a run.
 pub fn query(run: &RunFacts) -> RunnerQuery {
     let is_built = run.missing("", run.dialect.shell).is_none();
-    RunnerQuery { runner: "tools/test.py", script: SCRIPT, args: arguments(run), is_built }
+    RunnerQuery {
+        runner: "tools/test.py",
+        script: SCRIPT,
+        args: arguments(run),
+        is_built,
+    }
 }
 
 /// Returns the options and tests for Node's runner that mean the same as those of a run.
@@ -43,20 +48,33 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
     if let Program::Shell(binary) = run.program(run.dialect.shell) {
         args.push(option("--shell", binary.resolve(run.root())));
     }
-    args.extend(options.timeout.map(|seconds| option("--timeout", seconds.to_string())));
+    args.extend(
+        options
+            .timeout
+            .map(|seconds| option("--timeout", seconds.to_string())),
+    );
     if let Some(shard) = options.shard {
         let (id, count) = shard.id_and_count();
         args.push(option("--run", format!("{id},{count}")));
     }
     args.extend(node.args.iter().map(|word| option("--node-args", word)));
-    args.extend(node.special_command.iter().map(|words| option("--special-command", words)));
+    args.extend(
+        node.special_command
+            .iter()
+            .map(|words| option("--special-command", words)),
+    );
     args.extend(node.build_type.iter().map(|name| option("--type", name)));
     let switches = [
         (node.expect_fail, "--expect-fail"),
         (node.worker, "--worker"),
         (node.check_deopts, "--check-deopts"),
     ];
-    args.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, switch)| switch.into()));
+    args.extend(
+        switches
+            .into_iter()
+            .filter(|(is_on, _)| *is_on)
+            .map(|(_, switch)| switch.into()),
+    );
     args.extend(options.tests.iter().map(|text| from_test_root(text, run)));
     args
 }

@@ -15,14 +15,23 @@ pub struct ComponentPattern {
 
 impl ComponentPattern {
     fn new(text: &str) -> Result<Self, String> {
-        let Some(special) = text.find(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_')) else {
-            return Ok(Self { start: text.into(), regex: None, is_any: false });
+        let Some(special) = text.find(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_'))
+        else {
+            return Ok(Self {
+                start: text.into(),
+                regex: None,
+                is_any: false,
+            });
         };
         let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
         // After other characters, what came before may be optional.
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {
-            start: if is_fixed { text[..special].into() } else { String::new() },
+            start: if is_fixed {
+                text[..special].into()
+            } else {
+                String::new()
+            },
             regex: Some(regex),
             is_any: text == "*",
         })
@@ -32,7 +41,9 @@ impl ComponentPattern {
     pub fn matches(&self, component: &str) -> bool {
         match &self.regex {
             None => component == self.start,
-            Some(regex) => component.starts_with(&self.start) && regex.matches(component) == Some(true),
+            Some(regex) => {
+                component.starts_with(&self.start) && regex.matches(component) == Some(true)
+            }
         }
     }
 }
@@ -47,8 +58,14 @@ impl PathPattern {
     /// # Errors
     /// What Python would object to in one of the components.
     pub fn new(text: &str) -> Result<Self, String> {
-        let components = text.split('/').map(str::trim).filter(|component| !component.is_empty());
-        components.map(ComponentPattern::new).collect::<Result<_, _>>().map(Self)
+        let components = text
+            .split('/')
+            .map(str::trim)
+            .filter(|component| !component.is_empty());
+        components
+            .map(ComponentPattern::new)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     /// Whether it can match tests of this suite.
@@ -59,7 +76,10 @@ impl PathPattern {
     /// Whether it matches a name within a suite that it matches. A shorter pattern matches everything below it.
     pub fn matches_name(&self, name: &str) -> bool {
         let mut components = name.split('/');
-        self.0.iter().skip(1).all(|pattern| components.next().is_some_and(|it| pattern.matches(it)))
+        self.0
+            .iter()
+            .skip(1)
+            .all(|pattern| components.next().is_some_and(|it| pattern.matches(it)))
     }
 
     /// Whether it matches every name.
@@ -98,9 +118,12 @@ mod tests {
         ] {
             assert!(matches(pattern, path), "{pattern} {path}");
         }
-        for (pattern, path) in
-            [("p/a", "p/ab"), ("p/a/b", "p/a"), ("q", "p/a"), ("p/test-(?!fs)*", "p/test-fs")]
-        {
+        for (pattern, path) in [
+            ("p/a", "p/ab"),
+            ("p/a/b", "p/a"),
+            ("q", "p/a"),
+            ("p/test-(?!fs)*", "p/test-fs"),
+        ] {
             assert!(!matches(pattern, path), "{pattern} {path}");
         }
         assert!(PathPattern::new("p/(a").is_err());

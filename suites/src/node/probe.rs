@@ -22,7 +22,10 @@ pub const UNSET: [&str; 3] = ["NODE_OPTIONS", "NODE_PATH", "NODE_REPL_EXTERNAL_M
 
 /// What a runtime says about itself.
 #[derive(Clone, Debug, Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "independent features of a build")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent features of a build"
+)]
 pub struct BinaryFacts {
     /// Its `process.arch`.
     pub arch: String,
@@ -62,7 +65,12 @@ impl BinaryFacts {
         runtime: &Runtime,
         listings: &Listings,
     ) -> Result<Result<Self, String>, String> {
-        let words = runtime.eval.iter().map(String::as_str).chain([SCRIPT]).map(OsString::from);
+        let words = runtime
+            .eval
+            .iter()
+            .map(String::as_str)
+            .chain([SCRIPT])
+            .map(OsString::from);
         let (timeout, limit) = listings.limit(Instant::now());
         let command = ListCommand {
             argv: [binary.into()].into_iter().chain(words).collect(),
@@ -71,32 +79,57 @@ impl BinaryFacts {
             timeout,
             max_output: 1 << 20,
         };
-        let ListOutput { exit, timed_out, stdout, stderr, .. } =
-            listings.runner.as_ref().ok_or("commands cannot run here")?.run(&command)?;
-        let answer = stdout.split(|byte| *byte == b'\n').find_map(|line| serde_json::from_slice(line).ok());
+        let ListOutput {
+            exit,
+            timed_out,
+            stdout,
+            stderr,
+            ..
+        } = listings
+            .runner
+            .as_ref()
+            .ok_or("commands cannot run here")?
+            .run(&command)?;
+        let answer = stdout
+            .split(|byte| *byte == b'\n')
+            .find_map(|line| serde_json::from_slice(line).ok());
         Ok(answer.ok_or_else(|| {
             let how = match (timed_out, exit.success()) {
                 (true, _) => format!("it did not finish {limit}"),
                 (false, true) => "it printed no answer".into(),
                 (false, false) => format!("it ended with {exit}"),
             };
-            format!("{how}\n{}", untrusted_lines([stdout, stderr].concat(), LONG))
-                .trim_end()
-                .replace('\n', "\n    ")
+            format!(
+                "{how}\n{}",
+                untrusted_lines([stdout, stderr].concat(), LONG)
+            )
+            .trim_end()
+            .replace('\n', "\n    ")
         }))
     }
 
     /// Whether the binary would refuse one of these flags. Node's runner then passes none, and the test skips itself.
     pub fn refuses(&self, flags: &[String]) -> bool {
         let needs_crypto = |flag: &str| {
-            let name = flag.strip_prefix("--no-").or_else(|| flag.strip_prefix("--")).unwrap_or_default();
-            ["use-bundled-ca", "use-openssl-ca", "use-system-ca", "tls-v1.0", "tls-v1.1"].contains(&name)
+            let name = flag
+                .strip_prefix("--no-")
+                .or_else(|| flag.strip_prefix("--"))
+                .unwrap_or_default();
+            [
+                "use-bundled-ca",
+                "use-openssl-ca",
+                "use-system-ca",
+                "tls-v1.0",
+                "tls-v1.1",
+            ]
+            .contains(&name)
         };
         flags.iter().any(|flag| {
             !self.inspector && flag.starts_with("--inspect")
                 || self.openssl.is_none() && needs_crypto(flag)
                 || !self.ffi
-                    && ["--experimental-ffi", "--no-experimental-ffi", "--allow-ffi"].contains(&&**flag)
+                    && ["--experimental-ffi", "--no-experimental-ffi", "--allow-ffi"]
+                        .contains(&&**flag)
         })
     }
 }

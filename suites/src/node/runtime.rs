@@ -13,10 +13,22 @@ use crate::syntax::text::glob::Glob;
 
 /// The built-in host files. The first is for shells of unknown names, which are taken for forks of Node.
 const KINDS: [(&str, &str); 4] = [
-    ("node", include_str!("../../../conf/hosts/node-tests/node.toml")),
-    ("bun", include_str!("../../../conf/hosts/node-tests/bun.toml")),
-    ("deno", include_str!("../../../conf/hosts/node-tests/deno.toml")),
-    ("electron", include_str!("../../../conf/hosts/node-tests/electron.toml")),
+    (
+        "node",
+        include_str!("../../../conf/hosts/node-tests/node.toml"),
+    ),
+    (
+        "bun",
+        include_str!("../../../conf/hosts/node-tests/bun.toml"),
+    ),
+    (
+        "deno",
+        include_str!("../../../conf/hosts/node-tests/deno.toml"),
+    ),
+    (
+        "electron",
+        include_str!("../../../conf/hosts/node-tests/electron.toml"),
+    ),
 ];
 
 /// A runtime that runs Node's tests.
@@ -73,9 +85,13 @@ fn flag_name(flag: &str) -> String {
 /// Whether a flag is one of `names`, which are globs.
 fn is_among(flag: &str, names: &[String]) -> bool {
     let name = flag_name(flag);
-    names
-        .iter()
-        .any(|known| if known.contains('*') { Glob::new(known).matches(&name) } else { *known == name })
+    names.iter().any(|known| {
+        if known.contains('*') {
+            Glob::new(known).matches(&name)
+        } else {
+            *known == name
+        }
+    })
 }
 
 impl Runtime {
@@ -86,19 +102,32 @@ impl Runtime {
 
     /// Returns the runtime that `--host` names, or else the one whose name begins the name of the shell's file.
     pub(super) fn choose(host: Option<&str>, shell: &Path) -> Result<Self, HostError> {
-        let file_name = shell.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        let is_shell =
-            |kind: &&str| file_name.strip_prefix(kind).is_some_and(|it| !it.starts_with(char::is_alphabetic));
-        let name = host.or_else(|| KINDS.iter().map(|(kind, _)| *kind).find(is_shell)).unwrap_or(KINDS[0].0);
+        let file_name = shell
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_lowercase();
+        let is_shell = |kind: &&str| {
+            file_name
+                .strip_prefix(kind)
+                .is_some_and(|it| !it.starts_with(char::is_alphabetic))
+        };
+        let name = host
+            .or_else(|| KINDS.iter().map(|(kind, _)| *kind).find(is_shell))
+            .unwrap_or(KINDS[0].0);
         if let Some((_, text)) = KINDS.iter().find(|(kind, _)| *kind == name) {
             return Self::parse(name, text);
         }
         match flotilla_roots::read(Path::new(name)) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(HostError::Unknown { kinds: KINDS.map(|(kind, _)| kind).join(" "), name: name.into() })
-            }
-            Err(source) => Err(HostError::Read { path: name.into(), source }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {
+                kinds: KINDS.map(|(kind, _)| kind).join(" "),
+                name: name.into(),
+            }),
+            Err(source) => Err(HostError::Read {
+                path: name.into(),
+                source,
+            }),
         }
     }
 
@@ -107,11 +136,16 @@ impl Runtime {
     /// # Errors
     /// Invalid TOML, an unknown key, or a rule for flags that says two things.
     pub fn parse(file: &str, text: &str) -> Result<Self, HostError> {
-        let invalid = |detail: String| HostError::Content { file: file.into(), detail };
+        let invalid = |detail: String| HostError::Content {
+            file: file.into(),
+            detail,
+        };
         let runtime: Self =
             toml::from_str(text).map_err(|error| invalid(error.to_string().trim_end().into()))?;
         let says = |rule: &FlagRule| {
-            u8::from(rule.drop) + u8::from(rule.joined.is_some()) + u8::from(rule.variable.is_some())
+            u8::from(rule.drop)
+                + u8::from(rule.joined.is_some())
+                + u8::from(rule.variable.is_some())
         };
         match runtime.flags.iter().find(|rule| says(rule) > 1) {
             Some(rule) => Err(invalid(format!(
@@ -134,7 +168,10 @@ impl Runtime {
                 || flags.iter().any(|flag| is_among(flag, &lack.flags))
                 || lack.mentions.iter().any(|text| source.contains(text))
         };
-        self.left_out.iter().find(applies).map(|lack| lack.reason.as_str())
+        self.left_out
+            .iter()
+            .find(applies)
+            .map(|lack| lack.reason.as_str())
     }
 
     /// Returns the arguments for a test with these flags, and adds to `env` those that go into variables.
@@ -144,7 +181,12 @@ impl Runtime {
         uses_node_test: bool,
         env: &mut BTreeMap<String, String>,
     ) -> Vec<String> {
-        let mut args = self.test_args.as_ref().filter(|_| uses_node_test).unwrap_or(&self.args).clone();
+        let mut args = self
+            .test_args
+            .as_ref()
+            .filter(|_| uses_node_test)
+            .unwrap_or(&self.args)
+            .clone();
         let mut joined: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut rule = None;
         for flag in flags {
@@ -160,15 +202,25 @@ impl Runtime {
             }
             match rule {
                 Some(FlagRule { drop: true, .. }) => {}
-                Some(FlagRule { joined: Some(start), .. }) => joined.entry(start).or_default().push(flag),
-                Some(FlagRule { variable: Some(name), .. }) => {
+                Some(FlagRule {
+                    joined: Some(start),
+                    ..
+                }) => joined.entry(start).or_default().push(flag),
+                Some(FlagRule {
+                    variable: Some(name),
+                    ..
+                }) => {
                     let all = env.entry(name.clone()).or_default();
                     *all = format!("{all} {flag}").trim_start().into();
                 }
                 _ => args.push(flag),
             }
         }
-        args.extend(joined.into_iter().map(|(start, flags)| start.to_owned() + &flags.join(",")));
+        args.extend(
+            joined
+                .into_iter()
+                .map(|(start, flags)| start.to_owned() + &flags.join(",")),
+        );
         args
     }
 }
@@ -183,11 +235,22 @@ mod tests {
 
     #[test]
     fn the_name_of_the_shell_chooses_the_host_and_unknown_ones_are_forks_of_node() {
-        let args = |shell: &str| Runtime::choose(None, Path::new(shell)).unwrap().args.join(" ");
+        let args = |shell: &str| {
+            Runtime::choose(None, Path::new(shell))
+                .unwrap()
+                .args
+                .join(" ")
+        };
         assert!(args("/opt/deno-2").starts_with("run -A") && args("bun").starts_with("run"));
-        assert_eq!((args("/opt/denominator"), args("nsolid"), args("Electron")), Default::default());
+        assert_eq!(
+            (args("/opt/denominator"), args("nsolid"), args("Electron")),
+            Default::default()
+        );
         assert!(
-            Runtime::choose(Some("rhino"), Path::new("x")).unwrap_err().to_string().contains("node bun deno")
+            Runtime::choose(Some("rhino"), Path::new("x"))
+                .unwrap_err()
+                .to_string()
+                .contains("node bun deno")
         );
     }
 
@@ -195,7 +258,8 @@ mod tests {
     fn flags_are_translated_or_dropped_with_their_values() {
         let deno = Runtime::choose(Some("deno"), Path::new("x")).unwrap();
         let mut env = BTreeMap::new();
-        let flags = words("--expose-gc --require a.js --no_warnings --allow-natives-syntax --title=a_b");
+        let flags =
+            words("--expose-gc --require a.js --no_warnings --allow-natives-syntax --title=a_b");
         let args = deno.args(&flags, false, &mut env).join(" ");
         assert_eq!(
             args,
@@ -212,17 +276,30 @@ mod tests {
         let bun = Runtime::choose(Some("bun"), Path::new("x")).unwrap();
         let flags = words("--expose_gc --dns_result_order=a_b --require c_d.js");
         let args = bun.args(&flags, false, &mut BTreeMap::new());
-        assert_eq!(args.join(" "), "run --expose-gc --dns-result-order=a_b --require c_d.js");
+        assert_eq!(
+            args.join(" "),
+            "run --expose-gc --dns-result-order=a_b --require c_d.js"
+        );
     }
 
     #[test]
     fn a_host_says_what_it_lacks_and_mistakes_in_its_file_are_errors() {
-        let host = Runtime::parse("f", "[[left-out]]\nflags = ['--expose-*']\nsuites = ['s']\nreason = 'no'")
-            .unwrap();
+        let host = Runtime::parse(
+            "f",
+            "[[left-out]]\nflags = ['--expose-*']\nsuites = ['s']\nreason = 'no'",
+        )
+        .unwrap();
         let lacks = [("t", "--expose_gc"), ("s", ""), ("t", "--x")]
             .map(|(suite, it)| host.lack(suite, &words(it), ""));
         assert_eq!(lacks, [Some("no"), Some("no"), None]);
-        assert!(Runtime::parse("f", "arg = []").unwrap_err().to_string().contains("line 1"));
-        assert!(Runtime::parse("f", "[[flags]]\nnames = ['-a']\ndrop = true\njoined = 'x'").is_err());
+        assert!(
+            Runtime::parse("f", "arg = []")
+                .unwrap_err()
+                .to_string()
+                .contains("line 1")
+        );
+        assert!(
+            Runtime::parse("f", "[[flags]]\nnames = ['-a']\ndrop = true\njoined = 'x'").is_err()
+        );
     }
 }

@@ -48,32 +48,58 @@ impl OwnRunner {
     pub fn read(root: &ReadRoot) -> Result<Self, OpenError> {
         let text = |file: &str| {
             let path = root.join(file);
-            let bytes = root.read_if_there(&path).map_err(|source| OpenError::Read { path, source })?;
+            let bytes = root
+                .read_if_there(&path)
+                .map_err(|source| OpenError::Read { path, source })?;
             Ok::<_, OpenError>(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
         };
-        Ok(Self::of(text("tools/test.py")?.as_deref(), &text("test/testpy/__init__.py")?.unwrap_or_default()))
+        Ok(Self::of(
+            text("tools/test.py")?.as_deref(),
+            &text("test/testpy/__init__.py")?.unwrap_or_default(),
+        ))
     }
 
     fn of(runner: Option<&str>, testpy: &str) -> Self {
         let has = |text: &str, newest: bool| runner.map_or(newest, |runner| runner.contains(text));
         let env = [
-            (has("os.environ['NODE_OPTIONS'] = ''", false), ("NODE_OPTIONS", "")),
-            (has("GITHUB_STEP_SUMMARY", true), ("GITHUB_STEP_SUMMARY", "")),
-            (has("NODE_SKIP_FLAG_CHECK", true), ("NODE_SKIP_FLAG_CHECK", "true")),
+            (
+                has("os.environ['NODE_OPTIONS'] = ''", false),
+                ("NODE_OPTIONS", ""),
+            ),
+            (
+                has("GITHUB_STEP_SUMMARY", true),
+                ("GITHUB_STEP_SUMMARY", ""),
+            ),
+            (
+                has("NODE_SKIP_FLAG_CHECK", true),
+                ("NODE_SKIP_FLAG_CHECK", "true"),
+            ),
         ];
-        let addons = testpy.split("\nclass ").find(|class| class.starts_with("AddonTestConfiguration"));
-        let newest = || IGNORED_SUITES.split_whitespace().map(String::from).collect();
+        let addons = testpy
+            .split("\nclass ")
+            .find(|class| class.starts_with("AddonTestConfiguration"));
+        let newest = || {
+            IGNORED_SUITES
+                .split_whitespace()
+                .map(String::from)
+                .collect()
+        };
         Self {
             ignored_suites: runner.and_then(ignored_suites).unwrap_or_else(newest),
-            env: env.into_iter().filter_map(|(is_set, variable)| is_set.then_some(variable)).collect(),
+            env: env
+                .into_iter()
+                .filter_map(|(is_set, variable)| is_set.then_some(variable))
+                .collect(),
             asan_by_variable: !has("process.config.variables.asan", true),
             always_optimize: if has("\"--always-opt\"", false) {
                 "--always-opt"
             } else {
                 "--always-turbofan"
             },
-            error_reporter: match (testpy.contains("NODE_TEST_PATTERN"), has("test-error-reporter.js", false))
-            {
+            error_reporter: match (
+                testpy.contains("NODE_TEST_PATTERN"),
+                has("test-error-reporter.js", false),
+            ) {
                 (true, _) => ErrorReporter::WhereUsed,
                 (false, true) => ErrorReporter::Always,
                 (false, false) => ErrorReporter::Never,
@@ -87,9 +113,18 @@ impl OwnRunner {
 
 /// Reads the list `IGNORED_SUITES`.
 fn ignored_suites(runner: &str) -> Option<Vec<String>> {
-    let list = runner.split_once("\nIGNORED_SUITES = [")?.1.split_once(']')?.0;
-    let items = list.lines().filter_map(|line| line.split('#').next()).flat_map(|line| line.split(','));
-    let names = items.map(|item| item.trim().trim_matches(['\'', '"'])).filter(|name| !name.is_empty());
+    let list = runner
+        .split_once("\nIGNORED_SUITES = [")?
+        .1
+        .split_once(']')?
+        .0;
+    let items = list
+        .lines()
+        .filter_map(|line| line.split('#').next())
+        .flat_map(|line| line.split(','));
+    let names = items
+        .map(|item| item.trim().trim_matches(['\'', '"']))
+        .filter(|name| !name.is_empty());
     Some(names.map(String::from).collect())
 }
 
@@ -99,19 +134,26 @@ mod tests {
 
     #[test]
     fn the_text_of_the_scripts_decides_and_without_them_the_newest_rules_hold() {
-        let runner = "os.environ['NODE_OPTIONS'] = ''\nIGNORED_SUITES = [\n  'a',  # why\n  \"b-c\"\n]\n";
+        let runner =
+            "os.environ['NODE_OPTIONS'] = ''\nIGNORED_SUITES = [\n  'a',  # why\n  \"b-c\"\n]\n";
         let old = OwnRunner::of(Some(runner), "");
         assert_eq!(
             (old.ignored_suites, old.env),
-            (vec!["a".to_owned(), "b-c".into()], vec![("NODE_OPTIONS", "")])
+            (
+                vec!["a".to_owned(), "b-c".into()],
+                vec![("NODE_OPTIONS", "")]
+            )
         );
-        assert!(old.asan_by_variable && !old.reads_env && old.error_reporter == ErrorReporter::Never);
+        assert!(
+            old.asan_by_variable && !old.reads_env && old.error_reporter == ErrorReporter::Never
+        );
 
-        let testpy =
-            "NODE_TEST_PATTERN\nclass Parallel:\n t.parallel = True\nclass AddonTestConfiguration:\n";
+        let testpy = "NODE_TEST_PATTERN\nclass Parallel:\n t.parallel = True\nclass AddonTestConfiguration:\n";
         let new = OwnRunner::of(None, testpy);
         assert!(
-            new.ignored_suites.contains(&"sqlite".to_owned()) && new.env.len() == 2 && !new.parallel_addons
+            new.ignored_suites.contains(&"sqlite".to_owned())
+                && new.env.len() == 2
+                && !new.parallel_addons
         );
         assert_eq!(new.error_reporter, ErrorReporter::WhereUsed);
         assert!(OwnRunner::of(None, &format!("{testpy} t.parallel = True\n")).parallel_addons);

@@ -18,20 +18,35 @@ use crate::kit::error::{OpenError, ReadError};
 ///
 /// # Errors
 /// It starts with the name of a suite, and goes on with an invalid regular expression.
-pub fn check(text: &str, test_root: &ReadRoot, suites: &[String]) -> Result<Option<String>, OpenError> {
-    let path = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
+pub fn check(
+    text: &str,
+    test_root: &ReadRoot,
+    suites: &[String],
+) -> Result<Option<String>, OpenError> {
+    let path = text
+        .strip_prefix("test/")
+        .unwrap_or(text)
+        .trim_end_matches('/');
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
     if suites.iter().any(|suite| suite == first) {
         return match PathPattern::new(without_extension(rest)) {
-            Err(reason) if !test_root.join(path).exists() => {
-                Err(OpenError::Option { option: "TESTS", value: text.into(), reason })
-            }
-            _ => Ok((text.starts_with("test/") && is_other_file(path, test_root))
-                .then(|| format!("{text} is ignored: it is not a test"))),
+            Err(reason) if !test_root.join(path).exists() => Err(OpenError::Option {
+                option: "TESTS",
+                value: text.into(),
+                reason,
+            }),
+            _ => Ok(
+                (text.starts_with("test/") && is_other_file(path, test_root))
+                    .then(|| format!("{text} is ignored: it is not a test")),
+            ),
         };
     }
-    Ok((is_other_entry(text, test_root, suites) && matching(text, test_root, suites).is_none())
-        .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
+    Ok(
+        (is_other_entry(text, test_root, suites) && matching(text, test_root, suites).is_none())
+            .then(|| {
+                format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")
+            }),
+    )
 }
 
 /// Returns the test or the subsystem that a word may have been meant to select.
@@ -42,7 +57,10 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
             if test.name() == without_extension(word) {
                 return Some(format!("{suite}/{}", test.name()));
             }
-            let subsystem = test.name().strip_prefix("test-").and_then(|rest| rest.split_once('-'));
+            let subsystem = test
+                .name()
+                .strip_prefix("test-")
+                .and_then(|rest| rest.split_once('-'));
             subsystems.extend(subsystem.map(|(subsystem, _)| subsystem.to_owned()));
         }
     }
@@ -51,42 +69,63 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
 
 /// Whether a text names a file or directory in `test/` that is not a suite.
 fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
-    let name = text.strip_prefix("test/").unwrap_or(text).trim_end_matches('/');
+    let name = text
+        .strip_prefix("test/")
+        .unwrap_or(text)
+        .trim_end_matches('/');
     let is_name = !name.is_empty() && !name.contains('/') && !name.starts_with('.');
     is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
 }
 
 /// Whether a path in `test/` names something directly in a suite that cannot be a test, as `test/parallel/*` does.
 fn is_other_file(path: &str, test_root: &ReadRoot) -> bool {
-    let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else { return false };
-    let is_of_test = [".js", ".mjs", ".out", ".in"].iter().any(|extension| name.ends_with(extension));
+    let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else {
+        return false;
+    };
+    let is_of_test = [".js", ".mjs", ".out", ".in"]
+        .iter()
+        .any(|extension| name.ends_with(extension));
     name == "__pycache__" || !is_of_test && test_root.join(path).is_file()
 }
 
 /// Lists a suite. For one that is refused these are its likely tests, so that the run says what it lacks.
 fn tests(test_root: &ReadRoot, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
     let dir = test_root.at(suite);
-    find(&dir, testcfg(&dir).map_or(SuiteClass::Parallel, |config| config.class))
+    find(
+        &dir,
+        testcfg(&dir).map_or(SuiteClass::Parallel, |config| config.class),
+    )
 }
 
 /// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
 /// test matches: the rules of all trees then apply, with their suggestions.
 pub fn selectors(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
-    if text.strip_prefix("test/").is_some_and(|path| is_other_file(path, test_root)) {
+    if text
+        .strip_prefix("test/")
+        .is_some_and(|path| is_other_file(path, test_root))
+    {
         return Some(Vec::new());
     }
-    matching(text, test_root, suites).or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
+    matching(text, test_root, suites)
+        .or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
 }
 
 fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
-    let is_subsystem =
-        text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') && !suites.iter().any(|it| it == text);
+    let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+        && !suites.iter().any(|it| it == text);
     let path = text.strip_prefix("test/").unwrap_or(text);
     // The name of a test may end in an extension itself: Node 18 has a file `...-encrypted.js.js`.
-    let path = if test_root.join(format!("{path}.js")).is_file() { path } else { without_extension(path) };
+    let path = if test_root.join(format!("{path}.js")).is_file() {
+        path
+    } else {
+        without_extension(path)
+    };
     let pattern = match is_subsystem {
         true => format!("*/test*-{text}-*"),
-        false if path.contains(['*', '?', '+', '|', '(', '[', '{', '\\', '.']) && !text.starts_with('/') => {
+        false
+            if path.contains(['*', '?', '+', '|', '(', '[', '{', '\\', '.'])
+                && !text.starts_with('/') =>
+        {
             path.into()
         }
         false => return None,
@@ -94,15 +133,21 @@ fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<S
     let pattern = PathPattern::new(&pattern).ok()?;
     let mut selectors = Vec::new();
     for suite in suites.iter().filter(|suite| pattern.matches_suite(suite)) {
-        let selector =
-            |pattern| Selector { text: text.into(), suite: suite.clone(), pattern, origin: Origin::Pattern };
+        let selector = |pattern| Selector {
+            text: text.into(),
+            suite: suite.clone(),
+            pattern,
+            origin: Origin::Pattern,
+        };
         if pattern.takes_whole_suites() {
             selectors.push(selector(Pattern::All));
             continue;
         }
         match tests(test_root, suite) {
             Ok(tests) => {
-                let matching = tests.iter().filter(|test| !test.is_twin && pattern.matches_name(test.name()));
+                let matching = tests
+                    .iter()
+                    .filter(|test| !test.is_twin && pattern.matches_name(test.name()));
                 selectors.extend(matching.map(|test| selector(Pattern::Exact(test.name().into()))));
             }
             // Opening it reports the error.

@@ -53,10 +53,17 @@ impl NodeStatus {
     /// A malformed line, condition, value or pattern, with its position.
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
         let (conditions, rules, definitions) = Default::default();
-        let mut status = Self { path: path.into(), text: text.into(), conditions, rules, definitions };
+        let mut status = Self {
+            path: path.into(),
+            text: text.into(),
+            conditions,
+            rules,
+            definitions,
+        };
         let mut start = 0;
         let mut prefix = "";
-        for (number, whole) in (1..).zip(text.split(if text.contains('\n') { '\n' } else { '\r' })) {
+        for (number, whole) in (1..).zip(text.split(if text.contains('\n') { '\n' } else { '\r' }))
+        {
             let code = whole.split('#').next().unwrap_or_default().trim_end();
             let line = code.trim_start();
             let at = start + code.len() - line.len();
@@ -75,14 +82,23 @@ impl NodeStatus {
         prefix: &mut &'t str,
     ) -> Result<(), Problem> {
         let value = |text: &str| StatusExpr::value(text, at + line.len() - text.len());
-        let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_');
-        let rule = line.split_once(':').filter(|(rule, _)| !rule.trim_end().contains(' '));
-        let definition = line.strip_prefix("def").and_then(|rest| rest.split_once('='));
+        let is_name =
+            |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_');
+        let rule = line
+            .split_once(':')
+            .filter(|(rule, _)| !rule.trim_end().contains(' '));
+        let definition = line
+            .strip_prefix("def")
+            .and_then(|rest| rest.split_once('='));
         if let Some((condition, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            self.conditions.push((condition.trim().into(), StatusExpr::condition(condition, at + 1)?));
+            self.conditions.push((
+                condition.trim().into(),
+                StatusExpr::condition(condition, at + 1)?,
+            ));
         } else if let Some((rule, words)) = rule {
-            let pattern = PathPattern::new(&format!("{prefix}/{rule}"))
-                .map_err(|reason| Problem::new(at, format!("invalid regular expression: {reason}")))?;
+            let pattern = PathPattern::new(&format!("{prefix}/{rule}")).map_err(|reason| {
+                Problem::new(at, format!("invalid regular expression: {reason}"))
+            })?;
             let section = self.conditions.len().checked_sub(1);
             self.rules.push(NodeRule {
                 text: rule.trim().into(),
@@ -92,7 +108,8 @@ impl NodeStatus {
                 value: value(words)?,
             });
         } else if let Some((name, words)) = definition.filter(|(name, _)| is_name(name.trim())) {
-            self.definitions.push((name.trim().to_lowercase(), value(words)?));
+            self.definitions
+                .push((name.trim().to_lowercase(), value(words)?));
         } else if let ["prefix", path] = line.split_whitespace().collect::<Vec<_>>()[..] {
             *prefix = path;
         } else if !line.is_empty() {
@@ -112,8 +129,10 @@ impl NodeStatus {
         files: &'a [Self],
         variables: &[(&str, &str)],
     ) -> Result<Vec<ActiveRule<'a>>, Diagnostic> {
-        let definitions =
-            files.iter().flat_map(|file| &file.definitions).map(|(name, value)| (name.as_str(), value));
+        let definitions = files
+            .iter()
+            .flat_map(|file| &file.definitions)
+            .map(|(name, value)| (name.as_str(), value));
         let scope = StatusScope {
             variables: variables.iter().copied().collect(),
             definitions: definitions.collect(),
@@ -122,11 +141,26 @@ impl NodeStatus {
         for file in files {
             let located = |problem: Problem| problem.located(&file.path, &file.text);
             for rule in &file.rules {
-                let section = rule.section.and_then(|section| file.conditions.get(section));
-                if section.map_or(Ok(true), |(_, condition)| condition.holds(&scope)).map_err(located)? {
-                    let words = rule.value.words(&scope).map_err(located)?.into_iter().collect();
+                let section = rule
+                    .section
+                    .and_then(|section| file.conditions.get(section));
+                if section
+                    .map_or(Ok(true), |(_, condition)| condition.holds(&scope))
+                    .map_err(located)?
+                {
+                    let words = rule
+                        .value
+                        .words(&scope)
+                        .map_err(located)?
+                        .into_iter()
+                        .collect();
                     let condition = section.map_or("", |(text, _)| text);
-                    active.push(ActiveRule { rule, file: &file.path, condition, words });
+                    active.push(ActiveRule {
+                        rule,
+                        file: &file.path,
+                        condition,
+                        words,
+                    });
                 }
             }
         }
@@ -144,21 +178,38 @@ mod tests {
 
     #[test]
     fn sections_prefixes_and_definitions_of_other_files_apply() {
-        let text =
-            "prefix s  # the suite\na : Shaky\r\n[$arch==arm]\nb: SKIP\n\n[$arch==x64] # c\nc*: FAIL\n";
-        let files = [read(text).unwrap(), read("def SHAKY = PASS, FLAKY").unwrap()];
+        let text = "prefix s  # the suite\na : Shaky\r\n[$arch==arm]\nb: SKIP\n\n[$arch==x64] # c\nc*: FAIL\n";
+        let files = [
+            read(text).unwrap(),
+            read("def SHAKY = PASS, FLAKY").unwrap(),
+        ];
         let active = NodeStatus::active(&files, &[("arch", "x64")]).unwrap();
-        let found: Vec<_> =
-            active.iter().map(|it| (it.rule.line, it.condition, it.words.join(" "))).collect();
-        assert_eq!(found, [(2, "", "flaky pass".to_owned()), (7, "$arch==x64", "fail".to_owned())]);
-        assert!(active[1].rule.pattern.matches_suite("s") && active[1].rule.pattern.matches_name("cd"));
+        let found: Vec<_> = active
+            .iter()
+            .map(|it| (it.rule.line, it.condition, it.words.join(" ")))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                (2, "", "flaky pass".to_owned()),
+                (7, "$arch==x64", "fail".to_owned())
+            ]
+        );
+        assert!(
+            active[1].rule.pattern.matches_suite("s") && active[1].rule.pattern.matches_name("cd")
+        );
     }
 
     #[test]
     fn what_is_malformed_is_an_error_with_its_place() {
-        for (line, column) in
-            [("a b", 1), ("  a: PASS FAIL", 11), ("[$a=b]", 4), ("[]", 2), ("a(: SKIP", 1), ("a:", 3)]
-        {
+        for (line, column) in [
+            ("a b", 1),
+            ("  a: PASS FAIL", 11),
+            ("[$a=b]", 4),
+            ("[]", 2),
+            ("a(: SKIP", 1),
+            ("a:", 3),
+        ] {
             let error = read(&format!("x: PASS\n{line}\ny: PASS\n")).unwrap_err();
             assert_eq!((error.line, error.column), (2, column), "{line}: {error}");
         }

@@ -55,7 +55,12 @@ impl NodeSuite {
     /// # Errors
     /// The tests can run only on this machine.
     pub fn inputs(&self) -> Result<Needs, Bound> {
-        let NodeCheckout { run, program, around, .. } = &*self.checkout;
+        let NodeCheckout {
+            run,
+            program,
+            around,
+            ..
+        } = &*self.checkout;
         let root = run.root();
         if !around[0].is_empty() {
             return Err(Bound::SpecialCommand);
@@ -63,23 +68,46 @@ impl NodeSuite {
         if self.needs_network() {
             return Err(Bound::Network(self.name.clone()));
         }
-        let own = self.dir.path().strip_prefix(root).map_err(|_| Bound::Suite(self.name.clone()))?;
+        let own = self
+            .dir
+            .path()
+            .strip_prefix(root)
+            .map_err(|_| Bound::Suite(self.name.clone()))?;
         let below = |dir: &'static str| {
             let entries = root.list(dir).into_iter().flatten().flatten();
-            let names = entries.filter(|it| !it.path().is_symlink()).map(|entry| entry.file_name());
+            let names = entries
+                .filter(|it| !it.path().is_symlink())
+                .map(|entry| entry.file_name());
             names
                 .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
                 .map(move |it| Path::new(dir).join(it))
         };
         let is_wanted = |path: &PathBuf| {
-            !["deps", "deps/v8", "out"].iter().any(|it| path == Path::new(it))
+            !["deps", "deps/v8", "out"]
+                .iter()
+                .any(|it| path == Path::new(it))
                 && !run.options.outdir.starts_with(path)
         };
-        let of_v8 = READ_OF_V8.into_iter().map(PathBuf::from).filter(|path| root.join(path).is_file());
-        let paths =
-            below("").chain(below("deps")).filter(is_wanted).chain(of_v8).chain([own.to_owned()]).collect();
-        let engines = vec![Engine { program: program.clone(), probe: Some("--version") }];
-        Ok(Needs { paths, engines, native: self.config.class == SuiteClass::Addon, rest: false })
+        let of_v8 = READ_OF_V8
+            .into_iter()
+            .map(PathBuf::from)
+            .filter(|path| root.join(path).is_file());
+        let paths = below("")
+            .chain(below("deps"))
+            .filter(is_wanted)
+            .chain(of_v8)
+            .chain([own.to_owned()])
+            .collect();
+        let engines = vec![Engine {
+            program: program.clone(),
+            probe: Some("--version"),
+        }];
+        Ok(Needs {
+            paths,
+            engines,
+            native: self.config.class == SuiteClass::Addon,
+            rest: false,
+        })
     }
 }
 
@@ -95,10 +123,18 @@ pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
 
 /// Whether the disk of temporary files holds three copies of the binary for each processor (Node 22 `sea/testcfg.py`).
 fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
-    let Program::Shell(binary) = program else { return None };
+    let Program::Shell(binary) = program else {
+        return None;
+    };
     let size = std::fs::metadata(binary.resolve(run.root())).ok()?.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
-    let disk =
-        rustix::fs::statvfs(run.options.node.temp_dir.clone().unwrap_or_else(std::env::temp_dir)).ok()?;
+    let disk = rustix::fs::statvfs(
+        run.options
+            .node
+            .temp_dir
+            .clone()
+            .unwrap_or_else(std::env::temp_dir),
+    )
+    .ok()?;
     Some(size.saturating_mul(processors * 3) <= disk.f_bavail.saturating_mul(disk.f_frsize))
 }

@@ -23,7 +23,9 @@ impl NodeTest {
 
 /// Removes `.js` or `.mjs` from the end of a path.
 pub fn without_extension(path: &str) -> &str {
-    path.strip_suffix(".js").or_else(|| path.strip_suffix(".mjs")).unwrap_or(path)
+    path.strip_suffix(".js")
+        .or_else(|| path.strip_suffix(".mjs"))
+        .unwrap_or(path)
 }
 
 /// Returns the tests in the directory of a suite, sorted by name.
@@ -48,14 +50,19 @@ pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadErro
     files.sort_unstable_by(|a, b| (without_extension(a), a).cmp(&(without_extension(b), b)));
     let mut tests: Vec<NodeTest> = Vec::with_capacity(files.len());
     for file in files {
-        let is_twin = tests.last().is_some_and(|before| before.name() == without_extension(&file));
+        let is_twin = tests
+            .last()
+            .is_some_and(|before| before.name() == without_extension(&file));
         tests.push(NodeTest { file, is_twin });
     }
     Ok(tests)
 }
 
 fn names(dir: &ReadRoot, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, ReadError> {
-    let cannot = |source| ReadError { path: dir.to_path_buf(), source };
+    let cannot = |source| ReadError {
+        path: dir.to_path_buf(),
+        source,
+    };
     let mut names = Vec::new();
     for entry in dir.list("").map_err(cannot)? {
         let name = entry.map_err(cannot)?.file_name();

@@ -77,10 +77,14 @@ impl Testcfg {
     /// Reads the usual form. The error is the first line that differs from it.
     fn of_six_lines(lines: &[String]) -> Result<Self, Option<&str>> {
         let is_module = |name: &str| ["sys", "os", "copy", "testpy"].contains(&name.trim());
-        let is_import =
-            |line: &str| line.strip_prefix("import ").is_some_and(|names| names.split(',').all(is_module));
-        let rest =
-            lines.iter().map(String::as_str).skip_while(|line| is_import(line) || *line == SEARCH_PATH);
+        let is_import = |line: &str| {
+            line.strip_prefix("import ")
+                .is_some_and(|names| names.split(',').all(is_module))
+        };
+        let rest = lines
+            .iter()
+            .map(String::as_str)
+            .skip_while(|line| is_import(line) || *line == SEARCH_PATH);
         let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,
@@ -93,10 +97,14 @@ impl Testcfg {
             &[] | &[FUNCTION] => return Err(None),
             &[other, ..] => return Err(Some(other)),
         };
-        let call = last.strip_prefix("return testpy.").and_then(|call| call.strip_suffix("')"));
-        let parts = call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
-        let (class, section) =
-            parts.filter(|(_, section)| !section.contains(['\'', '/'])).ok_or(Some(last))?;
+        let call = last
+            .strip_prefix("return testpy.")
+            .and_then(|call| call.strip_suffix("')"));
+        let parts =
+            call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
+        let (class, section) = parts
+            .filter(|(_, section)| !section.contains(['\'', '/']))
+            .ok_or(Some(last))?;
         let class = match class {
             "Parallel" => SuiteClass::Parallel,
             "Simple" => SuiteClass::Simple,
@@ -106,13 +114,20 @@ impl Testcfg {
             _ => return Err(Some(last)),
         };
         let negative = context != "context";
-        let read = Self { class, section: section.into(), negative, reads_env: false, is_exact: true };
+        let read = Self {
+            class,
+            section: section.into(),
+            negative,
+            reads_env: false,
+            is_exact: true,
+        };
         more.map_or(Ok(read), |line| Err(Some(line)))
     }
 
     fn of_program(lines: &[String]) -> Option<Self> {
-        let (class, last, hashes) =
-            PROGRAMS.iter().find(|(_, last, _)| lines.last().is_some_and(|it| it == last))?;
+        let (class, last, hashes) = PROGRAMS
+            .iter()
+            .find(|(_, last, _)| lines.last().is_some_and(|it| it == last))?;
         Some(Self {
             class: *class,
             section: last.split('\'').nth(1)?.into(),
@@ -125,7 +140,10 @@ impl Testcfg {
 
 /// Returns the lines without comments, indentation and blank lines, and with one kind of quotes.
 fn code(text: &str) -> Vec<String> {
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| line.replace('"', "'")).collect()
 }
 
@@ -134,7 +152,9 @@ mod tests {
     use super::*;
 
     fn read(body: &str) -> Result<(SuiteClass, String, bool), String> {
-        let text = format!("import sys, os\n{SEARCH_PATH}\nimport testpy\n\n# why\n{FUNCTION}\n  {body}\n");
+        let text = format!(
+            "import sys, os\n{SEARCH_PATH}\nimport testpy\n\n# why\n{FUNCTION}\n  {body}\n"
+        );
         Testcfg::read(&text).map(|read| (read.class, read.section, read.negative))
     }
 
@@ -144,16 +164,28 @@ mod tests {
         assert_eq!(abort, Ok((SuiteClass::Abort, "x".into(), false)));
         let known_issues = "myContext = copy.copy(context)\n  myContext.expect_fail = 1\n  \
                             return testpy.SimpleTestConfiguration(myContext, root, 'k')";
-        assert_eq!(read(known_issues), Ok((SuiteClass::Simple, "k".into(), true)));
+        assert_eq!(
+            read(known_issues),
+            Ok((SuiteClass::Simple, "k".into(), true))
+        );
     }
 
     #[test]
     fn anything_else_is_refused_with_its_line() {
         let known = "return testpy.SimpleTestConfiguration(context, root, 'x')";
         for (body, line) in [
-            ("return testpy.NewTestConfiguration(context, root, 'x')", "NewTest"),
-            ("return testpy.SimpleTestConfiguration(context, root, 'x', ['--a'])", "--a"),
-            ("return testpy.SimpleTestConfiguration(context, root, 'x', 'y')", "'y'"),
+            (
+                "return testpy.NewTestConfiguration(context, root, 'x')",
+                "NewTest",
+            ),
+            (
+                "return testpy.SimpleTestConfiguration(context, root, 'x', ['--a'])",
+                "--a",
+            ),
+            (
+                "return testpy.SimpleTestConfiguration(context, root, 'x', 'y')",
+                "'y'",
+            ),
             (&format!("context.timeout = 1\n{known}"), "timeout"),
             (&format!("{known}\nos.remove('a')"), "remove"),
         ] {
@@ -164,7 +196,14 @@ mod tests {
 
     #[test]
     fn a_changed_program_is_known_by_its_last_line_but_is_not_exact() {
-        let read = Testcfg::read(&format!("ENV_PATTERN = 1\n{FUNCTION}\n  {}\n", PROGRAMS[0].1)).unwrap();
-        assert_eq!((read.class, read.reads_env, read.is_exact), (SuiteClass::Message, true, false));
+        let read = Testcfg::read(&format!(
+            "ENV_PATTERN = 1\n{FUNCTION}\n  {}\n",
+            PROGRAMS[0].1
+        ))
+        .unwrap();
+        assert_eq!(
+            (read.class, read.reads_env, read.is_exact),
+            (SuiteClass::Message, true, false)
+        );
     }
 }

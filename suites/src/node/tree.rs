@@ -27,7 +27,13 @@ const DIALECT: Dialect = Dialect {
     shell: NODE,
     layout: Layout::Node,
     // The factors depend on the host, not on the build: see `case`.
-    timeouts: Timeouts { default: 120.0, debug: 1.0, slow_archs: &[], builds: &[], ..BARE_TEST262.timeouts },
+    timeouts: Timeouts {
+        default: 120.0,
+        debug: 1.0,
+        slow_archs: &[],
+        builds: &[],
+        ..BARE_TEST262.timeouts
+    },
     suites: &Suites::new(&[]),
     vocabulary: Vocabulary::Classic,
     sharding: Sharding::Files,
@@ -44,15 +50,30 @@ pub fn version(root: &ReadRoot) -> Option<String> {
     let of_header = |header: String| {
         let number = |part: &str| {
             let name = format!("NODE_{part}_VERSION");
-            header.lines().find_map(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
-                ["#define", defined, value] if defined == name => value.parse::<u32>().ok(),
-                _ => None,
-            })
+            header.lines().find_map(
+                |line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+                    ["#define", defined, value] if defined == name => value.parse::<u32>().ok(),
+                    _ => None,
+                },
+            )
         };
-        Some(format!("{}.{}.{}", number("MAJOR")?, number("MINOR")?, number("PATCH")?))
+        Some(format!(
+            "{}.{}.{}",
+            number("MAJOR")?,
+            number("MINOR")?,
+            number("PATCH")?
+        ))
     };
-    let of_copy =
-        || Some(root.text("node_version.ts")?.split_once("version = \"")?.1.split_once('"')?.0.to_owned());
+    let of_copy = || {
+        Some(
+            root.text("node_version.ts")?
+                .split_once("version = \"")?
+                .1
+                .split_once('"')?
+                .0
+                .to_owned(),
+        )
+    };
     root.text(HEADER).and_then(of_header).or_else(of_copy)
 }
 
@@ -60,15 +81,25 @@ pub fn version(root: &ReadRoot) -> Option<String> {
 /// mode of a build there.
 pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
     let outdir = options.root.join(&options.outdir);
-    let modes = options.mode.as_deref().map_or(vec!["release", "debug"], |mode| vec![mode]);
+    let modes = options
+        .mode
+        .as_deref()
+        .map_or(vec!["release", "debug"], |mode| vec![mode]);
     let name = |mode| match arch(options) {
         Some(arch) => format!("{arch}.{mode}"),
         None => if mode == "debug" { "Debug" } else { "Release" }.into(),
     };
-    let mut dirs: Vec<_> = modes.iter().map(|&mode| (outdir.join(name(mode)), mode)).collect();
+    let mut dirs: Vec<_> = modes
+        .iter()
+        .map(|&mode| (outdir.join(name(mode)), mode))
+        .collect();
     if options.outdir != Options::default().outdir {
         let is_debug = options.mode.is_none() && outdir.ends_with("Debug");
-        dirs.extend(modes.first().map(|mode| (outdir, if is_debug { "debug" } else { mode })));
+        dirs.extend(
+            modes
+                .first()
+                .map(|mode| (outdir, if is_debug { "debug" } else { mode })),
+        );
     }
     dirs
 }
@@ -89,7 +120,13 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
         Some(Version::new(numbers.next()?.ok()?, numbers.next()?.ok()?))
     };
     let version = version(root).and_then(numbers);
-    let detected = Detected { dialect: DIALECT, version, newer: false, assumed: false, doubts: Vec::new() };
+    let detected = Detected {
+        dialect: DIALECT,
+        version,
+        newer: false,
+        assumed: false,
+        doubts: Vec::new(),
+    };
     let dirs = build_dirs(options);
     let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
     let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());
@@ -105,15 +142,27 @@ pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
     let mut tables = Tables::read(root, &DIALECT, options.framework)?;
     let ignored = OwnRunner::read(root)?.ignored_suites;
     let test_root = root.join(options.test_root.as_deref().unwrap_or(Path::new("test")));
-    let default = suites(&test_root).into_iter().filter(|suite| !ignored.contains(suite)).collect();
+    let default = suites(&test_root)
+        .into_iter()
+        .filter(|suite| !ignored.contains(suite))
+        .collect();
     tables.groups = Some(vec![(DEFAULT.to_owned(), default)]);
-    Ok(TreeFacts { detected, build, tables, has_runner: false })
+    Ok(TreeFacts {
+        detected,
+        build,
+        tables,
+        has_runner: false,
+    })
 }
 
 /// Returns the names of the suites in a directory, sorted. Those with a `suite.toml` count too.
 pub fn suites(test_root: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(test_root).into_iter().flatten().flatten();
-    let is_suite = |dir: PathBuf| [TESTCFG, crate::custom::FILE].iter().any(|file| dir.join(file).exists());
+    let is_suite = |dir: PathBuf| {
+        [TESTCFG, crate::custom::FILE]
+            .iter()
+            .any(|file| dir.join(file).exists())
+    };
     let mut names: Vec<String> = entries
         .filter(|entry| is_suite(entry.path()))
         .filter_map(|entry| entry.file_name().into_string().ok())

@@ -70,7 +70,10 @@ impl<'a> SelectionContext<'a> {
         if let Some((kind, name)) = self.whole_tree() {
             return Ok(Selected {
                 selectors: self.selectors_of_whole_tree(name),
-                suites: kind.choose(self.run.root().to_path_buf(), name)?.into_iter().collect(),
+                suites: kind
+                    .choose(self.run.root().to_path_buf(), name)?
+                    .into_iter()
+                    .collect(),
                 directories: BTreeSet::from([name.to_owned()]),
                 known: vec![name.to_owned()],
                 exclusions: self.exclusions(&BTreeSet::new(), &[])?,
@@ -79,7 +82,9 @@ impl<'a> SelectionContext<'a> {
         }
         let directories = self.directories()?;
         let known = self.known(&directories);
-        let Options { tests, recalled, .. } = &self.run.options;
+        let Options {
+            tests, recalled, ..
+        } = &self.run.options;
         let is_all = tests.is_empty() || tests.iter().any(|text| self.places().is_all(text));
         let mut ignored = Vec::new();
         if is_all && recalled.is_empty() {
@@ -92,23 +97,43 @@ impl<'a> SelectionContext<'a> {
             }
         }
         if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text, &known)) {
-            return Err(OpenError::NoMatch { pattern: pattern.clone(), known });
+            return Err(OpenError::NoMatch {
+                pattern: pattern.clone(),
+                known,
+            });
         }
         let selectors = self.requested_selectors(&known)?;
         let mut left_out = LeftOut::default();
         let suites = self.suites(&selectors, &directories, &known, &mut left_out)?;
-        let LeftOut { unsupported, without_shell } = left_out;
+        let LeftOut {
+            unsupported,
+            without_shell,
+        } = left_out;
         let without_shell = (!without_shell.is_empty()).then(|| {
-            format!("skipped, because there is no build with their shell: {}", without_shell.join(" "))
+            format!(
+                "skipped, because there is no build with their shell: {}",
+                without_shell.join(" ")
+            )
         });
         if suites.is_empty() {
             let mut why: Vec<String> = without_shell.into_iter().chain(ignored).collect();
-            why.extend(unsupported.iter().map(|suite| format!("the suite {suite} is not supported")));
+            why.extend(
+                unsupported
+                    .iter()
+                    .map(|suite| format!("the suite {suite} is not supported")),
+            );
             return Err(OpenError::NoSuites { why, known });
         }
         warnings.extend(without_shell.into_iter().chain(ignored));
         let exclusions = self.exclusions(&directories, &known)?;
-        Ok(Selected { selectors, suites, directories, known, exclusions, unsupported })
+        Ok(Selected {
+            selectors,
+            suites,
+            directories,
+            known,
+            exclusions,
+            unsupported,
+        })
     }
 
     /// Returns the selectors of `--exclude`. They have the same forms as TESTS.
@@ -124,10 +149,16 @@ impl<'a> SelectionContext<'a> {
         for text in &self.run.options.exclude {
             let before = exclusions.len();
             let printed = PrintedName::of(text);
-            if let Some(PrintedName { written, variation, .. }) = &printed {
+            if let Some(PrintedName {
+                written, variation, ..
+            }) = &printed
+            {
                 let selectors = self.selectors_of_text(written, known).into_iter();
                 exclusions.extend(selectors.map(|selector| Exclusion {
-                    selector: Selector { text: text.clone(), ..selector },
+                    selector: Selector {
+                        text: text.clone(),
+                        ..selector
+                    },
                     variation: Some((*variation).to_owned()),
                 }));
             }
@@ -139,11 +170,18 @@ impl<'a> SelectionContext<'a> {
                 }
                 _ => self.selectors_of_text(text, known),
             };
-            exclusions.extend(selectors.into_iter().map(|selector| Exclusion { selector, variation: None }));
+            exclusions.extend(selectors.into_iter().map(|selector| Exclusion {
+                selector,
+                variation: None,
+            }));
             if exclusions.len() == before {
                 let option = "--exclude";
                 let value = text.clone();
-                return Err(OpenError::Option { option, value, reason: "it matches no suite".into() });
+                return Err(OpenError::Option {
+                    option,
+                    value,
+                    reason: "it matches no suite".into(),
+                });
             }
         }
         let is_unknown = |one: &&Exclusion| {
@@ -158,7 +196,9 @@ impl<'a> SelectionContext<'a> {
 
     /// True if a text with a `*` is neither a path nor about one suite, nor about a tree that is one suite.
     fn is_pattern_of_names(self, text: &str) -> bool {
-        unquote(text).is_none() && self.whole_tree().is_none() && self.places().selector(text).is_none()
+        unquote(text).is_none()
+            && self.whole_tree().is_none()
+            && self.places().selector(text).is_none()
     }
 
     /// Returns the selectors for TESTS by name alone. The list is empty if there are no TESTS.
@@ -193,8 +233,9 @@ impl<'a> SelectionContext<'a> {
         }
         let directories = self.directories()?;
         let known = self.known(&directories);
-        let is_unknown =
-            |selector: &Selector| selector.origin == Origin::Named && !directories.contains(&selector.suite);
+        let is_unknown = |selector: &Selector| {
+            selector.origin == Origin::Named && !directories.contains(&selector.suite)
+        };
         match self.typed_selectors(&known).into_iter().find(is_unknown) {
             Some(selector) => Err(self.unknown_suite(&selector, known)),
             None => Ok(()),
@@ -204,20 +245,35 @@ impl<'a> SelectionContext<'a> {
     fn places(self) -> Places<'a> {
         let root = self.run.root();
         let here = self.run.options.here.as_deref();
-        Places { root, test_root: self.test_root, here, kinds: self.kinds }
+        Places {
+            root,
+            test_root: self.test_root,
+            here,
+            kinds: self.kinds,
+        }
     }
 
     /// Returns the kind and the name of the suite if the whole tree is one suite.
     fn whole_tree(self) -> Option<(&'a dyn Loader, &'static str)> {
-        self.kinds.iter().find_map(|kind| Some((&**kind, kind.whole_tree()?)))
+        self.kinds
+            .iter()
+            .find_map(|kind| Some((&**kind, kind.whole_tree()?)))
     }
 
     fn selectors_of_whole_tree(self, name: &str) -> Vec<Selector> {
         let options = &self.run.options;
-        let mut selectors: Vec<Selector> =
-            options.tests.iter().flat_map(|text| self.selectors_of_text(text, &[])).collect();
+        let mut selectors: Vec<Selector> = options
+            .tests
+            .iter()
+            .flat_map(|text| self.selectors_of_text(text, &[]))
+            .collect();
         if selectors.is_empty() {
-            selectors.extend(options.recalled.iter().map(|name| Selector::exact(name, Origin::Group)));
+            selectors.extend(
+                options
+                    .recalled
+                    .iter()
+                    .map(|name| Selector::exact(name, Origin::Group)),
+            );
         }
         if selectors.is_empty() {
             selectors.push(Selector::new(name, Origin::Group));
@@ -231,15 +287,22 @@ impl<'a> SelectionContext<'a> {
         let options = &self.run.options;
         let mut selectors = Vec::new();
         if options.tests.is_empty() && !options.recalled.is_empty() {
-            selectors.extend(options.recalled.iter().map(|name| Selector::exact(name, Origin::Group)));
+            selectors.extend(
+                options
+                    .recalled
+                    .iter()
+                    .map(|name| Selector::exact(name, Origin::Group)),
+            );
         } else if options.tests.is_empty() {
             selectors.extend(of_suites(&self.default_suites(known)));
         }
         selectors.extend(self.typed_selectors(known));
         if !options.recalled.is_empty() {
             let recalled = |suite: &str| {
-                let below =
-                    |name: &String| name.strip_prefix(suite).is_some_and(|rest| rest.starts_with('/'));
+                let below = |name: &String| {
+                    name.strip_prefix(suite)
+                        .is_some_and(|rest| rest.starts_with('/'))
+                };
                 options.recalled.iter().any(below)
             };
             selectors.retain(|selector| recalled(&selector.suite));
@@ -302,9 +365,13 @@ impl<'a> SelectionContext<'a> {
     fn directories(self) -> Result<BTreeSet<String>, OpenError> {
         let entries = self.entries()?.into_iter();
         let is_dir = |entry: &DirEntry| {
-            entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_symlink() && entry.path().is_dir())
+            entry
+                .file_type()
+                .is_ok_and(|kind| kind.is_dir() || kind.is_symlink() && entry.path().is_dir())
         };
-        let names = entries.filter(is_dir).filter_map(|entry| entry.file_name().into_string().ok());
+        let names = entries
+            .filter(is_dir)
+            .filter_map(|entry| entry.file_name().into_string().ok());
         Ok(names.filter(|name| !name.starts_with('.')).collect())
     }
 
@@ -312,7 +379,10 @@ impl<'a> SelectionContext<'a> {
     fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
         let cannot = |source| match test_root.is_dir() {
-            true => OpenError::Read { path: test_root.into(), source },
+            true => OpenError::Read {
+                path: test_root.into(),
+                source,
+            },
             false => OpenError::NoTestRoot(test_root.into()),
         };
         let entries = self.run.root().list(test_root).map_err(cannot)?;
@@ -322,7 +392,12 @@ impl<'a> SelectionContext<'a> {
     /// Checks, for a run of all suites, that none of them is passed over because its name or directory cannot be used. A
     /// tree with a runner of its own is listed as that runner lists it.
     fn check_all(self) -> Result<(), OpenError> {
-        for path in self.entries()?.iter().map(DirEntry::path).filter(|_| !self.run.has_runner) {
+        for path in self
+            .entries()?
+            .iter()
+            .map(DirEntry::path)
+            .filter(|_| !self.run.has_runner)
+        {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             let text = with_bytes_shown(name);
             if text.starts_with('.') {
@@ -334,7 +409,10 @@ impl<'a> SelectionContext<'a> {
             let is_suite = || self.kinds.iter().any(|kind| kind.recognizes(&path, &text));
             if matches!(text, Cow::Owned(_)) && is_suite() {
                 let file = self.test_root.join(&*text);
-                return Err(OpenError::Suite { file, reason: "the name of a suite must be UTF-8".into() });
+                return Err(OpenError::Suite {
+                    file,
+                    reason: "the name of a suite must be UTF-8".into(),
+                });
             }
         }
         Ok(())
@@ -359,7 +437,10 @@ impl<'a> SelectionContext<'a> {
                     found.push(format!(
                         "{} is ignored: suites must be directly below {}",
                         shown.display(),
-                        self.test_root.strip_prefix(self.run.root()).unwrap_or(self.test_root).display()
+                        self.test_root
+                            .strip_prefix(self.run.root())
+                            .unwrap_or(self.test_root)
+                            .display()
                     ));
                 } else if !is_hidden && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     below.push(entry.path());
@@ -371,7 +452,11 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the full name of the test whose file a path is, seen from the root or the directory of suites.
     pub fn test_of_file(self, path: &str) -> Option<String> {
-        let selector = Places { here: None, ..self.places() }.selector(path)?;
+        let selector = Places {
+            here: None,
+            ..self.places()
+        }
+        .selector(path)?;
         match selector.pattern {
             Pattern::Exact(name) => Some(format!("{}/{name}", selector.suite)),
             _ => None,
@@ -380,8 +465,11 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the directories that some kind recognizes.
     fn known(self, directories: &BTreeSet<String>) -> Vec<String> {
-        let is_known =
-            |name: &&String| self.kinds.iter().any(|kind| kind.recognizes(&self.test_root.join(name), name));
+        let is_known = |name: &&String| {
+            self.kinds
+                .iter()
+                .any(|kind| kind.recognizes(&self.test_root.join(name), name))
+        };
         directories.iter().filter(is_known).cloned().collect()
     }
 
@@ -392,24 +480,44 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for what was typed, with groups resolved.
     fn typed_selectors(self, known: &[String]) -> Vec<Selector> {
-        self.run.options.tests.iter().flat_map(|text| self.selectors_of_text(text, known)).collect()
+        self.run
+            .options
+            .tests
+            .iter()
+            .flat_map(|text| self.selectors_of_text(text, known))
+            .collect()
     }
 
     /// Returns the selectors for one of TESTS. They select a test if any of them matches it.
     pub fn selectors_of_text(self, text: &str, known: &[String]) -> Vec<Selector> {
         // What follows a name in quotes is its variant, which the caller heeds.
         if let Some(Ok((name, _))) = unquote(text) {
-            return vec![Selector { text: text.to_owned(), ..Selector::exact(&name, Origin::Named) }];
+            return vec![Selector {
+                text: text.to_owned(),
+                ..Selector::exact(&name, Origin::Named)
+            }];
         }
         let root = self.run.root();
         let test_root = self.test_root;
         if let Some((kind, name)) = self.whole_tree() {
-            let is_name =
-                text.split_once('/').is_some_and(|(suite, _)| suite == name) && !text.ends_with('/');
-            let typed = Typed { path: Path::new(text), inside: text, is_name };
-            let selector =
-                |pattern| Selector { text: text.into(), suite: name.into(), pattern, origin: Origin::Named };
-            return kind.pattern(root, name, typed).map(selector).into_iter().collect();
+            let is_name = text.split_once('/').is_some_and(|(suite, _)| suite == name)
+                && !text.ends_with('/');
+            let typed = Typed {
+                path: Path::new(text),
+                inside: text,
+                is_name,
+            };
+            let selector = |pattern| Selector {
+                text: text.into(),
+                suite: name.into(),
+                pattern,
+                origin: Origin::Named,
+            };
+            return kind
+                .pattern(root, name, typed)
+                .map(selector)
+                .into_iter()
+                .collect();
         }
         if let Some(group) = self.group(text) {
             return of_suites(&group);
@@ -418,10 +526,17 @@ impl<'a> SelectionContext<'a> {
         if places.is_all(text) {
             return of_suites(known);
         }
-        if let Some(selectors) = self.kinds.iter().find_map(|kind| kind.selectors(text, known)) {
+        if let Some(selectors) = self
+            .kinds
+            .iter()
+            .find_map(|kind| kind.selectors(text, known))
+        {
             return selectors;
         }
-        if let Some(selector) = places.selector(text).or_else(|| missing_file(text, test_root, root, known)) {
+        if let Some(selector) = places
+            .selector(text)
+            .or_else(|| missing_file(text, test_root, root, known))
+        {
             return vec![selector];
         }
         let named = Selector::new(text, Origin::Named);
@@ -429,15 +544,18 @@ impl<'a> SelectionContext<'a> {
             return self.selectors_of_pattern(text, &self.default_suites(known));
         }
         // A name that begins with a suite's is meant to.
-        let from_here =
-            (!test_root.join(&named.suite).is_dir()).then(|| places.name_from_here(text)).flatten();
+        let from_here = (!test_root.join(&named.suite).is_dir())
+            .then(|| places.name_from_here(text))
+            .flatten();
         vec![from_here.unwrap_or(named)]
     }
 
     /// Returns the selectors for a pattern of whole names, such as `*array*`, in those of these suites that it may match.
     fn selectors_of_pattern(self, text: &str, suites: &[String]) -> Vec<Selector> {
         let pattern = Glob::new(text);
-        let suites = suites.iter().filter(|suite| Selector::may_be_in(&pattern, suite));
+        let suites = suites
+            .iter()
+            .filter(|suite| Selector::may_be_in(&pattern, suite));
         suites
             .map(|suite| Selector {
                 text: text.to_owned(),
@@ -451,40 +569,85 @@ impl<'a> SelectionContext<'a> {
     /// Returns the error for a suite that does not exist, with the name that may have been meant.
     fn unknown_suite(self, selector: &Selector, known: Vec<String>) -> OpenError {
         // The text may be a path below a suite that does not exist: test/mjsuint/a.js.
-        let below = selector.text.strip_prefix("test/").and_then(|rest| rest.split('/').next());
-        let name = below.filter(|name| !name.is_empty()).unwrap_or(&selector.suite);
+        let below = selector
+            .text
+            .strip_prefix("test/")
+            .and_then(|rest| rest.split('/').next());
+        let name = below
+            .filter(|name| !name.is_empty())
+            .unwrap_or(&selector.suite);
         // A path outside of the tree.
-        let name = if matches!(name, "" | "..") { &selector.text } else { name };
+        let name = if matches!(name, "" | "..") {
+            &selector.text
+        } else {
+            name
+        };
         let groups = self.run.tables.groups.as_deref().unwrap_or_default();
-        let candidates = known.iter().chain(groups.iter().map(|(name, _)| name)).map(String::as_str);
-        let of_kinds = || self.kinds.iter().find_map(|kind| kind.nearest(name, &known));
-        let nearest = nearest(name, candidates).map(String::from).or_else(of_kinds);
-        OpenError::UnknownSuite { name: name.to_owned(), nearest, known }
+        let candidates = known
+            .iter()
+            .chain(groups.iter().map(|(name, _)| name))
+            .map(String::as_str);
+        let of_kinds = || {
+            self.kinds
+                .iter()
+                .find_map(|kind| kind.nearest(name, &known))
+        };
+        let nearest = nearest(name, candidates)
+            .map(String::from)
+            .or_else(of_kinds);
+        OpenError::UnknownSuite {
+            name: name.to_owned(),
+            nearest,
+            known,
+        }
     }
 
     /// Returns the members of the group called `name`, if it exists.
     fn group(self, name: &str) -> Option<Vec<String>> {
-        group(self.run.tables.groups.as_deref().unwrap_or_default(), name, &self.run.build)
+        group(
+            self.run.tables.groups.as_deref().unwrap_or_default(),
+            name,
+            &self.run.build,
+        )
     }
 }
 
 fn of_suites(suites: &[String]) -> Vec<Selector> {
-    suites.iter().map(|suite| Selector::new(suite, Origin::Group)).collect()
+    suites
+        .iter()
+        .map(|suite| Selector::new(suite, Origin::Group))
+        .collect()
 }
 
 /// Returns the members of a group. Builds without internationalization lack `intl` in the groups that run by default.
 fn group(groups: &[(String, Vec<String>)], name: &str, build: &Build) -> Option<Vec<String>> {
     let (_, shard_members) = groups.iter().find(|(group, _)| group == name)?;
     let without_intl = build.has(Property::NoI18n) && matches!(name, "bot_default" | "default");
-    Some(shard_members.iter().filter(|suite| !(without_intl && *suite == "intl")).cloned().collect())
+    Some(
+        shard_members
+            .iter()
+            .filter(|suite| !(without_intl && *suite == "intl"))
+            .cloned()
+            .collect(),
+    )
 }
 
 /// Returns why a suite does not run unless it is named, if that is so.
 pub fn outside_default_group(run: &RunFacts, suite: &str) -> Option<String> {
     let groups = run.tables.groups.as_deref()?;
-    let has = |members: &[String]| members.iter().any(|member| member.split('/').next() == Some(suite));
-    let is_written = groups.iter().any(|(name, members)| name == "default" && has(members));
-    let because = if is_written { ", because the build has no i18n" } else { "" };
+    let has = |members: &[String]| {
+        members
+            .iter()
+            .any(|member| member.split('/').next() == Some(suite))
+    };
+    let is_written = groups
+        .iter()
+        .any(|(name, members)| name == "default" && has(members));
+    let because = if is_written {
+        ", because the build has no i18n"
+    } else {
+        ""
+    };
     (!has(&group(groups, "default", &run.build)?))
         .then(|| format!("{suite} is not in the group 'default'{because}"))
 }
@@ -493,8 +656,18 @@ pub fn outside_default_group(run: &RunFacts, suite: &str) -> Option<String> {
 fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> Option<Selector> {
     let dir = test_root.strip_prefix(root).unwrap_or(test_root);
     let path = Path::new(text);
-    let inside = path.strip_prefix(dir).or_else(|_| path.strip_prefix(test_root)).ok()?.to_str()?;
-    let bare = inside.strip_suffix(".js").or_else(|| inside.strip_suffix(".mjs")).unwrap_or(inside);
+    let inside = path
+        .strip_prefix(dir)
+        .or_else(|_| path.strip_prefix(test_root))
+        .ok()?
+        .to_str()?;
+    let bare = inside
+        .strip_suffix(".js")
+        .or_else(|| inside.strip_suffix(".mjs"))
+        .unwrap_or(inside);
     let found = Selector::new(bare, Origin::Named);
-    known.contains(&found.suite).then(|| Selector { text: text.to_owned(), ..found })
+    known.contains(&found.suite).then(|| Selector {
+        text: text.to_owned(),
+        ..found
+    })
 }

@@ -47,7 +47,12 @@ impl Description {
 
     /// Describes a tree without looking at its suites.
     pub(crate) fn of_ground(options: &Options, ground: &TreeFacts) -> Self {
-        let shell = program(options, &ground.build, &ground.detected.dialect, ground.detected.dialect.shell);
+        let shell = program(
+            options,
+            &ground.build,
+            &ground.detected.dialect,
+            ground.detected.dialect.shell,
+        );
         Self {
             has_product: has_product(options, ground.has_runner, &ground.detected, &ground.build),
             build_dir: existing_dir(&ground.build),

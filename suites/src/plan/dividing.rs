@@ -23,35 +23,60 @@ impl Tree {
             return None;
         }
         let mut instances = self.instances_of(index, test_file, Past::Ignored);
-        instances.retain(|(instance, outcomes)| self.left_out_of(test_file, *instance, *outcomes).is_none());
-        Some(instances.into_iter().map(|(instance, _)| instance).collect())
+        instances.retain(|(instance, outcomes)| {
+            self.left_out_of(test_file, *instance, *outcomes).is_none()
+        });
+        Some(
+            instances
+                .into_iter()
+                .map(|(instance, _)| instance)
+                .collect(),
+        )
     }
 
     /// True if an instance that would run belongs to this run's shard.
-    pub(super) fn is_in_shard(&self, index: u32, test_file: &TestFile, instance: TestInstance) -> bool {
-        let Some(shard) = self.run.options.shard else { return true };
+    pub(super) fn is_in_shard(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+        instance: TestInstance,
+    ) -> bool {
+        let Some(shard) = self.run.options.shard else {
+            return true;
+        };
         let by_suite = match self.run.dialect.sharding {
             Sharding::Hash => {
-                return has_hash(shard, |piece| self.variant_id_pieces(index, test_file, instance, piece));
+                return has_hash(shard, |piece| {
+                    self.variant_id_pieces(index, test_file, instance, piece)
+                });
             }
             Sharding::Files => {
-                return self.shard_members.contain(instance.id(index), || self.by_files(shard));
+                return self
+                    .shard_members
+                    .contain(instance.id(index), || self.by_files(shard));
             }
             Sharding::Tests => false,
             Sharding::Subtests => true,
         };
         let runnable = |index: u32, test: &TestFile| self.to_divide(index, test);
-        self.shard_members
-            .contain(instance.id(index), || by_turns(shard, by_suite, self.test_files(), runnable))
+        self.shard_members.contain(instance.id(index), || {
+            by_turns(shard, by_suite, self.test_files(), runnable)
+        })
     }
 
     /// Returns the instances of a shard when those that would run are assigned in turn, by the paths of their files.
     fn by_files(&self, shard: Shard) -> HashSet<CaseId> {
         let ids = self.test_files().iter().flat_map(|(index, test_file)| {
-            self.to_divide(index, test_file).into_iter().flatten().map(move |instance| instance.id(index))
+            self.to_divide(index, test_file)
+                .into_iter()
+                .flatten()
+                .map(move |instance| instance.id(index))
         });
         let mut ids: Vec<CaseId> = ids.collect();
         ids.sort_by_cached_key(|id| self.source_file(*id).map(PathBuf::into_os_string));
-        (0..).zip(ids).filter_map(|(position, id)| shard.has_position(position).then_some(id)).collect()
+        (0..)
+            .zip(ids)
+            .filter_map(|(position, id)| shard.has_position(position).then_some(id))
+            .collect()
     }
 }

@@ -14,10 +14,19 @@ use crate::v8::facts::RunFacts;
 
 /// Returns the programs that at least one of the tests `used` runs, each with its suite. `used` yields the tests that
 /// will run, as the index of their suite and their key.
-pub fn used(suites: &[Suite], used: impl Iterator<Item = (u16, TestKey)>) -> Vec<(&Suite, &Program)> {
+pub fn used(
+    suites: &[Suite],
+    used: impl Iterator<Item = (u16, TestKey)>,
+) -> Vec<(&Suite, &Program)> {
     let mut programs: Vec<(usize, &Suite, &Program, bool)> = Vec::new();
     for (index, suite) in suites.iter().enumerate() {
-        programs.extend(suite.kind.programs().into_iter().map(|program| (index, suite, program, false)));
+        programs.extend(
+            suite
+                .kind
+                .programs()
+                .into_iter()
+                .map(|program| (index, suite, program, false)),
+        );
     }
     let mut left: BTreeSet<usize> = (0..programs.len()).collect();
     for (index, key) in used {
@@ -31,7 +40,9 @@ pub fn used(suites: &[Suite], used: impl Iterator<Item = (u16, TestKey)>) -> Vec
         });
     }
     let found = programs.into_iter().filter(|(.., is_used)| *is_used);
-    found.map(|(_, suite, program, _)| (suite, program)).collect()
+    found
+        .map(|(_, suite, program, _)| (suite, program))
+        .collect()
 }
 
 /// Checks that each of these programs exists, and that it can be executed unless `--command-prefix` names the program
@@ -41,13 +52,16 @@ pub fn used(suites: &[Suite], used: impl Iterator<Item = (u16, TestKey)>) -> Vec
 /// The first program that fails the check.
 pub fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineError> {
     for (suite, program) in programs {
-        let Program::Shell(shell) = program else { continue };
+        let Program::Shell(shell) = program else {
+            continue;
+        };
         let path = PathBuf::from(shell.resolve(run.root()));
         // Without a build, a shell of the build has no directory.
         let reason = if path.components().count() < 2 && suite.kind.looks_in_path() {
             "was not found in PATH".into()
         } else if path.components().count() < 2 {
-            "cannot be found: the tree has no build, and the built-in shell does not replace it".into()
+            "cannot be found: the tree has no build, and the built-in shell does not replace it"
+                .into()
         } else {
             match fs::metadata(&path) {
                 // The program is an argument of another program, which knows best how to use it.
@@ -61,10 +75,17 @@ pub fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), Engi
                 Err(e) => format!("cannot be used: {e}"),
             }
         };
-        let needed = programs.iter().filter(|(_, other)| other == program).map(|(suite, _)| suite);
+        let needed = programs
+            .iter()
+            .filter(|(_, other)| other == program)
+            .map(|(suite, _)| suite);
         let mut suites: Vec<String> = needed.map(|suite| suite.name.clone()).collect();
         suites.dedup();
-        return Err(EngineError::Unusable { path, reason, suites });
+        return Err(EngineError::Unusable {
+            path,
+            reason,
+            suites,
+        });
     }
     Ok(())
 }
@@ -77,8 +98,12 @@ pub fn lacks_build(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Option<En
     let lacks = run.has_runner
         && run.build.dir.is_none()
         && stands_in
-        && programs.iter().any(|(_, program)| **program == Program::Builtin);
-    lacks.then(|| EngineError::NoBuild { outdir: options.root.join(&options.outdir) })
+        && programs
+            .iter()
+            .any(|(_, program)| **program == Program::Builtin);
+    lacks.then(|| EngineError::NoBuild {
+        outdir: options.root.join(&options.outdir),
+    })
 }
 
 #[cfg(unix)]

@@ -57,11 +57,19 @@ pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
     if run.options.coverage_dir.is_some() {
         return Err(Bound::Coverage);
     }
-    let mut inputs = Inputs { builds: Vec::from_iter(run.build.dir.clone()), ..Inputs::default() };
+    let mut inputs = Inputs {
+        builds: Vec::from_iter(run.build.dir.clone()),
+        ..Inputs::default()
+    };
     let mut dirs = Vec::new();
     let mut may_need_more = false;
     for suite in suites {
-        let Needs { paths, engines, native, rest } = suite.kind.needs(&suite.name, &suite.filter)?;
+        let Needs {
+            paths,
+            engines,
+            native,
+            rest,
+        } = suite.kind.needs(&suite.name, &suite.filter)?;
         inputs.chosen.extend(paths);
         inputs.native |= native;
         may_need_more |= rest;
@@ -81,7 +89,9 @@ pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
     }
     inputs.chosen.sort();
     inputs.chosen.dedup();
-    inputs.chosen.retain(|path| root.join(path).symlink_metadata().is_ok());
+    inputs
+        .chosen
+        .retain(|path| root.join(path).symlink_metadata().is_ok());
     inputs.engines.sort();
     inputs.engines.dedup();
     inputs.outside.sort();
@@ -105,30 +115,49 @@ impl Inputs {
 
     /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
     pub(crate) fn merge(&mut self, other: Self) {
-        let Self { chosen, engines, outside, programs, probes, native, builds } = other;
+        let Self {
+            chosen,
+            engines,
+            outside,
+            programs,
+            probes,
+            native,
+            builds,
+        } = other;
         let number = |place: &Path| -> Option<usize> {
             let below = place.strip_prefix(Path::new(RESERVED).join(ENGINES)).ok()?;
             below.iter().next()?.to_str()?.parse().ok()
         };
-        let first =
-            self.outside.iter().filter_map(|known| number(&known.place)).max().map_or(0, |last| last + 1);
+        let first = self
+            .outside
+            .iter()
+            .filter_map(|known| number(&known.place))
+            .max()
+            .map_or(0, |last| last + 1);
         // Files of one directory stay together in one place.
         let moved = |place: &Path| -> PathBuf {
             let name = place.file_name().unwrap_or_default();
             let source = outside.iter().find(|outside| outside.place == place);
             let dir = source.and_then(|outside| outside.source.parent());
-            let known = self.outside.iter().find(|known| dir.is_some() && known.source.parent() == dir);
+            let known = self
+                .outside
+                .iter()
+                .find(|known| dir.is_some() && known.source.parent() == dir);
             match (known.and_then(|known| known.place.parent()), number(place)) {
                 (Some(known), _) => known.join(name),
-                (None, Some(own)) => {
-                    Path::new(RESERVED).join(ENGINES).join((first + own).to_string()).join(name)
-                }
+                (None, Some(own)) => Path::new(RESERVED)
+                    .join(ENGINES)
+                    .join((first + own).to_string())
+                    .join(name),
                 (None, None) => place.to_owned(),
             }
         };
         let more: Vec<Outside> = outside
             .iter()
-            .map(|outside| Outside { place: moved(&outside.place), source: outside.source.clone() })
+            .map(|outside| Outside {
+                place: moved(&outside.place),
+                source: outside.source.clone(),
+            })
             .collect();
         for mut probe in probes {
             if let Some(word) = probe.first_mut() {
@@ -182,21 +211,28 @@ impl Inputs {
             return;
         }
         self.programs.push(path);
-        self.probes.extend(probe.map(|word| vec![place.to_string_lossy().into_owned(), word.to_owned()]));
+        self.probes
+            .extend(probe.map(|word| vec![place.to_string_lossy().into_owned(), word.to_owned()]));
     }
 
     /// Adds an engine from outside the tree with the files that it loads, and returns its place in the tree. Files of
     /// one directory stay together.
     fn add_outside(&mut self, engine: &Path, dirs: &mut Vec<PathBuf>) -> PathBuf {
         let dir = engine.parent().unwrap_or(Path::new("/"));
-        let number = dirs.iter().position(|known| known == dir).unwrap_or_else(|| {
-            dirs.push(dir.to_owned());
-            dirs.len() - 1
-        });
+        let number = dirs
+            .iter()
+            .position(|known| known == dir)
+            .unwrap_or_else(|| {
+                dirs.push(dir.to_owned());
+                dirs.len() - 1
+            });
         let place = Path::new(RESERVED).join(ENGINES).join(number.to_string());
         let name = engine.file_name().unwrap_or_default();
         for file in with_what_it_loads(dir, Path::new(name)) {
-            self.outside.push(Outside { source: dir.join(&file), place: place.join(&file) });
+            self.outside.push(Outside {
+                source: dir.join(&file),
+                place: place.join(&file),
+            });
         }
         place.join(name)
     }
@@ -205,7 +241,11 @@ impl Inputs {
 /// Returns the files and directories in the root, except those of the build and hidden ones.
 fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     let root = run.root();
-    let build = run.build.dir.as_deref().and_then(|dir| dir.strip_prefix(root).ok());
+    let build = run
+        .build
+        .dir
+        .as_deref()
+        .and_then(|dir| dir.strip_prefix(root).ok());
     let outdirs = [Some(run.options.outdir.as_path()), build];
     let first = |path: &Path| path.iter().next().map(std::ffi::OsStr::to_owned);
     let outdirs = outdirs.map(|dir| dir.and_then(first));
@@ -214,7 +254,8 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
         let name = entry.file_name();
         let kind = entry.file_type().ok()?;
         let hidden = name.as_encoded_bytes().starts_with(b".");
-        let wanted = (kind.is_dir() || kind.is_file()) && !hidden && !outdirs.contains(&Some(name.clone()));
+        let wanted =
+            (kind.is_dir() || kind.is_file()) && !hidden && !outdirs.contains(&Some(name.clone()));
         wanted.then(|| name.into())
     })
 }
@@ -224,7 +265,9 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
 fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {
-        let known = name.extension().is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
+        let known = name
+            .extension()
+            .is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
         known || name.to_string_lossy().contains(".so.")
     };
     let real = |path: &Path| root.join(path).canonicalize().ok();
@@ -233,10 +276,16 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let belongs = |file: PathBuf| {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let is_library = name.ends_with(".so") || name.contains(".so.");
-        let is_beside =
-            loaded(Path::new(&*name)) && real_engine.as_ref().is_some_and(|it| it.parent() == file.parent());
+        let is_beside = loaded(Path::new(&*name))
+            && real_engine
+                .as_ref()
+                .is_some_and(|it| it.parent() == file.parent());
         file.is_file()
-            && (is_library || is_beside || real_root.as_ref().is_some_and(|root| file.starts_with(root)))
+            && (is_library
+                || is_beside
+                || real_root
+                    .as_ref()
+                    .is_some_and(|root| file.starts_with(root)))
     };
     let beside = root.join(dir).read_dir().into_iter().flatten().flatten();
     let beside = beside
@@ -304,12 +353,20 @@ mod tests {
         let root = tree();
         let found = inputs(root.path(), Shell::Path("bin/qjs".into()), "").unwrap();
         assert!(found.native);
-        assert_eq!(found.engines, paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"]));
+        assert_eq!(
+            found.engines,
+            paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"])
+        );
         assert!(
-            paths(&["test/mjsunit", "test/webkit", "tools"]).iter().all(|path| found.chosen.contains(path))
+            paths(&["test/mjsunit", "test/webkit", "tools"])
+                .iter()
+                .all(|path| found.chosen.contains(path))
         );
         let has = |found: &Inputs, path: &str| found.chosen.contains(&path.into());
-        assert!(has(&found, "lib") && !has(&found, ".hidden") && !has(&found, "out"), "{found:?}");
+        assert!(
+            has(&found, "lib") && !has(&found, ".hidden") && !has(&found, "out"),
+            "{found:?}"
+        );
         fs::create_dir_all(root.path().join("tools/testrunner")).unwrap();
         let builtin = inputs(root.path(), Shell::Builtin, "").unwrap();
         assert!(!has(&builtin, "lib"), "a V8 checkout is large");
@@ -354,7 +411,12 @@ mod tests {
         let places: Vec<(&str, &str)> = all
             .outside
             .iter()
-            .map(|outside| (outside.source.to_str().unwrap(), outside.place.to_str().unwrap()))
+            .map(|outside| {
+                (
+                    outside.source.to_str().unwrap(),
+                    outside.place.to_str().unwrap(),
+                )
+            })
             .collect();
         let expected = [
             ("/a/d8", ".flotilla/engine/0/d8"),
@@ -363,20 +425,39 @@ mod tests {
         ];
         assert_eq!(places, expected);
         let probes: BTreeSet<&str> = all.probes.iter().map(|probe| probe[0].as_str()).collect();
-        assert_eq!(probes, expected.map(|(_, place)| place).into_iter().collect::<BTreeSet<_>>());
-        assert_eq!(all.programs, paths(&["/a/d8", "/b/d8", "/a/inspector-test"]));
+        assert_eq!(
+            probes,
+            expected
+                .map(|(_, place)| place)
+                .into_iter()
+                .collect::<BTreeSet<_>>()
+        );
+        assert_eq!(
+            all.programs,
+            paths(&["/a/d8", "/b/d8", "/a/inspector-test"])
+        );
     }
 
     #[test]
     fn each_engine_shows_that_it_runs_in_its_own_way() {
         let mut inputs = Inputs::default();
-        for (path, word) in [("/r/out/d8", EMPTY), ("/r/out/d8", EMPTY), ("/r/out/inspector-test", "--help")]
-        {
+        for (path, word) in [
+            ("/r/out/d8", EMPTY),
+            ("/r/out/d8", EMPTY),
+            ("/r/out/inspector-test", "--help"),
+        ] {
             let path = Path::new(path);
-            inputs.add_program(path.to_owned(), path.strip_prefix("/r").unwrap(), Some(word));
+            inputs.add_program(
+                path.to_owned(),
+                path.strip_prefix("/r").unwrap(),
+                Some(word),
+            );
         }
         inputs.add_program("/r/other".into(), Path::new("other"), None);
-        assert_eq!(inputs.probes, [["out/d8", "/dev/null"], ["out/inspector-test", "--help"]]);
+        assert_eq!(
+            inputs.probes,
+            [["out/d8", "/dev/null"], ["out/inspector-test", "--help"]]
+        );
         assert_eq!(inputs.programs.len(), 3);
     }
 
@@ -397,7 +478,10 @@ mod tests {
             root: root.into(),
             tests: vec![suite.into()],
             shell,
-            listings: Listings { runner, ..Listings::default() },
+            listings: Listings {
+                runner,
+                ..Listings::default()
+            },
             ..Options::default()
         };
         Tree::open(options).unwrap().inputs()
@@ -409,25 +493,45 @@ mod tests {
         let files = "kind = 'files'\nfiles = '*.js'\ndir = '../own'\ninputs = ['lib', 'none']\n";
         let found = own(root.path(), "own", files, Shell::Builtin).unwrap();
         assert!(!found.native);
-        assert_eq!(found.chosen, paths(&["lib", "test/mjsunit", "test/own", "tools"]));
+        assert_eq!(
+            found.chosen,
+            paths(&["lib", "test/mjsunit", "test/own", "tools"])
+        );
         // Only the engine is probed; other programs are not.
         let found = own(root.path(), "own", files, Shell::Path("bin/qjs".into())).unwrap();
         assert_eq!(found.probes, [["bin/qjs", "/dev/null"]]);
-        let with =
-            |command: &str| format!("kind = 'files'\nfiles = '*.js'\ncommand = '{command} {{file}}'\n");
+        let with = |command: &str| {
+            format!("kind = 'files'\nfiles = '*.js'\ncommand = '{command} {{file}}'\n")
+        };
         let found = own(root.path(), "own", &with("bin/qjs"), Shell::Builtin).unwrap();
         assert!(found.native && found.probes.is_empty());
-        assert_eq!(found.engines, paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"]));
-        let found =
-            own(root.path(), "own", &with("lib/a.js {shell}"), Shell::Path("bin/qjs".into())).unwrap();
-        assert_eq!(found.programs, [root.path().join("lib/a.js"), root.path().join("bin/qjs")]);
+        assert_eq!(
+            found.engines,
+            paths(&["bin/icudtl.dat", "bin/libv8.so.1", "bin/qjs"])
+        );
+        let found = own(
+            root.path(),
+            "own",
+            &with("lib/a.js {shell}"),
+            Shell::Path("bin/qjs".into()),
+        )
+        .unwrap();
+        assert_eq!(
+            found.programs,
+            [root.path().join("lib/a.js"), root.path().join("bin/qjs")]
+        );
         assert_eq!(found.probes, [["bin/qjs", "/dev/null"]]);
         // Tests that are programs themselves.
         let itself = "kind = 'files'\nfiles = '*.js'\ncommand = '{file}'\n";
         let found = own(root.path(), "own", itself, Shell::Builtin).unwrap();
         assert!(found.native && found.engines.is_empty() && found.programs.is_empty());
         // The path of an engine outside the tree would be wrong on another machine.
-        let bound = own(root.path(), "own", &with("lib/a.js {shell}"), Shell::Path("/opt/js".into()));
+        let bound = own(
+            root.path(),
+            "own",
+            &with("lib/a.js {shell}"),
+            Shell::Path("/opt/js".into()),
+        );
         assert_eq!(bound.unwrap_err(), Bound::Argument("/opt/js".into()));
     }
 
@@ -455,7 +559,10 @@ mod tests {
             Tree::open(options).unwrap().inputs().unwrap()
         };
         let beside = |engine: &str| paths(&["bin/icudtl.dat", "bin/libv8.so.1", engine]);
-        assert_eq!(inputs("fuzzer").engines, beside("bin/v8_simple_json_fuzzer"));
+        assert_eq!(
+            inputs("fuzzer").engines,
+            beside("bin/v8_simple_json_fuzzer")
+        );
         // The scripts run d8. Their interpreter is not sent.
         let mut found = inputs("debugging").engines;
         found.sort();

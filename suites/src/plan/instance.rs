@@ -17,20 +17,30 @@ pub struct TestInstance {
 
 impl TestInstance {
     /// The test itself, before variants are applied.
-    pub const BASE: Self = Self { variant: None, strict: false, second_phase: false };
+    pub const BASE: Self = Self {
+        variant: None,
+        strict: false,
+        second_phase: false,
+    };
     const BASE_BITS: u16 = u16::MAX;
     /// The maximum number of selected variants, so that a variant's index fits into an id beside the two other bits.
     pub const MAX_VARIANTS: usize = 1 << 13;
 
     /// Creates the instance of a test in a variant.
     pub fn of(variant: usize, strict: bool, second_phase: bool) -> Self {
-        Self { variant: Some(variant), strict, second_phase }
+        Self {
+            variant: Some(variant),
+            strict,
+            second_phase,
+        }
     }
 
     /// Returns the id of this instance of the test with the number `base`.
     pub fn id(self, test_file: u32) -> CaseId {
         let bits = match self.variant.map(u16::try_from) {
-            Some(Ok(variant)) => variant << 2 | u16::from(self.strict) << 1 | u16::from(self.second_phase),
+            Some(Ok(variant)) => {
+                variant << 2 | u16::from(self.strict) << 1 | u16::from(self.second_phase)
+            }
             _ => Self::BASE_BITS,
         };
         CaseId(u64::from(test_file) << 16 | u64::from(bits))
@@ -66,7 +76,10 @@ mod tests {
             TestInstance::of(TestInstance::MAX_VARIANTS, true, true),
             TestInstance::of(31, true, false),
         ] {
-            assert_eq!(TestInstance::from_id(instance.id(70_000)), Some((70_000, instance)));
+            assert_eq!(
+                TestInstance::from_id(instance.id(70_000)),
+                Some((70_000, instance))
+            );
         }
         assert_eq!(TestInstance::from_id(CaseId(u64::MAX)), None);
     }

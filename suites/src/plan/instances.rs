@@ -59,11 +59,19 @@ impl Tree {
         let all = self.test_files();
         for (number, suite) in (0..).zip(&self.suites) {
             if self.run.options.lists && suite.kind.sources_choose() {
-                let own = all.iter().filter(|(_, test_file)| test_file.suite == number);
-                suite.kind.read_ahead(&own.map(|(_, test_file)| all.name(test_file)).collect::<Vec<_>>());
+                let own = all
+                    .iter()
+                    .filter(|(_, test_file)| test_file.suite == number);
+                suite.kind.read_ahead(
+                    &own.map(|(_, test_file)| all.name(test_file))
+                        .collect::<Vec<_>>(),
+                );
             }
         }
-        Box::new(all.iter().flat_map(|(index, test_file)| self.listed(index, test_file)))
+        Box::new(
+            all.iter()
+                .flat_map(|(index, test_file)| self.listed(index, test_file)),
+        )
     }
 
     /// Returns the skipped tests that were requested by name and of which no instance runs.
@@ -79,10 +87,16 @@ impl Tree {
             return Vec::new();
         }
         let is_named = |test_file: &TestFile| {
-            let suite = self.suite(test_file).map(|suite| suite.name.clone()).unwrap_or_default();
+            let suite = self
+                .suite(test_file)
+                .map(|suite| suite.name.clone())
+                .unwrap_or_default();
             named.contains(&(suite, self.test_files().name(test_file).to_owned()))
         };
-        let named = self.test_files().iter().filter(|(_, test_file)| is_named(test_file));
+        let named = self
+            .test_files()
+            .iter()
+            .filter(|(_, test_file)| is_named(test_file));
         let skipped = named.filter_map(|(index, test_file)| {
             let listed: Vec<Listed> = self.listed(index, test_file).collect();
             let runs = listed.iter().any(|listed| listed.skipped.is_none());
@@ -92,13 +106,19 @@ impl Tree {
     }
 
     /// Returns a test's instances, or the test itself if it is skipped before variants are applied.
-    pub(crate) fn listed(&self, index: u32, test_file: &TestFile) -> impl Iterator<Item = Listed> + use<'_> {
+    pub(crate) fn listed(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+    ) -> impl Iterator<Item = Listed> + use<'_> {
         let test_file = *test_file;
-        self.sorted_out(index, &test_file).into_iter().map(move |(instance, outcomes, why)| Listed {
-            id: instance.id(index),
-            heavy: outcomes.has(Outcomes::HEAVY),
-            skipped: why.map(|why| self.skip(index, &test_file, instance, why)),
-        })
+        self.sorted_out(index, &test_file)
+            .into_iter()
+            .map(move |(instance, outcomes, why)| Listed {
+                id: instance.id(index),
+                heavy: outcomes.has(Outcomes::HEAVY),
+                skipped: why.map(|why| self.skip(index, &test_file, instance, why)),
+            })
     }
 
     /// Returns what [`Self::listed`] lists, with the kind of reason for each instance that is skipped.
@@ -107,20 +127,29 @@ impl Tree {
         index: u32,
         test_file: &TestFile,
     ) -> Vec<(TestInstance, Outcomes, Option<SkipReason>)> {
-        let whole = |why| match self.leaves(index, test_file, TestInstance::BASE, test_file.outcomes) {
-            true => vec![(TestInstance::BASE, test_file.outcomes, Some(why))],
-            false => Vec::new(),
-        };
+        let whole =
+            |why| match self.leaves(index, test_file, TestInstance::BASE, test_file.outcomes) {
+                true => vec![(TestInstance::BASE, test_file.outcomes, Some(why))],
+                false => Vec::new(),
+            };
         match self.left_out_before_variants(test_file) {
             Some(why) => whole(why),
-            None if self.skipped_by_host(index, test_file).is_some() => whole(SkipReason::SkippedByHost),
+            None if self.skipped_by_host(index, test_file).is_some() => {
+                whole(SkipReason::SkippedByHost)
+            }
             None => self
                 .instances_of(index, test_file, Past::Known)
                 .into_iter()
                 .map(|(instance, outcomes)| {
-                    (instance, outcomes, self.left_out_of(test_file, instance, outcomes))
+                    (
+                        instance,
+                        outcomes,
+                        self.left_out_of(test_file, instance, outcomes),
+                    )
                 })
-                .filter(|(instance, _, why)| why.is_some() || self.is_in_shard(index, test_file, *instance))
+                .filter(|(instance, _, why)| {
+                    why.is_some() || self.is_in_shard(index, test_file, *instance)
+                })
                 .collect(),
         }
     }
@@ -152,7 +181,9 @@ impl Tree {
             return Some(why);
         }
         let name = self.test_files().name(test_file);
-        let may = self.suite(test_file).map(|suite| suite.status.own().may(name, instance.variant));
+        let may = self
+            .suite(test_file)
+            .map(|suite| suite.status.own().may(name, instance.variant));
         let all = outcomes | may.unwrap_or_default();
         let options = &self.run.options;
         let runs = match why {
@@ -170,7 +201,10 @@ impl Tree {
             Some(SkipReason::Rule)
         } else if options.slow_tests.leaves_out(self.is_slow(outcomes)) {
             Some(SkipReason::Slow)
-        } else if options.pass_fail_tests.leaves_out(outcomes.is_pass_or_fail()) {
+        } else if options
+            .pass_fail_tests
+            .leaves_out(outcomes.is_pass_or_fail())
+        {
             Some(SkipReason::PassFail)
         } else if options.node.flaky_tests == FlakyTests::Skip
             && outcomes.has(Outcomes::FLAKY | Outcomes::SLOW)
@@ -186,36 +220,67 @@ impl Tree {
         if !self.suite(test_file)?.kind.sources_choose() {
             return None;
         }
-        self.prepared(index, test_file).as_ref().as_ref().ok()?.skipped().cloned()
+        self.prepared(index, test_file)
+            .as_ref()
+            .as_ref()
+            .ok()?
+            .skipped()
+            .cloned()
     }
 
     /// Returns the reasons why the host or a predictable build cannot run tests, with the number of tests that the walk
     /// has met so far for each. Tests that options leave out are not counted.
     pub fn withheld_by_host(&self) -> Vec<(String, u64)> {
-        let met = self.skipped_counts.lock().unwrap_or_else(PoisonError::into_inner);
-        met.iter().map(|(reason, count)| (reason.clone(), *count)).collect()
+        let met = self
+            .skipped_counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        met.iter()
+            .map(|(reason, count)| (reason.clone(), *count))
+            .collect()
     }
 
     fn count(&self, reason: String) {
-        let mut met = self.skipped_counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut met = self
+            .skipped_counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         *met.entry(reason).or_default() += 1;
     }
 
     /// Returns the outcomes that skip a test.
     fn skip_words(&self) -> Outcomes {
-        if self.run.dialect.skips_slow { Outcomes::SKIP | Outcomes::SLOW } else { Outcomes::SKIP }
+        if self.run.dialect.skips_slow {
+            Outcomes::SKIP | Outcomes::SLOW
+        } else {
+            Outcomes::SKIP
+        }
     }
 
     /// Describes why an instance is skipped.
-    fn skip(&self, index: u32, test_file: &TestFile, instance: TestInstance, why: SkipReason) -> Skip {
-        let variant = instance.variant.and_then(|i| self.variants.get(i)).map(|variant| variant.name.clone());
-        let skip = Skip { variant, ..Skip::default() };
+    fn skip(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+        instance: TestInstance,
+        why: SkipReason,
+    ) -> Skip {
+        let variant = instance
+            .variant
+            .and_then(|i| self.variants.get(i))
+            .map(|variant| variant.name.clone());
+        let skip = Skip {
+            variant,
+            ..Skip::default()
+        };
         let option = |name: &str, value: Filter| format!("{name}={}", value.as_str());
         let options = &self.run.options;
         let rule = match why {
             SkipReason::Rule => {
                 let of = |suite| self.why(suite, test_file, instance, self.skip_words());
-                let Some(rule) = self.suite(test_file).and_then(of) else { return skip };
+                let Some(rule) = self.suite(test_file).and_then(of) else {
+                    return skip;
+                };
                 return Skip {
                     rule: rule.rule.into(),
                     condition: rule.condition.into(),
@@ -228,19 +293,28 @@ impl Tree {
             SkipReason::Slow => option("--slow-tests", options.slow_tests),
             SkipReason::PassFail => option("--pass-fail-tests", options.pass_fail_tests),
             SkipReason::Flaky => option("--flaky-tests", Filter::Skip),
-            SkipReason::SkippedByHost => {
-                self.skipped_by_host(index, test_file).map(|skipped| skipped.reason).unwrap_or_default()
-            }
+            SkipReason::SkippedByHost => self
+                .skipped_by_host(index, test_file)
+                .map(|skipped| skipped.reason)
+                .unwrap_or_default(),
             SkipReason::Build => self.skipped_on_build(test_file).unwrap_or_default().into(),
         };
         Skip { rule, ..skip }
     }
 
     /// Notes that a test is skipped in these instances. Of several shards, one notes it.
-    fn note_skipped(&self, index: u32, test_file: &TestFile, instances: impl Iterator<Item = TestInstance>) {
+    fn note_skipped(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+        instances: impl Iterator<Item = TestInstance>,
+    ) {
         let shard = self.run.options.shard.map(Shard::id_and_count);
         let by_history = test_file.outcomes.has(Outcomes::FLAKY_IN_HISTORY);
-        let divided = by_history.then(|| self.to_divide(index, test_file)).flatten().unwrap_or_default();
+        let divided = by_history
+            .then(|| self.to_divide(index, test_file))
+            .flatten()
+            .unwrap_or_default();
         let is_own = match divided.first() {
             // Other shards have another history, and do not know that it is skipped.
             Some(first) => self.is_in_shard(index, test_file, *first),
@@ -264,9 +338,14 @@ impl Tree {
 
     /// Returns the reason why a test is skipped in all variants alike, if it is.
     fn skipped_as_a_whole(&self, index: u32, test_file: &TestFile) -> Option<SkipReason> {
-        let by_host = || self.skipped_by_host(index, test_file).map(|_| SkipReason::SkippedByHost);
+        let by_host = || {
+            self.skipped_by_host(index, test_file)
+                .map(|_| SkipReason::SkippedByHost)
+        };
         let before = self.left_out_before_variants(test_file);
-        before.or_else(by_host).or_else(|| self.left_out(test_file.outcomes))
+        before
+            .or_else(by_host)
+            .or_else(|| self.left_out(test_file.outcomes))
     }
 
     /// Returns the status file's rule that gives an instance any of these outcomes.
@@ -277,7 +356,12 @@ impl Tree {
         instance: TestInstance,
         words: Outcomes,
     ) -> Option<AppliedRule<'a>> {
-        suite.status.why(self.subject(suite, test_file), instance.variant, instance.strict, words)
+        suite.status.why(
+            self.subject(suite, test_file),
+            instance.variant,
+            instance.strict,
+            words,
+        )
     }
 
     /// Returns the outcomes of an instance.
@@ -296,7 +380,14 @@ impl Tree {
     /// Returns the group of an instance, if it has one.
     fn group(&self, test_file: &TestFile, instance: TestInstance) -> Option<TestGroup> {
         let suite = self.suite(test_file)?;
-        suite.status.settings(self.subject(suite, test_file), instance.variant, instance.strict).test_group()
+        suite
+            .status
+            .settings(
+                self.subject(suite, test_file),
+                instance.variant,
+                instance.strict,
+            )
+            .test_group()
     }
 
     /// Returns a test's instances with their outcomes, in the order they start.
@@ -314,7 +405,9 @@ impl Tree {
             Some((Strictness::Both, false)) => &[(false, false), (true, false)],
             Some((Strictness::Sloppy, true)) => &[(false, false), (false, true)],
             Some((Strictness::Strict, true)) => &[(true, false), (true, true)],
-            Some((Strictness::Both, true)) => &[(false, false), (true, false), (false, true), (true, true)],
+            Some((Strictness::Both, true)) => {
+                &[(false, false), (true, false), (false, true), (true, true)]
+            }
         };
         let suite = self.suite(test_file);
         let mut found = Vec::with_capacity(halves.len() * self.variants.len());
@@ -393,7 +486,9 @@ impl Tree {
         test_file: &TestFile,
     ) -> impl Fn(&str) -> bool + use<'a> {
         let of_suite = suite.map(|suite| suite.kind.variants());
-        let only = of_suite.map(|of_suite| of_suite.only.as_slice()).unwrap_or_default();
+        let only = of_suite
+            .map(|of_suite| of_suite.only.as_slice())
+            .unwrap_or_default();
         let no_variants = test_file.outcomes.has(Outcomes::NO_VARIANTS);
         let of_test: &[&str] = match only.is_empty() && self.is_fast(suite, test_file) {
             _ if no_variants => &[DEFAULT],
@@ -428,22 +523,41 @@ impl Tree {
         test_file: &TestFile,
         instance: TestInstance,
     ) -> Vec<String> {
-        let Some(variant) = instance.variant.and_then(|i| self.variants.get(i)) else { return Vec::new() };
-        let fast = || self.run.tables.fast.iter().find(|fast| fast.name == variant.name);
-        let variant =
-            Some(variant).filter(|_| !self.is_fast(Some(suite), test_file)).or_else(fast).unwrap_or(variant);
+        let Some(variant) = instance.variant.and_then(|i| self.variants.get(i)) else {
+            return Vec::new();
+        };
+        let fast = || {
+            self.run
+                .tables
+                .fast
+                .iter()
+                .find(|fast| fast.name == variant.name)
+        };
+        let variant = Some(variant)
+            .filter(|_| !self.is_fast(Some(suite), test_file))
+            .or_else(fast)
+            .unwrap_or(variant);
         variant.flags.clone()
     }
 
     /// Returns the modes that a test runs in, and whether it has two phases; `None` if it has no instances at all.
-    pub(crate) fn strictness(&self, index: u32, test_file: &TestFile) -> Option<(Strictness, bool)> {
-        let by_source = self.suite(test_file).is_some_and(|suite| suite.kind.sources_choose());
+    pub(crate) fn strictness(
+        &self,
+        index: u32,
+        test_file: &TestFile,
+    ) -> Option<(Strictness, bool)> {
+        let by_source = self
+            .suite(test_file)
+            .is_some_and(|suite| suite.kind.sources_choose());
         if !by_source {
             return Some((Strictness::Sloppy, false));
         }
         match &*self.prepared(index, test_file) {
             Ok(prepared) if prepared.is_left_out() || prepared.skipped().is_some() => None,
-            Ok(prepared) => Some((prepared.strictness(), test_file.outcomes.has(Outcomes::FAIL_PHASE_ONLY))),
+            Ok(prepared) => Some((
+                prepared.strictness(),
+                test_file.outcomes.has(Outcomes::FAIL_PHASE_ONLY),
+            )),
             // The test is listed once for each variant, and reports its error when it runs.
             Err(_) => Some((Strictness::Sloppy, false)),
         }
@@ -451,7 +565,9 @@ impl Tree {
 
     /// Returns the variant's index among the variants of this test. V8's id of an instance contains it.
     fn variant_number(&self, test_file: &TestFile, variant: usize) -> usize {
-        self.variants_of(self.suite(test_file), test_file).take_while(|own| *own < variant).count()
+        self.variants_of(self.suite(test_file), test_file)
+            .take_while(|own| *own < variant)
+            .count()
     }
 
     /// True if the number fuzzer's expectations apply to an instance. They apply to all that run (V8 13.3
@@ -487,10 +603,19 @@ impl Tree {
         piece(self.suite(test_file).map_or("", |suite| &suite.name));
         piece("/");
         piece(self.test_files().name(test_file));
-        let Some(variant) = instance.variant else { return };
+        let Some(variant) = instance.variant else {
+            return;
+        };
         piece(".VariantProc-");
-        piece(self.variants.get(variant).map_or("", |variant| variant.name.as_str()));
-        if let Some(detail) = self.suite(test_file).and_then(|suite| suite.kind.detail(test_file.key)) {
+        piece(
+            self.variants
+                .get(variant)
+                .map_or("", |variant| variant.name.as_str()),
+        );
+        if let Some(detail) = self
+            .suite(test_file)
+            .and_then(|suite| suite.kind.detail(test_file.key))
+        {
             piece("-");
             piece(detail);
         }
@@ -532,25 +657,39 @@ impl Cases for Tree {
             let runs = |(instance, outcomes): &(TestInstance, Outcomes)| {
                 self.left_out_of(test_file, *instance, *outcomes).is_none()
             };
-            let (runnable, skipped): (Vec<_>, Vec<_>) =
-                self.instances_of(index, test_file, Past::Known).into_iter().partition(runs);
+            let (runnable, skipped): (Vec<_>, Vec<_>) = self
+                .instances_of(index, test_file, Past::Known)
+                .into_iter()
+                .partition(runs);
             if by_host.is_none() && !skipped.is_empty() {
-                self.note_skipped(index, test_file, skipped.into_iter().map(|(instance, _)| instance));
+                self.note_skipped(
+                    index,
+                    test_file,
+                    skipped.into_iter().map(|(instance, _)| instance),
+                );
             }
-            let in_shard =
-                move |(instance, _): &(TestInstance, Outcomes)| self.is_in_shard(index, test_file, *instance);
-            runnable.into_iter().filter(in_shard).map(move |(instance, outcomes)| {
-                let mut hash = Fnv::default();
-                self.id_pieces(index, test_file, instance, |piece| hash.write(piece.as_bytes()));
-                Entry {
-                    id: instance.id(index),
-                    slow: self.is_slow(outcomes),
-                    heavy: outcomes.has(Outcomes::HEAVY),
-                    serial: self.suite(test_file).is_some_and(|suite| suite.kind.is_serial()),
-                    group: self.group(test_file, instance),
-                    history_key: hash.finish(),
-                }
-            })
+            let in_shard = move |(instance, _): &(TestInstance, Outcomes)| {
+                self.is_in_shard(index, test_file, *instance)
+            };
+            runnable
+                .into_iter()
+                .filter(in_shard)
+                .map(move |(instance, outcomes)| {
+                    let mut hash = Fnv::default();
+                    self.id_pieces(index, test_file, instance, |piece| {
+                        hash.write(piece.as_bytes())
+                    });
+                    Entry {
+                        id: instance.id(index),
+                        slow: self.is_slow(outcomes),
+                        heavy: outcomes.has(Outcomes::HEAVY),
+                        serial: self
+                            .suite(test_file)
+                            .is_some_and(|suite| suite.kind.is_serial()),
+                        group: self.group(test_file, instance),
+                        history_key: hash.finish(),
+                    }
+                })
         }))
     }
 

@@ -65,18 +65,27 @@ pub fn is_root(dir: &Path) -> bool {
 /// Returns whether a directory is the root of a tree all of whose suites are described by a `suite.toml`.
 pub fn has_only_custom_suites(dir: &Path) -> bool {
     // In a tree of V8, the first check ends at the first suite.
-    !V8Loader::is_root(dir) && !Test262Loader::is_root(dir) && !is_node(dir) && CustomLoader::is_root(dir)
+    !V8Loader::is_root(dir)
+        && !Test262Loader::is_root(dir)
+        && !is_node(dir)
+        && CustomLoader::is_root(dir)
 }
 
 /// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which
 /// files are there, so that the tree need not be one that can be opened.
 pub fn has_suite(suites: &Path, name: &str) -> bool {
-    KINDS.iter().any(|kind| (kind.is_suite)(&suites.join(name), name))
+    KINDS
+        .iter()
+        .any(|kind| (kind.is_suite)(&suites.join(name), name))
 }
 
 /// Returns the loaders of all kinds, in the order in which they are tried for a directory.
 pub fn kinds(run: &Arc<RunFacts>) -> Vec<Box<dyn Loader>> {
-    KINDS.iter().filter(|kind| (kind.occurs)(run.dialect.layout)).map(|kind| (kind.loader)(run)).collect()
+    KINDS
+        .iter()
+        .filter(|kind| (kind.occurs)(run.dialect.layout))
+        .map(|kind| (kind.loader)(run))
+        .collect()
 }
 
 /// Returns whether a directory is a checkout of Node.js.
@@ -89,10 +98,17 @@ pub fn is_node(root: &Path) -> bool {
 /// # Errors
 /// A problem with the build's configuration or the tree's tables.
 pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
-    let facts = if is_node(&options.root) { node::ground(options)? } else { TreeFacts::read(options)? };
+    let facts = if is_node(&options.root) {
+        node::ground(options)?
+    } else {
+        TreeFacts::read(options)?
+    };
     // The history is written there, and a directory may be a build although no file of it was read.
     if let Some(dir) = facts.build.dir.as_ref().filter(|dir| dir.exists()) {
-        options.root.check(dir).map_err(|source| OpenError::Read { path: dir.clone(), source })?;
+        options.root.check(dir).map_err(|source| OpenError::Read {
+            path: dir.clone(),
+            source,
+        })?;
     }
     Ok(facts)
 }
@@ -104,7 +120,11 @@ pub fn node_query(run: &RunFacts) -> Option<RunnerQuery> {
 
 /// Creates the loader of custom suites. They do not use V8's rules.
 fn custom(run: &RunFacts) -> CustomLoader {
-    let build = run.options.shell_dir.as_ref().map(|dir| run.root().join(dir));
+    let build = run
+        .options
+        .shell_dir
+        .as_ref()
+        .map(|dir| run.root().join(dir));
     CustomLoader {
         root: run.root().to_owned(),
         shell: run.program(run.dialect.shell),
@@ -144,7 +164,10 @@ mod tests {
             (["harness/assert.js", "tests/a.js"], NONE),
         ] {
             let root = tree(&files);
-            let found: Vec<bool> = KINDS.iter().map(|kind| (kind.is_root)(root.path())).collect();
+            let found: Vec<bool> = KINDS
+                .iter()
+                .map(|kind| (kind.is_root)(root.path()))
+                .collect();
             assert_eq!(found, expected, "{files:?}");
             assert_eq!(is_root(root.path()), expected != NONE, "{files:?}");
         }
@@ -156,7 +179,11 @@ mod tests {
             fs::write(root.path().join(file), text).unwrap();
         }
         let features = vec!["-Temporal".into()];
-        let options = Options { root: root.path().into(), features, ..Options::default() };
+        let options = Options {
+            root: root.path().into(),
+            features,
+            ..Options::default()
+        };
         Products::new(vec![Tree::open(options).unwrap()], Repeats::Once).unwrap()
     }
 
@@ -169,14 +196,27 @@ mod tests {
             ("test/mozilla/a.js", ""),
         ]);
         assert!(v8.limits_failures() && !v8.has_labels());
-        assert!(v8.may_lack_data("mjsunit") && v8.may_lack_data("mozilla") && !v8.may_lack_data("test262"));
-        let ignored =
-            |products: &Products| products.warnings().iter().any(|text| text.contains("--features"));
+        assert!(
+            v8.may_lack_data("mjsunit")
+                && v8.may_lack_data("mozilla")
+                && !v8.may_lack_data("test262")
+        );
+        let ignored = |products: &Products| {
+            products
+                .warnings()
+                .iter()
+                .any(|text| text.contains("--features"))
+        };
         assert!(ignored(&v8), "{:?}", v8.warnings());
 
-        let test262 =
-            opened(&[("harness/assert.js", ""), ("test/a/a.js", ""), ("features.txt", "Temporal\n")]);
-        assert!(!test262.limits_failures() && test262.has_labels() && !test262.may_lack_data("test262"));
+        let test262 = opened(&[
+            ("harness/assert.js", ""),
+            ("test/a/a.js", ""),
+            ("features.txt", "Temporal\n"),
+        ]);
+        assert!(
+            !test262.limits_failures() && test262.has_labels() && !test262.may_lack_data("test262")
+        );
         assert!(!ignored(&test262), "{:?}", test262.warnings());
     }
 }

@@ -43,13 +43,17 @@ impl Tree {
         if !narrowing.by_instance {
             return true;
         }
-        let Some(suite) = self.suite(test_file) else { return true };
+        let Some(suite) = self.suite(test_file) else {
+            return true;
+        };
         let test = self.test_ref(test_file);
         let is_excluded = |one: &Exclusion| match &one.variation {
             Some(variation) => {
                 one.selector.suite == suite.name
                     && one.selector.pattern == Pattern::Exact(test.name.to_owned())
-                    && self.name_of(instance.id(index)).is_some_and(|name| name.variation() == *variation)
+                    && self
+                        .name_of(instance.id(index))
+                        .is_some_and(|name| name.variation() == *variation)
             }
             None => false,
         };
@@ -61,7 +65,10 @@ impl Tree {
             of_test.or_else(|| self.has(index, test_file, instance, outcomes, property))
         };
         !narrowing.exclusions.iter().any(is_excluded)
-            && narrowing.filters.iter().all(|filter| filter.expr.selects(&has) != Some(false))
+            && narrowing
+                .filters
+                .iter()
+                .all(|filter| filter.expr.selects(&has) != Some(false))
     }
 
     /// Returns whether an instance has a property that other instances of the test may lack.
@@ -75,10 +82,16 @@ impl Tree {
     ) -> Option<bool> {
         match property {
             TestProperty::Variant(name) => match instance.variant {
-                Some(variant) => self.variants.get(variant).map(|variant| name.matches(&variant.name)),
+                Some(variant) => self
+                    .variants
+                    .get(variant)
+                    .map(|variant| name.matches(&variant.name)),
                 // A test that is skipped before it has variants would run in some of them, but in no others.
                 None => {
-                    let may_run = self.variants.iter().any(|variant| name.matches(&variant.name));
+                    let may_run = self
+                        .variants
+                        .iter()
+                        .any(|variant| name.matches(&variant.name));
                     (!may_run).then_some(false)
                 }
             },
@@ -88,8 +101,13 @@ impl Tree {
                 let stated = outcomes.expected(instance.strict).contains(outcome);
                 // Flags that contradict each other are expected to fail, and the number fuzzer forgives. Only the test's
                 // source tells.
-                let is_sure = stated == (*outcome == Outcome::Fail) && !self.is_fuzzed(instance, outcomes);
-                let case = if is_sure { None } else { self.make_case(instance.id(index)).ok() };
+                let is_sure =
+                    stated == (*outcome == Outcome::Fail) && !self.is_fuzzed(instance, outcomes);
+                let case = if is_sure {
+                    None
+                } else {
+                    self.make_case(instance.id(index)).ok()
+                };
                 Some(case.map_or(stated, |case| case.expectation.outcomes.contains(outcome)))
             }
             TestProperty::FailedLast => {
@@ -112,8 +130,14 @@ impl Tree {
             return None;
         }
         let opened = self.suites.iter().map(|suite| suite.name.as_str());
-        let suites: Vec<&str> = opened.chain(narrowing.dropped.iter().map(String::as_str)).collect();
-        let variants: Vec<&str> = self.variants.iter().map(|variant| variant.name.as_str()).collect();
+        let suites: Vec<&str> = opened
+            .chain(narrowing.dropped.iter().map(String::as_str))
+            .collect();
+        let variants: Vec<&str> = self
+            .variants
+            .iter()
+            .map(|variant| variant.name.as_str())
+            .collect();
         let all_excluded = found.selected == found.excluded && !narrowing.any_filtered;
         Some(narrowing.nothing_left(&run.options, all_excluded, &suites, &variants))
     }

@@ -52,7 +52,12 @@ pub struct ListedEntry {
 /// Formats the part as printed names have it: `default, strict`.
 impl fmt::Display for TestPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.variant, if self.strict { ", strict" } else { "" })
+        write!(
+            f,
+            "{}{}",
+            self.variant,
+            if self.strict { ", strict" } else { "" }
+        )
     }
 }
 
@@ -69,7 +74,10 @@ pub fn listed_key(path: &str, detail: Option<&str>) -> String {
 impl Products {
     /// Returns whether the `index`th file of `--expectations` is a plain list.
     pub fn is_plain_list(&self, index: usize) -> bool {
-        self.trees().next().and_then(|tree| tree.given.get(index)).is_some_and(|file| file.plain)
+        self.trees()
+            .next()
+            .and_then(|tree| tree.given.get(index))
+            .is_some_and(|file| file.plain)
     }
 
     /// Returns those of these tests (see [`listed_key`]) that are selected, with the entries of the `index`th file of
@@ -79,13 +87,20 @@ impl Products {
         index: Option<usize>,
         tests: &BTreeSet<String>,
     ) -> BTreeMap<String, ListedTest> {
-        let Some(tree) = self.trees().next() else { return BTreeMap::new() };
+        let Some(tree) = self.trees().next() else {
+            return BTreeMap::new();
+        };
         let file = index.and_then(|index| tree.given.get(index));
-        let layers: Vec<Option<Layer>> =
-            tree.suites.iter().map(|suite| file.map(|file| Layer::new(file, &suite.name))).collect();
+        let layers: Vec<Option<Layer>> = tree
+            .suites
+            .iter()
+            .map(|suite| file.map(|file| Layer::new(file, &suite.name)))
+            .collect();
         let mut found = BTreeMap::new();
         for (number, test_file) in tree.test_files().iter() {
-            let Some(suite) = tree.suite(test_file) else { continue };
+            let Some(suite) = tree.suite(test_file) else {
+                continue;
+            };
             let test = tree.subject(suite, test_file);
             let path = format!("{}/{}", suite.name, test.name);
             let key = listed_key(&path, suite.kind.detail(test_file.key));
@@ -99,12 +114,25 @@ impl Products {
                 (name, _) => name.into_owned(),
             };
             let parts = tree.parts(number, test_file);
-            let layer = layers.get(usize::from(test_file.suite)).and_then(Option::as_ref);
-            let entries: BTreeSet<usize> =
-                layer.into_iter().flat_map(|layer| layer.entries_of(test)).collect();
+            let layer = layers
+                .get(usize::from(test_file.suite))
+                .and_then(Option::as_ref);
+            let entries: BTreeSet<usize> = layer
+                .into_iter()
+                .flat_map(|layer| layer.entries_of(test))
+                .collect();
             let entries = entries.into_iter().filter_map(|i| file?.entries.get(i));
-            let entries = entries.map(|entry| ListedEntry::new(entry, &parts, has_twin)).collect();
-            found.insert(key, ListedTest { name, parts, entries });
+            let entries = entries
+                .map(|entry| ListedEntry::new(entry, &parts, has_twin))
+                .collect();
+            found.insert(
+                key,
+                ListedTest {
+                    name,
+                    parts,
+                    entries,
+                },
+            );
         }
         found
     }
@@ -126,11 +154,19 @@ impl ListedEntry {
 impl Tree {
     /// Returns all variants and modes in which a test can run, whether selected or not.
     fn parts(&self, index: u32, test_file: &TestFile) -> BTreeSet<TestPart> {
-        let only = self.suite(test_file).map(|suite| suite.kind.variants().only.clone()).unwrap_or_default();
+        let only = self
+            .suite(test_file)
+            .map(|suite| suite.kind.variants().only.clone())
+            .unwrap_or_default();
         let variants: Vec<String> = if test_file.outcomes.has(Outcomes::NO_VARIANTS) {
             vec![DEFAULT.to_owned()]
         } else if only.is_empty() {
-            self.run.tables.variants.iter().map(|variant| variant.name.clone()).collect()
+            self.run
+                .tables
+                .variants
+                .iter()
+                .map(|variant| variant.name.clone())
+                .collect()
         } else {
             only
         };
@@ -139,7 +175,13 @@ impl Tree {
             Some((Strictness::Strict, _)) => &[true],
             _ => &[false],
         };
-        let part = |variant: &String, strict: &bool| TestPart { variant: variant.clone(), strict: *strict };
-        variants.iter().flat_map(|variant| modes.iter().map(move |strict| part(variant, strict))).collect()
+        let part = |variant: &String, strict: &bool| TestPart {
+            variant: variant.clone(),
+            strict: *strict,
+        };
+        variants
+            .iter()
+            .flat_map(|variant| modes.iter().map(move |strict| part(variant, strict)))
+            .collect()
     }
 }

@@ -18,7 +18,9 @@ impl Tree {
             .and_then(|(index, instance)| {
                 let test_file = self.test_files().get(index)?;
                 // An id of another run may name a variant that this run does not have.
-                let known = instance.variant.is_none_or(|variant| variant < self.variants.len());
+                let known = instance
+                    .variant
+                    .is_none_or(|variant| variant < self.variants.len());
                 known.then_some((index, *test_file, instance))
             })
             .and_then(|(index, test_file, instance)| {
@@ -47,7 +49,10 @@ impl Tree {
         };
         let made = made.map(|mut case| {
             let test = self.subject(suite, &test_file);
-            suite.status.settings(test, instance.variant, instance.strict).apply(&mut case);
+            suite
+                .status
+                .settings(test, instance.variant, instance.strict)
+                .apply(&mut case);
             if suite.kind.keeps_lang() && !self.keeps_lang() {
                 let lang = self.run.options.lang.as_deref();
                 set_lang(&mut case.env, &mut case.unset_env, lang);
@@ -59,7 +64,11 @@ impl Tree {
         });
         made.map_err(|reason| {
             let name = self.test_name(suite, &test_file, instance, Strictness::Sloppy);
-            Box::new(Unrunnable { name, id: stable_id(), reason })
+            Box::new(Unrunnable {
+                name,
+                id: stable_id(),
+                reason,
+            })
         })
     }
 
@@ -140,12 +149,18 @@ impl Tree {
             (false, true) => Some("fail-phase-reverse"),
             (true, true) => Some("strict fail-phase-reverse"),
         };
-        let detail = if strictness == Strictness::Module { Some("module") } else { detail };
+        let detail = if strictness == Strictness::Module {
+            Some("module")
+        } else {
+            detail
+        };
         let detail = detail.or_else(|| suite.kind.detail(test_file.key));
         TestName {
             suite: suite.name.clone(),
             name: self.test_files().name(test_file).into(),
-            variant: variant.map(|variant| variant.name.clone()).unwrap_or_default(),
+            variant: variant
+                .map(|variant| variant.name.clone())
+                .unwrap_or_default(),
             detail: detail.map(String::from),
         }
     }
@@ -168,15 +183,20 @@ impl Tree {
             }
         }
         let name = self.test_files().name(test_file);
-        expectation.doubt = suite.status.own().doubt(name, instance.variant).map(|(rule, unknown)| {
-            format!(
-                "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
-                rule.rule,
-                rule.condition,
-                suite.status.own().path().display(),
-                rule.line
-            )
-        });
+        expectation.doubt =
+            suite
+                .status
+                .own()
+                .doubt(name, instance.variant)
+                .map(|(rule, unknown)| {
+                    format!(
+                        "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
+                        rule.rule,
+                        rule.condition,
+                        suite.status.own().path().display(),
+                        rule.line
+                    )
+                });
         if expectation.doubt.is_none() {
             expectation.doubt.clone_from(&suite.doubt);
         }
@@ -198,16 +218,25 @@ impl Tree {
                 None => &self.base_conflicts,
             };
             if let Some(reason) = conflicts.reason(flags) {
-                return Expectation { outcomes: vec![Outcome::Fail], reason: Some(reason), doubt: None };
+                return Expectation {
+                    outcomes: vec![Outcome::Fail],
+                    reason: Some(reason),
+                    doubt: None,
+                };
             }
         }
         let fails = Outcomes::FAIL | Outcomes::FAIL_OK | Outcomes::FAIL_SLOPPY | Outcomes::CRASH;
         let reason = if outcomes.has(fails) {
-            self.why(suite, test_file, instance, fails).map(|rule| rule.to_string())
+            self.why(suite, test_file, instance, fails)
+                .map(|rule| rule.to_string())
         } else {
             None
         };
-        Expectation { outcomes: outcomes.expected(instance.strict), reason, doubt: None }
+        Expectation {
+            outcomes: outcomes.expected(instance.strict),
+            reason,
+            doubt: None,
+        }
     }
 }
 

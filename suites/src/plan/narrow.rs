@@ -50,9 +50,18 @@ impl Narrowing {
     ///
     /// # Errors
     /// A filter names a suite or a variant that does not exist. `known` are the suites that exist.
-    pub fn new(run: &RunFacts, exclusions: Vec<Exclusion>, known: &[String]) -> Result<Self, FilterError> {
+    pub fn new(
+        run: &RunFacts,
+        exclusions: Vec<Exclusion>,
+        known: &[String],
+    ) -> Result<Self, FilterError> {
         let filters = run.options.filters.clone();
-        let variants: Vec<&str> = run.tables.variants.iter().map(|variant| variant.name.as_str()).collect();
+        let variants: Vec<&str> = run
+            .tables
+            .variants
+            .iter()
+            .map(|variant| variant.name.as_str())
+            .collect();
         let suites: Vec<&str> = known.iter().map(String::as_str).collect();
         let mut by_instance = exclusions.iter().any(|one| one.variation.is_some());
         for filter in &filters {
@@ -75,7 +84,13 @@ impl Narrowing {
             }
         }
         let facts = Arc::clone(&run.options.facts);
-        Ok(Self { exclusions, filters, facts, by_instance, ..Self::default() })
+        Ok(Self {
+            exclusions,
+            filters,
+            facts,
+            by_instance,
+            ..Self::default()
+        })
     }
 
     /// Reads each text of `--exclude` as a printed name where that is possible, as for TESTS: `s/a (stress)` is the test
@@ -83,14 +98,26 @@ impl Narrowing {
     /// one. `variants` are the selected ones.
     pub fn prefer_printed_names(&mut self, suites: &[Suite], variants: &[&str]) {
         let is_printed = |one: &&Exclusion| {
-            let variant = one.variation.as_deref().and_then(|variation| variation.split(',').next());
-            let Pattern::Exact(name) = &one.selector.pattern else { return false };
+            let variant = one
+                .variation
+                .as_deref()
+                .and_then(|variation| variation.split(',').next());
+            let Pattern::Exact(name) = &one.selector.pattern else {
+                return false;
+            };
             variant.is_some_and(|variant| variants.contains(&variant))
-                && suites.iter().any(|suite| suite.name == one.selector.suite && suite.has_test(name))
+                && suites
+                    .iter()
+                    .any(|suite| suite.name == one.selector.suite && suite.has_test(name))
         };
-        let printed = self.exclusions.iter().filter(is_printed).map(|one| one.selector.text.clone());
+        let printed = self
+            .exclusions
+            .iter()
+            .filter(is_printed)
+            .map(|one| one.selector.text.clone());
         let printed: BTreeSet<String> = printed.collect();
-        self.exclusions.retain(|one| one.variation.is_some() || !printed.contains(&one.selector.text));
+        self.exclusions
+            .retain(|one| one.variation.is_some() || !printed.contains(&one.selector.text));
     }
 
     /// True if there are no such options.
@@ -101,14 +128,19 @@ impl Narrowing {
     /// Returns whether any test of a suite may be left. If not, the suite need not be opened.
     pub fn may_leave(&mut self, suite: &str) -> bool {
         let is_whole = |one: &Exclusion| {
-            one.variation.is_none() && one.selector.suite == suite && one.selector.pattern == Pattern::All
+            one.variation.is_none()
+                && one.selector.suite == suite
+                && one.selector.pattern == Pattern::All
         };
         let excluded = self.exclusions.iter().any(is_whole);
         let has = |property: &TestProperty| match property {
             TestProperty::Suite(name) => Some(name.matches(suite)),
             _ => None,
         };
-        let filtered = self.filters.iter().any(|filter| filter.expr.selects(&has) == Some(false));
+        let filtered = self
+            .filters
+            .iter()
+            .any(|filter| filter.expr.selects(&has) == Some(false));
         if excluded || filtered {
             self.any_filtered |= !excluded;
             self.dropped.insert(suite.to_owned());
@@ -132,11 +164,18 @@ impl Narrowing {
     /// Returns whether any instance of a test may match the filters.
     pub fn may_match(&self, suite: &Suite, test: TestRef<'_>) -> bool {
         let has = |property: &TestProperty| self.of_test(suite, test, property);
-        self.filters.iter().all(|filter| filter.expr.selects(&has) != Some(false))
+        self.filters
+            .iter()
+            .all(|filter| filter.expr.selects(&has) != Some(false))
     }
 
     /// Returns whether a test has a property, if that is the same for all of its instances.
-    pub fn of_test(&self, suite: &Suite, test: TestRef<'_>, property: &TestProperty) -> Option<bool> {
+    pub fn of_test(
+        &self,
+        suite: &Suite,
+        test: TestRef<'_>,
+        property: &TestProperty,
+    ) -> Option<bool> {
         match property {
             TestProperty::Suite(name) => Some(name.matches(&suite.name)),
             TestProperty::Name(name) => Some(name.matches_test(&suite.name, test.name)),
@@ -147,7 +186,9 @@ impl Narrowing {
                     // The test may be a link to a file that was changed.
                     Source::File(path) => {
                         changed.has_test(&path)
-                            || path.canonicalize().is_ok_and(|target| changed.has_test(&target))
+                            || path
+                                .canonicalize()
+                                .is_ok_and(|target| changed.has_test(&target))
                     }
                     Source::Text(_) => false,
                 })
@@ -172,12 +213,25 @@ impl Narrowing {
         };
         if all_excluded || self.filters.is_empty() {
             let why = format!("--exclude removes all tests that {selected}");
-            return OpenError::NothingLeft { why, hints: Vec::new() };
+            return OpenError::NothingLeft {
+                why,
+                hints: Vec::new(),
+            };
         }
         let texts: Vec<&str> = self.filters.iter().map(TestFilter::text).collect();
-        let among = if self.exclusions.is_empty() { selected } else { "--exclude leaves" };
-        let why = format!("--filter '{}' matches none of the tests that {among}", texts.join("' and '"));
-        OpenError::NothingLeft { why, hints: self.hints(suites, variants) }
+        let among = if self.exclusions.is_empty() {
+            selected
+        } else {
+            "--exclude leaves"
+        };
+        let why = format!(
+            "--filter '{}' matches none of the tests that {among}",
+            texts.join("' and '")
+        );
+        OpenError::NothingLeft {
+            why,
+            hints: self.hints(suites, variants),
+        }
     }
 
     /// Returns the error for a run none of whose suites has a test that is left.
@@ -188,13 +242,18 @@ impl Narrowing {
 
     fn hints(&self, suites: &[&str], variants: &[&str]) -> Vec<String> {
         let mut hints = Vec::new();
-        let predicates = self.filters.iter().flat_map(|filter| filter.expr.predicates());
+        let predicates = self
+            .filters
+            .iter()
+            .flat_map(|filter| filter.expr.predicates());
         for (predicate, _) in predicates.filter(|(_, wanted)| *wanted) {
             let hint = match &predicate.property {
                 TestProperty::Suite(name) if !suites.iter().any(|suite| name.matches(suite)) => {
                     format!("the suite {name} is not selected: add it to TESTS")
                 }
-                TestProperty::Variant(name) if !variants.iter().any(|variant| name.matches(variant)) => {
+                TestProperty::Variant(name)
+                    if !variants.iter().any(|variant| name.matches(variant)) =>
+                {
                     format!("the variant {name} is not selected: --variants={name} selects it")
                 }
                 _ => continue,
@@ -213,5 +272,8 @@ fn unknown(what: &str, name: &NamePattern, known: &[&str]) -> Option<(String, St
         return None;
     }
     let near = hint(nearest(name.text(), known.iter().copied()));
-    Some((format!("unknown {what} '{}'{near}", name.text()), format!("{what}s here: {}", known.join(" "))))
+    Some((
+        format!("unknown {what} '{}'{near}", name.text()),
+        format!("{what}s here: {}", known.join(" ")),
+    ))
 }

@@ -47,17 +47,38 @@ impl Tree {
         }
         let variants = selected_variants(&options, &ground)?;
         let run = Arc::new(RunFacts::new(options, ground)?);
-        let variables = variables(&run.options, &run.build, &run.tables, &run.detected, &run.extra_flags)?;
+        let variables = variables(
+            &run.options,
+            &run.build,
+            &run.tables,
+            &run.detected,
+            &run.extra_flags,
+        )?;
         let test_root = run.test_root();
         let kinds = kinds(&run);
         let mut notes = Notes::of_run(&run, &kinds);
-        notes.not_understood.extend(missing_keys(&run.build, &run.tables, &variables, &run.detected)?);
+        notes.not_understood.extend(missing_keys(
+            &run.build,
+            &run.tables,
+            &variables,
+            &run.detected,
+        )?);
         // What was not understood so far may concern any suite.
         let doubt = doubt_from(&notes.not_understood);
 
-        let among = SelectionContext { run: &run, test_root: &test_root, kinds: &kinds };
-        let Selected { selectors, suites: mut chosen, directories, known, exclusions, unsupported } =
-            among.select(&mut notes.warnings)?;
+        let among = SelectionContext {
+            run: &run,
+            test_root: &test_root,
+            kinds: &kinds,
+        };
+        let Selected {
+            selectors,
+            suites: mut chosen,
+            directories,
+            known,
+            exclusions,
+            unsupported,
+        } = among.select(&mut notes.warnings)?;
         notes.unsupported(&unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
         chosen.retain(|suite| narrowing.is_empty() || narrowing.may_leave(&suite.name));
@@ -75,10 +96,19 @@ impl Tree {
         .open(chosen, &mut notes)?;
 
         let holds = |variable: &str| variables.holds(variable);
-        let conflicts_of = |variant| Conflicts::new(&run.tables, run.dialect.contradictions, variant, holds);
-        let Found { suites, refused, missing, given, variants: all_variants } = opened;
+        let conflicts_of =
+            |variant| Conflicts::new(&run.tables, run.dialect.contradictions, variant, holds);
+        let Found {
+            suites,
+            refused,
+            missing,
+            given,
+            variants: all_variants,
+        } = opened;
         narrowing.prefer_printed_names(&suites, &names(&variants));
-        let names = all_variants.iter().map(|variant| Some(variant.name.as_str()));
+        let names = all_variants
+            .iter()
+            .map(|variant| Some(variant.name.as_str()));
         Ok(Self {
             conflicts: names.map(conflicts_of).collect(),
             base_conflicts: conflicts_of(None),
@@ -133,12 +163,23 @@ impl Notes {
         let options = &run.options;
         let build = &run.build;
         let mut warnings: Vec<String> = run.detected.warning().into_iter().collect();
-        warnings.extend(kinds.iter().filter_map(|kind| kind.unused_options()).map(String::from));
-        let unheeded: Vec<&str> =
-            options.build_with.iter().map(String::as_str).filter(|with| !build.was_made_with(with)).collect();
+        warnings.extend(
+            kinds
+                .iter()
+                .filter_map(|kind| kind.unused_options())
+                .map(String::from),
+        );
+        let unheeded: Vec<&str> = options
+            .build_with
+            .iter()
+            .map(String::as_str)
+            .filter(|with| !build.was_made_with(with))
+            .collect();
         if !unheeded.is_empty() && build.is_configured() {
             let names = unheeded.join(", ");
-            warnings.push(format!("ignored, because the build has a v8_build_config.json: {names}"));
+            warnings.push(format!(
+                "ignored, because the build has a v8_build_config.json: {names}"
+            ));
         }
         warnings.extend(run.tables.problems.noise.clone());
         Self {
@@ -201,22 +242,50 @@ impl Openings<'_> {
             selected: &selected,
             vocabulary: run.dialect.vocabulary,
             syntax: run.dialect.status_syntax,
-            keywords: run.tables.status_words.as_ref().map(|words| words.keywords.as_slice()),
+            keywords: run
+                .tables
+                .status_words
+                .as_ref()
+                .map(|words| words.keywords.as_slice()),
         };
         let given = expectations(self.among, self.directories, reading)?;
         let mut suites = Vec::with_capacity(chosen.len());
         let (mut missing, mut refused): (Vec<Missing>, Vec<String>) = Default::default();
-        for Candidate { name, dir, also, open, .. } in chosen {
+        for Candidate {
+            name,
+            dir,
+            also,
+            open,
+            ..
+        } in chosen
+        {
             let opening = Opening {
                 name: &name,
                 dir: Place::new(run.root(), &dir),
                 reading,
-                by_group: self.selectors.iter().all(|one| one.suite != name || one.origin != Origin::Named),
-                is_whole: self.selectors.iter().any(|one| one.suite == name && one.pattern == Pattern::All),
-                also: also.and_then(|name| self.variants.iter().position(|variant| variant.name == name)),
+                by_group: self
+                    .selectors
+                    .iter()
+                    .all(|one| one.suite != name || one.origin != Origin::Named),
+                is_whole: self
+                    .selectors
+                    .iter()
+                    .any(|one| one.suite == name && one.pattern == Pattern::All),
+                also: also.and_then(|name| {
+                    self.variants
+                        .iter()
+                        .position(|variant| variant.name == name)
+                }),
             };
-            let Opened { suite, refused: why, status, more, missing: lacking, warnings, not_understood } =
-                open(&opening)?;
+            let Opened {
+                suite,
+                refused: why,
+                status,
+                more,
+                missing: lacking,
+                warnings,
+                not_understood,
+            } = open(&opening)?;
             let doubt = doubt_from(&not_understood).or_else(|| self.doubt.clone());
             notes.warnings.extend(warnings);
             notes.not_understood.extend(not_understood);
@@ -226,9 +295,18 @@ impl Openings<'_> {
             let of_suite = |(_, selector): &(usize, &Selector)| selector.suite == name;
             let filter = NameFilter::new(self.selectors.iter().enumerate().filter(of_suite));
             // The suite's own status file, then the files of its directory, then those of the run.
-            let files = more.into_iter().map(Arc::new).chain(given.iter().map(Arc::clone));
+            let files = more
+                .into_iter()
+                .map(Arc::new)
+                .chain(given.iter().map(Arc::clone));
             let layers = files.map(|file| Layer::new(&file, &name)).collect();
-            suites.push(Suite { status: Expectations::new(status, layers), filter, kind, name, doubt });
+            suites.push(Suite {
+                status: Expectations::new(status, layers),
+                filter,
+                kind,
+                name,
+                doubt,
+            });
         }
         if suites.is_empty() && !refused.is_empty() {
             return Err(OpenError::Refused(refused));
@@ -239,18 +317,32 @@ impl Openings<'_> {
             });
         }
         for suite in &suites {
-            notes.not_understood.extend_from_slice(suite.status.own().not_understood());
+            notes
+                .not_understood
+                .extend_from_slice(suite.status.own().not_understood());
         }
         for file in &given {
-            notes.warnings.extend(file_warnings(file, &suites, self.directories));
+            notes
+                .warnings
+                .extend(file_warnings(file, &suites, self.directories));
         }
-        Ok(Found { suites, refused, missing, given, variants: self.variants })
+        Ok(Found {
+            suites,
+            refused,
+            missing,
+            given,
+            variants: self.variants,
+        })
     }
 }
 
 /// Returns the first of some problems as one sentence, for each test that they make doubtful.
 fn doubt_from(problems: &[String]) -> Option<String> {
-    problems.first()?.lines().next().map(|line| format!("{line}."))
+    problems
+        .first()?
+        .lines()
+        .next()
+        .map(|line| format!("{line}."))
 }
 
 /// Returns the selected variants, in the order they run.
@@ -258,7 +350,11 @@ fn doubt_from(problems: &[String]) -> Option<String> {
 /// # Errors
 /// An unknown variant, or more variants than a case id can distinguish.
 fn selected_variants(options: &Options, ground: &TreeFacts) -> Result<Vec<Variant>, OpenError> {
-    let list = if ground.runs_default_only(options) { Some(DEFAULT) } else { options.variants.as_deref() };
+    let list = if ground.runs_default_only(options) {
+        Some(DEFAULT)
+    } else {
+        options.variants.as_deref()
+    };
     let variants = ground.tables.select(list)?;
     if variants.len() > TestInstance::MAX_VARIANTS {
         return Err(OpenError::Option {
@@ -271,10 +367,18 @@ fn selected_variants(options: &Options, ground: &TreeFacts) -> Result<Vec<Varian
 }
 
 /// Returns the selected variants, followed by those that suites run in even if they are not selected.
-fn with_those_of_suites(selected: &[Variant], suites: &[Candidate<'_>], run: &RunFacts) -> Vec<Variant> {
+fn with_those_of_suites(
+    selected: &[Variant],
+    suites: &[Candidate<'_>],
+    run: &RunFacts,
+) -> Vec<Variant> {
     let mut variants = selected.to_vec();
     for name in suites.iter().filter_map(|suite| suite.also.as_ref()) {
-        let known = run.tables.variants.iter().find(|variant| variant.name == *name);
+        let known = run
+            .tables
+            .variants
+            .iter()
+            .find(|variant| variant.name == *name);
         if let Some(variant) = known.filter(|variant| !variants.contains(variant)) {
             variants.push(variant.clone());
         }
@@ -283,7 +387,10 @@ fn with_those_of_suites(selected: &[Variant], suites: &[Candidate<'_>], run: &Ru
 }
 
 fn names(variants: &[Variant]) -> Vec<&str> {
-    variants.iter().map(|variant| variant.name.as_str()).collect()
+    variants
+        .iter()
+        .map(|variant| variant.name.as_str())
+        .collect()
 }
 
 /// Reads the files given with `--expectations`.
@@ -297,8 +404,11 @@ fn expectations(
     let mut files = Vec::with_capacity(options.expectations.len());
     for path in &options.expectations {
         let path = options.root.join(path);
-        let unreadable =
-            |source| OpenError::OptionFile { option: "--expectations", path: path.clone(), source };
+        let unreadable = |source| OpenError::OptionFile {
+            option: "--expectations",
+            path: path.clone(),
+            source,
+        };
         let bytes = options.root.read(&path).map_err(unreadable)?;
         let shown = path.strip_prefix(&options.root).unwrap_or(&path);
         let mut file = given(shown, &with_bytes_shown(&bytes), &suites, reading)?;

@@ -38,7 +38,9 @@ pub enum OwnRunnerError {
     #[error("cannot ask tools/run-tests.py: before V8 9.8 it needs Python 2")]
     Python2,
     /// The user has forbidden to run the tree's code.
-    #[error("cannot ask the tree's own runner: that runs its Python, which --untrusted-tree forbids")]
+    #[error(
+        "cannot ask the tree's own runner: that runs its Python, which --untrusted-tree forbids"
+    )]
     Untrusted,
     /// The runner needs a build.
     #[error("cannot ask {0}: it needs a build; choose one with --outdir")]
@@ -75,7 +77,12 @@ impl Tree {
     pub fn own_listing(&self) -> Result<OwnListing<'_>, OwnRunnerError> {
         let run = &self.run;
         let mut widened = Vec::new();
-        let RunnerQuery { runner, script, mut args, is_built } = match node_query(run) {
+        let RunnerQuery {
+            runner,
+            script,
+            mut args,
+            is_built,
+        } = match node_query(run) {
             Some(query) => query,
             None if run.detected.needs_python2() => return Err(OwnRunnerError::Python2),
             None => v8_listing::query(run, self.v8_selection(&mut widened)),
@@ -91,16 +98,27 @@ impl Tree {
         let output = script
             .run(args, &run.options.listings)
             .map_err(|source| OwnRunnerError::Failed { runner, source })?;
-        Ok(OwnListing { runner, left_out, tree: self, widened, output })
+        Ok(OwnListing {
+            runner,
+            left_out,
+            tree: self,
+            widened,
+            output,
+        })
     }
 
     /// Returns the selected suites that the tree's own runner cannot list, with the reason.
     fn suites_not_to_ask_for(&self) -> BTreeMap<String, &'static str> {
         let names = self.suites.iter().map(|suite| &suite.name);
         let custom = names.filter(|name| self.run.test_root().join(name).join(SUITE_FILE).exists());
-        let custom = custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
+        let custom =
+            custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
         custom
-            .chain(self.missing.iter().map(|missing| (missing.suite.clone(), "its program is not built")))
+            .chain(
+                self.missing
+                    .iter()
+                    .map(|missing| (missing.suite.clone(), "its program is not built")),
+            )
             .collect()
     }
 
@@ -108,10 +126,16 @@ impl Tree {
     fn v8_selection<'a>(&'a self, widened: &mut Vec<&'a str>) -> Vec<String> {
         // The runner resolves groups itself, so that a wrong table of them shows.
         let groups = self.run.tables.groups.iter().flatten();
-        let typed_groups = groups.map(|(name, _)| name).filter(|name| self.run.options.tests.contains(name));
+        let typed_groups = groups
+            .map(|(name, _)| name)
+            .filter(|name| self.run.options.tests.contains(name));
         let mut tests: Vec<String> = typed_groups.cloned().collect();
         let has_only_groups = tests.len() == self.run.options.tests.len();
-        for selector in self.selectors.iter().filter(|selector| selector.is_typed() || !has_only_groups) {
+        for selector in self
+            .selectors
+            .iter()
+            .filter(|selector| selector.is_typed() || !has_only_groups)
+        {
             tests.push(v8_listing::selection(selector).unwrap_or_else(|| {
                 widened.push(&selector.suite);
                 format!("{}/*", selector.suite)
@@ -124,8 +148,14 @@ impl Tree {
 impl OwnListing<'_> {
     /// Returns the tests in the order in which they would start.
     pub fn tests(&self) -> impl Iterator<Item = Result<OwnTest, OwnRunnerError>> {
-        let unreadable = |source| OwnRunnerError::Failed { runner: self.runner, source };
-        let all = self.output.values().map(move |test| test.map_err(unreadable));
+        let unreadable = |source| OwnRunnerError::Failed {
+            runner: self.runner,
+            source,
+        };
+        let all = self
+            .output
+            .values()
+            .map(move |test| test.map_err(unreadable));
         all.filter(|test| test.as_ref().map_or(true, |test| self.is_requested(test)))
     }
 

@@ -29,7 +29,9 @@ impl Places<'_> {
             Some(star) => {
                 let dir = text[..star].rfind('/').map_or("", |slash| &text[..slash]);
                 let rest = &text[dir.len()..];
-                let below = self.candidates(dir).find(|path| path.is_dir() && self.within(path).is_some())?;
+                let below = self
+                    .candidates(dir)
+                    .find(|path| path.is_dir() && self.within(path).is_some())?;
                 let inside = self.within(&below)?;
                 // Text that is not a path is already a pattern of names.
                 if inside == Path::new(dir) {
@@ -38,14 +40,20 @@ impl Places<'_> {
                 let text = format!("{}/{}", inside.to_str()?, rest.trim_start_matches('/'));
                 Selector::new(&text, Origin::Named)
             }
-            None => self.candidates(text).find_map(|path| self.of_path(&path, text))?,
+            None => self
+                .candidates(text)
+                .find_map(|path| self.of_path(&path, text))?,
         };
-        Some(Selector { text: text.to_owned(), ..found })
+        Some(Selector {
+            text: text.to_owned(),
+            ..found
+        })
     }
 
     /// True if a path is the directory of all suites, or a directory above it in this tree.
     pub fn is_all(&self, text: &str) -> bool {
-        let is_above = |path: &Path| self.test_root.starts_with(path) && path.starts_with(self.root);
+        let is_above =
+            |path: &Path| self.test_root.starts_with(path) && path.starts_with(self.root);
         let path = normalize(&self.here.unwrap_or(self.root).join(text));
         path.is_dir() && is_above(&path)
     }
@@ -53,16 +61,24 @@ impl Places<'_> {
     /// Returns the files or directories that a path can mean. The most likely ones come first.
     fn candidates(&self, text: &str) -> impl Iterator<Item = PathBuf> {
         let seen_from = [Some(self.test_root), self.here, Some(self.root)];
-        let mut places: Vec<PathBuf> =
-            seen_from.into_iter().flatten().map(|place| normalize(&place.join(text))).collect();
+        let mut places: Vec<PathBuf> = seen_from
+            .into_iter()
+            .flatten()
+            .map(|place| normalize(&place.join(text)))
+            .collect();
         // The path may lead through symbolic links.
-        places.extend(self.here.and_then(|here| here.join(text).canonicalize().ok()));
+        places.extend(
+            self.here
+                .and_then(|here| here.join(text).canonicalize().ok()),
+        );
         places.into_iter()
     }
 
     /// Returns a path relative to the directory of suites, if it lies below that directory.
     fn within<'p>(&self, path: &'p Path) -> Option<&'p Path> {
-        path.strip_prefix(self.test_root).ok().filter(|inside| inside.components().next().is_some())
+        path.strip_prefix(self.test_root)
+            .ok()
+            .filter(|inside| inside.components().next().is_some())
     }
 
     /// Returns the selector for a path in a suite. `text` is what was typed for it.
@@ -73,9 +89,25 @@ impl Places<'_> {
         if !dir.is_dir() {
             return None;
         }
-        let kind = self.kinds.iter().find(|kind| kind.recognizes(&dir, suite))?;
-        let pattern = kind.pattern(&dir, suite, Typed { path, inside: rest, is_name: text == inside })?;
-        Some(Selector { text: inside.to_owned(), suite: suite.to_owned(), pattern, origin: Origin::Named })
+        let kind = self
+            .kinds
+            .iter()
+            .find(|kind| kind.recognizes(&dir, suite))?;
+        let pattern = kind.pattern(
+            &dir,
+            suite,
+            Typed {
+                path,
+                inside: rest,
+                is_name: text == inside,
+            },
+        )?;
+        Some(Selector {
+            text: inside.to_owned(),
+            suite: suite.to_owned(),
+            pattern,
+            origin: Origin::Named,
+        })
     }
 
     /// Returns the selector for a name relative to the current directory, if that lies in a suite. The test may have no
@@ -88,7 +120,10 @@ impl Places<'_> {
             _ => return None,
         };
         let found = Selector::new(&format!("{}/{dir}{text}", here.suite), Origin::Named);
-        Some(Selector { text: text.to_owned(), ..found })
+        Some(Selector {
+            text: text.to_owned(),
+            ..found
+        })
     }
 }
 
@@ -107,10 +142,18 @@ mod tests {
     fn means(root: &Path, here: &str, text: &str) -> Option<String> {
         let test_root = root.join("test");
         let here = root.join(here);
-        let options = Options { root: root.into(), ..Options::default() };
+        let options = Options {
+            root: root.into(),
+            ..Options::default()
+        };
         let ground = TreeFacts::read(&options).unwrap();
         let run = Arc::new(RunFacts::new(options, ground).unwrap());
-        let places = Places { root, test_root: &test_root, here: Some(&here), kinds: &kinds(&run) };
+        let places = Places {
+            root,
+            test_root: &test_root,
+            here: Some(&here),
+            kinds: &kinds(&run),
+        };
         let selector = places.selector(text)?;
         assert_eq!(selector.text, text, "messages name what was typed");
         Some(match selector.pattern {
@@ -159,10 +202,17 @@ mod tests {
             );
         }
         let is = |text: &str, expected: &str| {
-            assert_eq!(means(root.path(), "", text).as_deref(), Some(expected), "{text}");
+            assert_eq!(
+                means(root.path(), "", text).as_deref(),
+                Some(expected),
+                "{text}"
+            );
         };
         is("test/mjsunit/es6/module.mjs", "mjsunit: es6/module");
-        is("test/test262/data/test/built-ins/Array/from.js", "test262: built-ins/Array/from");
+        is(
+            "test/test262/data/test/built-ins/Array/from.js",
+            "test262: built-ins/Array/from",
+        );
         is("test/test262/local-tests/test/mine.js", "test262: mine");
         is("test/wasm-js/tests/wpt/a.any.js", "wasm-js: wpt/a");
         is("test/fuzzer/json/a.x", "fuzzer: json/a.x");
@@ -172,7 +222,11 @@ mod tests {
     fn a_directory_is_all_below_it() {
         let root = tree(&FILES);
         let is = |here: &str, text: &str, expected: &str| {
-            assert_eq!(means(root.path(), here, text).as_deref(), Some(expected), "{here}: {text}");
+            assert_eq!(
+                means(root.path(), here, text).as_deref(),
+                Some(expected),
+                "{here}: {text}"
+            );
         };
         is("", "test/mjsunit", "mjsunit: all");
         is("test", "mjsunit/", "mjsunit: all");
@@ -185,7 +239,11 @@ mod tests {
         is("", "mjsunit/both/", "mjsunit: both/");
         is("", "test/test262/data", "test262: all");
         is("", "test/test262/data/test", "test262: all");
-        is("", "test/test262/data/test/built-ins", "test262: built-ins/");
+        is(
+            "",
+            "test/test262/data/test/built-ins",
+            "test262: built-ins/",
+        );
         is("", "test/fuzzer/json", "fuzzer: json/");
         is("", "test/mjsunit/es6/*", "mjsunit: glob");
         is("test/mjsunit", "es6/mod*", "mjsunit: glob");
@@ -213,13 +271,28 @@ mod tests {
 
     #[test]
     fn custom_suites_have_paths_too() {
-        let root = tree(&["test/mine/cases/a.js", "test/mine/cases/d/b.js", "test/keep/a.js"]);
+        let root = tree(&[
+            "test/mine/cases/a.js",
+            "test/mine/cases/d/b.js",
+            "test/keep/a.js",
+        ]);
         let toml = "kind = 'files'\nfiles = '*.js'\ncommand = ['{shell}', '{file}']\n";
-        fs::write(root.path().join("test/mine/suite.toml"), format!("{toml}dir = 'cases'\n")).unwrap();
-        fs::write(root.path().join("test/keep/suite.toml"), format!("{toml}keep-extensions = true\n"))
-            .unwrap();
+        fs::write(
+            root.path().join("test/mine/suite.toml"),
+            format!("{toml}dir = 'cases'\n"),
+        )
+        .unwrap();
+        fs::write(
+            root.path().join("test/keep/suite.toml"),
+            format!("{toml}keep-extensions = true\n"),
+        )
+        .unwrap();
         let is = |here: &str, text: &str, expected: &str| {
-            assert_eq!(means(root.path(), here, text).as_deref(), Some(expected), "{here}: {text}");
+            assert_eq!(
+                means(root.path(), here, text).as_deref(),
+                Some(expected),
+                "{here}: {text}"
+            );
         };
         is("", "test/mine/cases/a.js", "mine: a");
         is("test/mine/cases", "d", "mine: d/");

@@ -14,7 +14,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::hash::Fnv;
-use flotilla_messages::{CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable};
+use flotilla_messages::{
+    CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
+};
 
 use crate::files::select::Unmatched;
 use crate::kind::{Bound, Labels, Missing};
@@ -68,7 +70,10 @@ pub struct Products {
 impl fmt::Debug for Products {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let labels: Vec<&str> = self.trees.iter().map(|(label, _)| label.as_str()).collect();
-        f.debug_struct("Products").field("trees", &labels).field("repeats", &self.repeats).finish()
+        f.debug_struct("Products")
+            .field("trees", &labels)
+            .field("repeats", &self.repeats)
+            .finish()
     }
 }
 
@@ -84,7 +89,10 @@ impl Products {
             return Err(ProductsError::None);
         }
         if rounds == 0 || count.checked_mul(rounds).is_none_or(|all| all > MAX_RUNS) {
-            return Err(ProductsError::TooMany { products: trees.len(), rounds });
+            return Err(ProductsError::TooMany {
+                products: trees.len(),
+                rounds,
+            });
         }
         let labels = labels(&trees);
         let mut named: Vec<(String, Arc<Tree>)> = Vec::with_capacity(trees.len());
@@ -97,13 +105,20 @@ impl Products {
             }
             named.push((label, Arc::new(tree)));
         }
-        Ok(Self { trees: named, repeats, shuffle: None })
+        Ok(Self {
+            trees: named,
+            repeats,
+            shuffle: None,
+        })
     }
 
     /// Makes the tests start in a random order, which the same seed repeats.
     #[must_use]
     pub fn shuffled(self, seed: u32) -> Self {
-        Self { shuffle: Some(seed), ..self }
+        Self {
+            shuffle: Some(seed),
+            ..self
+        }
     }
 
     /// Returns the seed of the random order, if there is one.
@@ -131,8 +146,13 @@ impl Products {
 
     /// Returns the programs of suites that have a setup command, which may build them.
     pub fn programs_with_setup(&self) -> impl Iterator<Item = &Program> {
-        let kinds = self.trees().flat_map(|tree| &tree.suites).map(|suite| &suite.kind);
-        kinds.filter(|kind| kind.has_setup()).flat_map(|kind| kind.programs())
+        let kinds = self
+            .trees()
+            .flat_map(|tree| &tree.suites)
+            .map(|suite| &suite.kind);
+        kinds
+            .filter(|kind| kind.has_setup())
+            .flat_map(|kind| kind.programs())
     }
 
     /// Returns all selected tests including skipped ones, product after product. Each is listed once, however often it
@@ -140,7 +160,10 @@ impl Products {
     pub fn listing(&self) -> Box<dyn Iterator<Item = Listed> + Send + '_> {
         let products = (0..).zip(self.trees());
         Box::new(products.flat_map(|(product, tree)| {
-            tree.listing().map(move |listed| Listed { id: with_index(listed.id, product), ..listed })
+            tree.listing().map(move |listed| Listed {
+                id: with_index(listed.id, product),
+                ..listed
+            })
         }))
     }
 
@@ -149,13 +172,22 @@ impl Products {
         let products = (0..).zip(self.trees());
         let listed = products.flat_map(|(product, tree)| {
             let listed = tree.skipped_by_name().into_iter();
-            listed.map(move |listed| Listed { id: with_index(listed.id, product), ..listed })
+            listed.map(move |listed| Listed {
+                id: with_index(listed.id, product),
+                ..listed
+            })
         });
-        listed.filter_map(|listed| self.skipped_test(listed)).collect()
+        listed
+            .filter_map(|listed| self.skipped_test(listed))
+            .collect()
     }
 
     fn skipped_test(&self, Listed { id, skipped, .. }: Listed) -> Option<SkippedTest> {
-        Some(SkippedTest { name: self.name_of(id)?, id: self.stable_id(id)?, skip: skipped? })
+        Some(SkippedTest {
+            name: self.name_of(id)?,
+            id: self.stable_id(id)?,
+            skip: skipped?,
+        })
     }
 
     /// Makes the case of a listed test, without the text in its name that identifies a round.
@@ -178,12 +210,16 @@ impl Products {
 
     /// Returns the programs that builds lack, of suites that were selected only through groups.
     pub fn missing(&self) -> Vec<Missing> {
-        self.trees().flat_map(|tree| tree.missing().iter().cloned()).collect()
+        self.trees()
+            .flat_map(|tree| tree.missing().iter().cloned())
+            .collect()
     }
 
     /// Returns the suites that groups name but that no kind recognizes. They are left out.
     pub fn unsupported(&self) -> Vec<String> {
-        self.trees().flat_map(|tree| tree.unsupported().iter().cloned()).collect()
+        self.trees()
+            .flat_map(|tree| tree.unsupported().iter().cloned())
+            .collect()
     }
 
     /// Returns why selected suites are refused, each with its name. Their tests are left out.
@@ -203,7 +239,8 @@ impl Products {
 
     /// Returns whether `suite` is selected and may lack data that a checkout does not include.
     pub fn may_lack_data(&self, suite: &str) -> bool {
-        self.suites().any(|selected| selected.name == suite && selected.kind.may_lack_data())
+        self.suites()
+            .any(|selected| selected.name == suite && selected.kind.may_lack_data())
     }
 
     /// Returns whether any tests have labels.
@@ -214,12 +251,16 @@ impl Products {
     /// Returns the labels of a test; see [`Tree::labels`].
     pub fn labels(&self, id: CaseId) -> Option<Labels> {
         let (product, _, own) = self.parts(id);
-        self.trees.get(product).and_then(|(_, tree)| tree.labels(own))
+        self.trees
+            .get(product)
+            .and_then(|(_, tree)| tree.labels(own))
     }
 
     /// Returns the reasons why the engine's host cannot run tests, with the number of tests met so far for each.
     pub fn withheld_by_host(&self) -> Vec<(String, u64)> {
-        self.trees().flat_map(|tree| tree.withheld_by_host()).collect()
+        self.trees()
+            .flat_map(|tree| tree.withheld_by_host())
+            .collect()
     }
 
     /// Reads a test's source.
@@ -229,14 +270,20 @@ impl Products {
     pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
         match self.tree_of(id) {
             Some((tree, own)) => tree.source(own),
-            None => Err(ReadError { path: Default::default(), source: std::io::ErrorKind::NotFound.into() }),
+            None => Err(ReadError {
+                path: Default::default(),
+                source: std::io::ErrorKind::NotFound.into(),
+            }),
         }
     }
 
     /// Returns the typed selectors that matched no test in any product.
     pub fn unmatched(&self) -> Vec<Unmatched> {
         let mut trees = self.trees();
-        let mut unmatched = trees.next().map(|tree| tree.unmatched()).unwrap_or_default();
+        let mut unmatched = trees
+            .next()
+            .map(|tree| tree.unmatched())
+            .unwrap_or_default();
         for tree in trees {
             if unmatched.is_empty() {
                 break;
@@ -249,7 +296,10 @@ impl Products {
 
     /// Returns the texts of TESTS that select the test with this full name.
     pub fn selected_by(&self, name: &str) -> Vec<&str> {
-        self.trees().next().map(|tree| tree.selected_by(name)).unwrap_or_default()
+        self.trees()
+            .next()
+            .map(|tree| tree.selected_by(name))
+            .unwrap_or_default()
     }
 
     /// Returns the texts of `--exclude` that left out no test in any product: first those that match no test of the tree,
@@ -257,16 +307,23 @@ impl Products {
     pub fn idle_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
         let mut of_trees = self.trees().map(|tree| tree.idle_exclusions());
         let first = of_trees.next().unwrap_or_default();
-        of_trees.fold(first, |(mut unmatched, mut idle), (unmatched_here, idle_here)| {
-            let is_unmatched = |text: &str| unmatched_here.iter().any(|one| one.selector == text);
-            // What matches in one tree exists.
-            idle.extend(
-                unmatched.iter().map(|one| one.selector.clone()).filter(|text| idle_here.contains(text)),
-            );
-            idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
-            unmatched.retain(|one| is_unmatched(&one.selector));
-            (unmatched, idle)
-        })
+        of_trees.fold(
+            first,
+            |(mut unmatched, mut idle), (unmatched_here, idle_here)| {
+                let is_unmatched =
+                    |text: &str| unmatched_here.iter().any(|one| one.selector == text);
+                // What matches in one tree exists.
+                idle.extend(
+                    unmatched
+                        .iter()
+                        .map(|one| one.selector.clone())
+                        .filter(|text| idle_here.contains(text)),
+                );
+                idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
+                unmatched.retain(|one| is_unmatched(&one.selector));
+                (unmatched, idle)
+            },
+        )
     }
 
     /// Fails if `--exclude` and `--filter` leave none of the tests that `is_selected` accepts. Lists tests up to the first
@@ -279,7 +336,9 @@ impl Products {
         if !is_narrowed || self.listing().any(|listed| is_selected(listed.id)) {
             return Ok(());
         }
-        self.trees().find_map(|tree| tree.nothing_left()).map_or(Ok(()), Err)
+        self.trees()
+            .find_map(|tree| tree.nothing_left())
+            .map_or(Ok(()), Err)
     }
 
     /// Returns whether any test is to run. Lists tests up to the first one.
@@ -388,7 +447,10 @@ impl Products {
     /// Returns the suffix of a product's test ids that keeps them apart from another product's.
     fn suffix(&self, product: usize) -> Option<String> {
         let several = self.trees.len() > 1;
-        self.trees.get(product).filter(|_| several).map(|(label, _)| id_suffix(label))
+        self.trees
+            .get(product)
+            .filter(|_| several)
+            .map(|(label, _)| id_suffix(label))
     }
 
     fn made(&self, id: CaseId, in_rounds: bool) -> Result<TestCase, Box<Unrunnable>> {
@@ -424,7 +486,9 @@ impl Products {
 
     /// Returns one product's entries in one round.
     fn round(&self, product: u32, round: u32) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        let Some((_, tree)) = self.trees.get(product as usize) else { return Box::new(std::iter::empty()) };
+        let Some((_, tree)) = self.trees.get(product as usize) else {
+            return Box::new(std::iter::empty());
+        };
         let suffix = self.suffix(product as usize);
         let index = round * self.count() + product;
         if index == 0 && suffix.is_none() {
@@ -467,8 +531,8 @@ impl Products {
         }
         let endless = self.repeats.is_endless();
         let rounds = self.repeats.rounds(self.count());
-        let mut passes =
-            (0..rounds).flat_map(move |round| (0..self.count()).map(move |product| (product, round)));
+        let mut passes = (0..rounds)
+            .flat_map(move |round| (0..self.count()).map(move |product| (product, round)));
         let mut current = self.round(u32::MAX, 0);
         let mut listed = 0_u64;
         let mut at_last_round = 0;
@@ -496,7 +560,9 @@ impl Products {
 impl Cases for Products {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         match self.shuffle {
-            Some(seed) => Box::new(shuffled(self.in_order(), seed, |entry| self.parts(entry.id).1)),
+            Some(seed) => Box::new(shuffled(self.in_order(), seed, |entry| {
+                self.parts(entry.id).1
+            })),
             None => self.in_order(),
         }
     }
@@ -506,10 +572,20 @@ impl Cases for Products {
     }
 
     fn name(&self, id: CaseId) -> TestName {
-        let Some(mut name) = self.name_of(id) else { return Unrunnable::no_such_test(id).name };
+        let Some(mut name) = self.name_of(id) else {
+            return Unrunnable::no_such_test(id).name;
+        };
         let (product, round, _) = self.parts(id);
-        let first = self.trees.get(product).map_or(0, |(_, tree)| tree.random_seed());
-        add_to_detail(&mut name, self.repeats.words(round, self.repeats.seed(first, round)).as_slice());
+        let first = self
+            .trees
+            .get(product)
+            .map_or(0, |(_, tree)| tree.random_seed());
+        add_to_detail(
+            &mut name,
+            self.repeats
+                .words(round, self.repeats.seed(first, round))
+                .as_slice(),
+        );
         name
     }
 
@@ -535,7 +611,10 @@ impl Cases for Products {
 
 /// Returns the names of the builds: architecture and mode, and the directory as well if these are the same.
 fn labels(trees: &[Tree]) -> Vec<String> {
-    let plain: Vec<String> = trees.iter().map(|tree| tree.description().product()).collect();
+    let plain: Vec<String> = trees
+        .iter()
+        .map(|tree| tree.description().product())
+        .collect();
     let is_alike = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
     let label = |(label, tree): (&String, &Tree)| match tree.build_place() {
         place if is_alike(label) && !place.is_empty() => format!("{label} {place}"),

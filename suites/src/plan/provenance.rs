@@ -93,9 +93,14 @@ impl Tree {
     /// Returns the full names (`suite/name`) of the selected tests, with those of files that were asked for by name but
     /// that their suite leaves out.
     pub fn selected_names(&self) -> Vec<String> {
-        let found = self.test_files().iter().filter_map(|(_, file)| self.full_name(file));
+        let found = self
+            .test_files()
+            .iter()
+            .filter_map(|(_, file)| self.full_name(file));
         let unlisted = self.selectors.iter().filter_map(|selector| {
-            let Pattern::Exact(name) = &selector.pattern else { return None };
+            let Pattern::Exact(name) = &selector.pattern else {
+                return None;
+            };
             Some(format!("{}/{name}", selector.suite)).filter(|path| self.unlisted(path).is_some())
         });
         found.chain(unlisted).collect()
@@ -103,15 +108,31 @@ impl Tree {
 
     /// Explains one of [`Self::selected_names`]. Reads the files that it names.
     pub fn provenance(&self, path: &str) -> Option<Provenance> {
-        let is_it = |(_, file): &(u32, &TestFile)| self.full_name(file).is_some_and(|name| name == path);
+        let is_it =
+            |(_, file): &(u32, &TestFile)| self.full_name(file).is_some_and(|name| name == path);
         let Some((index, file)) = self.test_files().iter().find(is_it) else {
-            return Some(Provenance { left_out: Some(self.unlisted(path)?), ..Provenance::default() });
+            return Some(Provenance {
+                left_out: Some(self.unlisted(path)?),
+                ..Provenance::default()
+            });
         };
-        Some(Explained { tree: self, suite: self.suite(file)?, index, file }.provenance())
+        Some(
+            Explained {
+                tree: self,
+                suite: self.suite(file)?,
+                index,
+                file,
+            }
+            .provenance(),
+        )
     }
 
     fn full_name(&self, file: &TestFile) -> Option<String> {
-        Some(format!("{}/{}", self.suite(file)?.name, self.test_files().name(file)))
+        Some(format!(
+            "{}/{}",
+            self.suite(file)?.name,
+            self.test_files().name(file)
+        ))
     }
 
     fn unlisted(&self, path: &str) -> Option<Cause> {
@@ -131,27 +152,54 @@ struct Explained<'a> {
 
 impl Explained<'_> {
     fn provenance(&self) -> Provenance {
-        let Self { tree, suite, index, file } = *self;
+        let Self {
+            tree,
+            suite,
+            index,
+            file,
+        } = *self;
         let listed: Vec<Listed> = tree.listed(index, file).collect();
-        let names: Vec<TestName> = listed.iter().filter_map(|one| tree.name_of(one.id)).collect();
+        let names: Vec<TestName> = listed
+            .iter()
+            .filter_map(|one| tree.name_of(one.id))
+            .collect();
         let left_out = self.withheld().filter(|_| listed.is_empty());
         let has_variants = left_out.is_none() && names.iter().all(|name| !name.variant.is_empty());
         Provenance {
             source: self.source(),
             left_out,
             not_by_default: outside_default_group(&tree.run, &suite.name),
-            instances: listed.into_iter().filter_map(|one| self.instance(one.id, one.skipped)).collect(),
-            lacks: if has_variants { self.lacks(&names) } else { Vec::new() },
+            instances: listed
+                .into_iter()
+                .filter_map(|one| self.instance(one.id, one.skipped))
+                .collect(),
+            lacks: if has_variants {
+                self.lacks(&names)
+            } else {
+                Vec::new()
+            },
         }
     }
 
     fn source(&self) -> Option<String> {
-        let Source::File(path) = self.suite.kind.source(self.tree.test_ref(self.file)) else { return None };
-        Some(path.strip_prefix(self.tree.run.root()).unwrap_or(&path).display().to_string())
+        let Source::File(path) = self.suite.kind.source(self.tree.test_ref(self.file)) else {
+            return None;
+        };
+        Some(
+            path.strip_prefix(self.tree.run.root())
+                .unwrap_or(&path)
+                .display()
+                .to_string(),
+        )
     }
 
     fn withheld(&self) -> Option<Cause> {
-        self.tree.prepared(self.index, self.file).as_ref().as_ref().ok()?.withheld()
+        self.tree
+            .prepared(self.index, self.file)
+            .as_ref()
+            .as_ref()
+            .ok()?
+            .withheld()
     }
 
     fn instance(&self, id: CaseId, skip: Option<Skip>) -> Option<InstanceProvenance> {
@@ -159,12 +207,17 @@ impl Explained<'_> {
         let rules = self.rules(instance);
         let made = match skip {
             Some(skip) => Err(self.skip_cause(&skip, &rules)),
-            None => self.tree.make_case(id).map_err(|why| Cause::new(format!("it cannot run: {why}"))),
+            None => self
+                .tree
+                .make_case(id)
+                .map_err(|why| Cause::new(format!("it cannot run: {why}"))),
         };
         let case = made.as_ref().ok();
         let expectation = case.map(|case| &case.expectation);
         let outcomes = self.tree.outcomes(self.file, instance);
-        let by_rules = self.tree.expectation((self.suite, self.file, instance), outcomes, None);
+        let by_rules = self
+            .tree
+            .expectation((self.suite, self.file, instance), outcomes, None);
         Some(InstanceProvenance {
             variation: self.tree.name_of(id)?.variation(),
             expected: expectation
@@ -174,10 +227,15 @@ impl Explained<'_> {
                 .map(Outcome::as_str)
                 .collect(),
             expected_because: expectation.and_then(|one| {
-                one.reason.clone().filter(|_| one.reason != by_rules.reason).or_else(|| one.doubt.clone())
+                one.reason
+                    .clone()
+                    .filter(|_| one.reason != by_rules.reason)
+                    .or_else(|| one.doubt.clone())
             }),
             time_limit: case.map(|case| case.timeout.as_secs_f64()),
-            flags: case.map(|case| self.flags(case, instance, &rules)).unwrap_or_default(),
+            flags: case
+                .map(|case| self.flags(case, instance, &rules))
+                .unwrap_or_default(),
             skipped: made.err(),
             rules,
         })
@@ -193,7 +251,9 @@ impl Explained<'_> {
                 };
                 causes.find(is_it).cloned()
             }
-            None => self.withheld().filter(|cause| cause.what.starts_with(&skip.rule)),
+            None => self
+                .withheld()
+                .filter(|cause| cause.what.starts_with(&skip.rule)),
         };
         cause.unwrap_or_else(|| Cause::new(skip.to_string()))
     }
@@ -201,40 +261,75 @@ impl Explained<'_> {
     fn rules(&self, instance: TestInstance) -> Vec<MatchedRule> {
         let name = self.tree.test_files().name(self.file);
         let own = self.suite.status.own();
-        let sources = own.matching(name, instance.variant).flat_map(|rule| &rule.sources);
+        let sources = own
+            .matching(name, instance.variant)
+            .flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
-            let conditions: Vec<&String> =
-                [&source.condition].into_iter().chain(&source.inner_conditions).collect();
-            let text = self.tree.run.root().read(own.path_of(source)).unwrap_or_default();
+            let conditions: Vec<&String> = [&source.condition]
+                .into_iter()
+                .chain(&source.inner_conditions)
+                .collect();
+            let text = self
+                .tree
+                .run
+                .root()
+                .read(own.path_of(source))
+                .unwrap_or_default();
             MatchedRule {
                 rule: rule(&source.rule, &conditions).at(own.path_of(source), source.line),
                 says: says(source.outcomes, &source.flags),
                 comment: comment_above(&String::from_utf8_lossy(&text), source.line),
             }
         };
-        let mut rules: Vec<_> = sources.filter_map(|at| own.sources().get(*at)).map(of_source).collect();
+        let mut rules: Vec<_> = sources
+            .filter_map(|at| own.sources().get(*at))
+            .map(of_source)
+            .collect();
         rules.sort_by_key(|matched| matched.rule.line);
         let test = self.tree.subject(self.suite, self.file);
         for layer in self.suite.status.layers() {
             let part = instance.variant.map(|variant| (variant, instance.strict));
             // A test's own name may skip it, which is on no line.
-            let mut entries: Vec<_> = layer.matching(test, part).filter(|entry| entry.line > 0).collect();
+            let mut entries: Vec<_> = layer
+                .matching(test, part)
+                .filter(|entry| entry.line > 0)
+                .collect();
             entries.sort_by_key(|entry| entry.line);
-            rules.extend(entries.into_iter().map(|entry| MatchedRule {
-                rule: rule(&entry.text, &[&entry.condition]).at(&layer.file().path, entry.line),
-                says: [says(entry.outcomes, &entry.flags), entry.settings.described()].concat(),
-                comment: entry.reason.clone(),
+            rules.extend(entries.into_iter().map(|entry| {
+                MatchedRule {
+                    rule: rule(&entry.text, &[&entry.condition]).at(&layer.file().path, entry.line),
+                    says: [
+                        says(entry.outcomes, &entry.flags),
+                        entry.settings.described(),
+                    ]
+                    .concat(),
+                    comment: entry.reason.clone(),
+                }
             }));
         }
         rules.dedup();
         rules
     }
 
-    fn flags(&self, case: &TestCase, instance: TestInstance, rules: &[MatchedRule]) -> Vec<GivenFlags> {
-        let Self { tree, suite, index, file } = *self;
+    fn flags(
+        &self,
+        case: &TestCase,
+        instance: TestInstance,
+        rules: &[MatchedRule],
+    ) -> Vec<GivenFlags> {
+        let Self {
+            tree,
+            suite,
+            index,
+            file,
+        } = *self;
         let root = tree.run.root();
-        let own =
-            tree.prepared(index, file).as_ref().as_ref().map(|test| test.own_flags()).unwrap_or_default();
+        let own = tree
+            .prepared(index, file)
+            .as_ref()
+            .as_ref()
+            .map(|test| test.own_flags())
+            .unwrap_or_default();
         let words = case.relative_argv();
         let mut all: Vec<GivenFlags> = Vec::new();
         let mut add = |flags: &[String], cause: &dyn Fn(&str) -> Cause| {
@@ -243,7 +338,10 @@ impl Explained<'_> {
                 let from = cause(flag);
                 match all.iter_mut().find(|given| given.from == from) {
                     Some(given) => given.flags.push(flag.clone()),
-                    None => all.push(GivenFlags { flags: vec![flag.clone()], from }),
+                    None => all.push(GivenFlags {
+                        flags: vec![flag.clone()],
+                        from,
+                    }),
                 }
             }
         };
@@ -254,7 +352,9 @@ impl Explained<'_> {
             "Flags:",
             flag,
         ) {
-            Cause { line: None, .. } => Cause::new("the suite").found_in(root, &own.suite_file, "", flag),
+            Cause { line: None, .. } => {
+                Cause::new("the suite").found_in(root, &own.suite_file, "", flag)
+            }
             cause => cause,
         });
         for matched in rules {
@@ -267,41 +367,72 @@ impl Explained<'_> {
             &format!("\"{variant}\":"),
             variant,
         );
-        add(&tree.variant_flags(suite, file, instance), &|_| defined.clone());
+        add(&tree.variant_flags(suite, file, instance), &|_| {
+            defined.clone()
+        });
         add(&own.build, &|_| Cause::new("the build's mode"));
         add(&tree.run.extra_flags, &|flag| {
-            let is_given = tree.run.options.extra_flags.iter().any(|given| given.contains(flag));
-            Cause::new(if is_given { "--extra-flags" } else { "an option or the build" })
+            let is_given = tree
+                .run
+                .options
+                .extra_flags
+                .iter()
+                .any(|given| given.contains(flag));
+            Cause::new(if is_given {
+                "--extra-flags"
+            } else {
+                "an option or the build"
+            })
         });
         all
     }
 
     fn lacks(&self, instances: &[TestName]) -> Vec<LackedVariants> {
         let mut all: Vec<LackedVariants> = Vec::new();
-        let known = self.tree.run.tables.variants.iter().map(|variant| &variant.name);
-        for variant in known.filter(|variant| instances.iter().all(|name| name.variant != **variant)) {
+        let known = self
+            .tree
+            .run
+            .tables
+            .variants
+            .iter()
+            .map(|variant| &variant.name);
+        for variant in
+            known.filter(|variant| instances.iter().all(|name| name.variant != **variant))
+        {
             let because = self.why_not_in(variant);
             match all.iter_mut().find(|lacked| lacked.because == because) {
                 Some(lacked) => lacked.variants.push(variant.clone()),
-                None => all.push(LackedVariants { variants: vec![variant.clone()], because }),
+                None => all.push(LackedVariants {
+                    variants: vec![variant.clone()],
+                    because,
+                }),
             }
         }
         all
     }
 
     fn why_not_in(&self, variant: &str) -> Cause {
-        let Self { tree, suite, file, .. } = *self;
+        let Self {
+            tree, suite, file, ..
+        } = *self;
         if !tree.may_run_in(Some(suite), file)(variant) {
             let words = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS;
             return match tree.why(suite, file, TestInstance::BASE, words) {
-                Some(by) => {
-                    Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes)).at(by.file, by.line)
-                }
+                Some(by) => Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes))
+                    .at(by.file, by.line),
                 None => Cause::new(LackedVariants::BY_SUITE),
             };
         }
-        let is_selected = tree.variants.iter().take(tree.selected_variants).any(|one| one.name == variant);
-        let asked = tree.run.tables.select(tree.run.options.variants.as_deref()).unwrap_or_default();
+        let is_selected = tree
+            .variants
+            .iter()
+            .take(tree.selected_variants)
+            .any(|one| one.name == variant);
+        let asked = tree
+            .run
+            .tables
+            .select(tree.run.options.variants.as_deref())
+            .unwrap_or_default();
         Cause::new(match is_selected {
             true => "a predictable build cannot check it",
             false if asked.iter().any(|one| one.name == variant) => {
@@ -314,20 +445,38 @@ impl Explained<'_> {
 
 /// `rule 'a*' if arch == arm`.
 fn rule(text: &str, conditions: &[&String]) -> Cause {
-    let conditions = conditions.iter().filter(|condition| !matches!(condition.as_str(), "" | "ALWAYS"));
-    let conditions: Vec<String> = conditions.map(|condition| format!(" if {condition}")).collect();
+    let conditions = conditions
+        .iter()
+        .filter(|condition| !matches!(condition.as_str(), "" | "ALWAYS"));
+    let conditions: Vec<String> = conditions
+        .map(|condition| format!(" if {condition}"))
+        .collect();
     Cause::new(format!("rule '{text}'{}", conditions.join(",")))
 }
 
 fn says(outcomes: Outcomes, flags: &[String]) -> Vec<String> {
-    outcomes.to_string().split_terminator(", ").map(String::from).chain(flags.iter().cloned()).collect()
+    outcomes
+        .to_string()
+        .split_terminator(", ")
+        .map(String::from)
+        .chain(flags.iter().cloned())
+        .collect()
 }
 
 /// Returns the comment above a block of rules in a status file, which is where V8 names the bug.
 fn comment_above(text: &str, line: usize) -> Option<String> {
-    let above: Vec<&str> = text.lines().take(line.saturating_sub(1)).map(str::trim).collect();
-    let block = above.into_iter().rev().skip_while(|line| line.starts_with(['\'', '"']));
-    let comment = block.take_while(|line| line.starts_with('#')).map(|line| line.trim_matches(['#', ' ']));
+    let above: Vec<&str> = text
+        .lines()
+        .take(line.saturating_sub(1))
+        .map(str::trim)
+        .collect();
+    let block = above
+        .into_iter()
+        .rev()
+        .skip_while(|line| line.starts_with(['\'', '"']));
+    let comment = block
+        .take_while(|line| line.starts_with('#'))
+        .map(|line| line.trim_matches(['#', ' ']));
     let mut lines: Vec<&str> = comment.take_while(|line| !line.is_empty()).collect();
     lines.reverse();
     (!lines.is_empty()).then(|| lines.join(" "))
@@ -341,6 +490,9 @@ mod tests {
     fn a_comment_belongs_to_the_rules_right_below_it() {
         let text = "####\n# BUG(1):\n# slow.\n'a': SKIP,\n'b': SKIP,\n\n'c': SKIP,";
         let bug = Some("BUG(1): slow.".to_owned());
-        assert_eq!([4, 5, 7].map(|line| comment_above(text, line)), [bug.clone(), bug, None]);
+        assert_eq!(
+            [4, 5, 7].map(|line| comment_above(text, line)),
+            [bug.clone(), bug, None]
+        );
     }
 }

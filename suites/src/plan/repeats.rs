@@ -48,7 +48,11 @@ impl Repeats {
 
     /// Returns the seed of a round; `first` is the run's own seed.
     pub(crate) fn seed(self, first: i64, round: u32) -> i64 {
-        if self.has_seeds() { seed_of(first, round) } else { first }
+        if self.has_seeds() {
+            seed_of(first, round)
+        } else {
+            first
+        }
     }
 
     /// True if a test may run more than once.
@@ -74,7 +78,9 @@ impl Repeats {
         if self.is_several()
             && let Some(detail) = shared.detail.take()
         {
-            shared.detail = detail.rsplit_once(", ").map(|(before, _)| before.to_owned());
+            shared.detail = detail
+                .rsplit_once(", ")
+                .map(|(before, _)| before.to_owned());
         }
         shared
     }
@@ -88,7 +94,9 @@ pub fn seed_of(first: i64, round: u32) -> i64 {
         return first;
     }
     // Seeds of neighbouring rounds are unrelated, which matters to engines with simple generators.
-    let stepped = first.cast_unsigned().wrapping_add(u64::from(round).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let stepped = first
+        .cast_unsigned()
+        .wrapping_add(u64::from(round).wrapping_mul(0x9e37_79b9_7f4a_7c15));
     match (mixed(stepped) >> 32) as i32 {
         0 => 1,
         seed => i64::from(seed),

@@ -25,7 +25,9 @@ pub fn has_hash(shard: Shard, pieces: impl FnOnce(&mut dyn FnMut(&str))) -> bool
     let count = u64::from(shard.count);
     let mut hash = 0_u64;
     pieces(&mut |piece| {
-        hash = piece.chars().fold(hash, |hash, c| (hash * 127 + u64::from(u32::from(c))) % count);
+        hash = piece.chars().fold(hash, |hash, c| {
+            (hash * 127 + u64::from(u32::from(c))) % count
+        });
     });
     hash == u64::from(shard.run - 1)
 }
@@ -53,7 +55,9 @@ pub fn by_turns(
             position = 0;
             suite = Some(test.suite);
         }
-        let Some(instances) = runnable(index, test) else { continue };
+        let Some(instances) = runnable(index, test) else {
+            continue;
+        };
         if by_suite {
             for instance in instances {
                 if shard.has_position(position) {

@@ -48,7 +48,9 @@ mod tests {
     }
 
     fn order(entries: impl Iterator<Item = Entry> + Send, seed: u32) -> Vec<u64> {
-        shuffled(entries, seed, |entry| (entry.id.0 / 100) as u32).map(|entry| entry.id.0).collect()
+        shuffled(entries, seed, |entry| (entry.id.0 / 100) as u32)
+            .map(|entry| entry.id.0)
+            .collect()
     }
 
     #[test]
@@ -65,7 +67,10 @@ mod tests {
     fn tests_keep_their_order_if_others_are_left_out() {
         let is_even = |id: &u64| id.is_multiple_of(2);
         let all: Vec<u64> = order(entries(100), 7).into_iter().filter(is_even).collect();
-        assert_eq!(order(entries(100).filter(|entry| is_even(&entry.id.0)), 7), all);
+        assert_eq!(
+            order(entries(100).filter(|entry| is_even(&entry.id.0)), 7),
+            all
+        );
     }
 
     #[test]

@@ -28,7 +28,10 @@ impl SkippedIds {
 
     /// Returns the tests, in the order in which they would start.
     pub fn ids(&self) -> Vec<CaseId> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 }
 
@@ -39,7 +42,13 @@ mod tests {
     #[test]
     fn a_second_walk_adds_nothing() {
         let skipped = SkippedIds::default();
-        let instances = || [TestInstance::of(1, false, false), TestInstance::of(0, true, false)].into_iter();
+        let instances = || {
+            [
+                TestInstance::of(1, false, false),
+                TestInstance::of(0, true, false),
+            ]
+            .into_iter()
+        };
         for _ in 0..2 {
             skipped.add(3, instances());
             skipped.add(4, [TestInstance::BASE].into_iter());

@@ -22,21 +22,32 @@ pub struct Suite {
 impl Suite {
     /// Returns a test of the suite as its expectations know it.
     pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
-        Subject { name, file: self.kind.file(key) }
+        Subject {
+            name,
+            file: self.kind.file(key),
+        }
     }
 
     /// Returns whether the suite has a test of this name, selected or not. Looks only into the directories above it.
     pub fn has_test(&self, name: &str) -> bool {
         let mut found = false;
         let enter = |dir: &str| name.starts_with(dir);
-        let _ = self.kind.tests(&enter, &mut |test, _| found |= test == name, &mut Vec::new());
+        let _ = self.kind.tests(
+            &enter,
+            &mut |test, _| found |= test == name,
+            &mut Vec::new(),
+        );
         found
     }
 
     /// Returns the names of all tests of the suite, whether selected or not, as far as its directories can be read.
     pub fn all_names(&self) -> Vec<String> {
         let mut names = Vec::new();
-        let _ = self.kind.tests(&|_| true, &mut |name, _| names.push(name.to_owned()), &mut Vec::new());
+        let _ = self.kind.tests(
+            &|_| true,
+            &mut |name, _| names.push(name.to_owned()),
+            &mut Vec::new(),
+        );
         names
     }
 }

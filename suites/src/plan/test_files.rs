@@ -65,22 +65,36 @@ pub struct TestFiles {
 impl TestFiles {
     /// Finds the tests of the suites that are left by `narrowing`, and puts them into `order`. `selectors` is the number
     /// of selectors.
-    pub fn find(suites: &[Suite], selectors: usize, narrowing: &Narrowing, order: StartOrder) -> Self {
+    pub fn find(
+        suites: &[Suite],
+        selectors: usize,
+        narrowing: &Narrowing,
+        order: StartOrder,
+    ) -> Self {
         let empty = || {
             let excluding = vec![false; narrowing.exclusions.len()];
-            Self { matched: vec![false; selectors], excluding, ..Self::default() }
+            Self {
+                matched: vec![false; selectors],
+                excluding,
+                ..Self::default()
+            }
         };
         let parts = map_in_parallel(suites, WALKERS, |index, suite| {
             let mut part = empty();
             part.find_in(suite, u16::try_from(index).unwrap_or(u16::MAX), narrowing);
             part
         });
-        let mut test_files = parts.into_iter().reduce(Self::followed_by).unwrap_or_else(empty);
+        let mut test_files = parts
+            .into_iter()
+            .reduce(Self::followed_by)
+            .unwrap_or_else(empty);
         // These sorts are stable, so that each part keeps its order.
         match order {
             StartOrder::Found => {}
             StartOrder::First(words) => {
-                test_files.list.sort_by_key(|test_file| !test_file.outcomes.has(words));
+                test_files
+                    .list
+                    .sort_by_key(|test_file| !test_file.outcomes.has(words));
             }
             StartOrder::HeavyThenSlow => test_files.list.sort_by_key(|test_file| {
                 let heavy = test_file.outcomes.has(Outcomes::HEAVY);
@@ -91,11 +105,23 @@ impl TestFiles {
     }
 
     fn find_in(&mut self, suite: &Suite, index: u16, narrowing: &Narrowing) {
-        let Self { names, list, matched, selected, excluded, excluding, warnings, unreadable } = self;
+        let Self {
+            names,
+            list,
+            matched,
+            selected,
+            excluded,
+            excluding,
+            warnings,
+            unreadable,
+        } = self;
         let exclusions = narrowing.excluded(&suite.name);
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
-            if !suite.filter.takes(name, |selector| matched[selector] = true) {
+            if !suite
+                .filter
+                .takes(name, |selector| matched[selector] = true)
+            {
                 return;
             }
             *selected += 1;
@@ -104,18 +130,38 @@ impl TestFiles {
                 return;
             }
             let outcomes = suite.status.outcomes(suite.subject(name, key));
-            if narrows && !narrowing.may_match(suite, TestRef { name, key, outcomes }) {
+            if narrows
+                && !narrowing.may_match(
+                    suite,
+                    TestRef {
+                        name,
+                        key,
+                        outcomes,
+                    },
+                )
+            {
                 return;
             }
             // No tree has 4 GiB of names. Tests beyond that limit are left out rather than mixed up.
-            let (Ok(name_start), Ok(name_len)) = (u32::try_from(names.len()), u32::try_from(name.len()))
+            let (Ok(name_start), Ok(name_len)) =
+                (u32::try_from(names.len()), u32::try_from(name.len()))
             else {
                 return;
             };
             names.push_str(name);
-            list.push(TestFile { name_start, name_len, suite: index, key, outcomes });
+            list.push(TestFile {
+                name_start,
+                name_len,
+                suite: index,
+                key,
+                outcomes,
+            });
         };
-        let walked = suite.kind.tests(&|prefix| suite.filter.may_take_below(prefix), &mut visit, warnings);
+        let walked = suite.kind.tests(
+            &|prefix| suite.filter.may_take_below(prefix),
+            &mut visit,
+            warnings,
+        );
         if let Err(error) = walked {
             unreadable.get_or_insert(error);
         }
@@ -125,11 +171,18 @@ impl TestFiles {
     fn followed_by(mut self, next: Self) -> Self {
         let offset = u32::try_from(self.names.len()).unwrap_or(u32::MAX);
         // The same limit as in `find_in`.
-        let moved =
-            |test: TestFile| Some(TestFile { name_start: test.name_start.checked_add(offset)?, ..test });
+        let moved = |test: TestFile| {
+            Some(TestFile {
+                name_start: test.name_start.checked_add(offset)?,
+                ..test
+            })
+        };
         self.list.extend(next.list.into_iter().filter_map(moved));
         self.names.push_str(&next.names);
-        for (all, own) in [(&mut self.matched, next.matched), (&mut self.excluding, next.excluding)] {
+        for (all, own) in [
+            (&mut self.matched, next.matched),
+            (&mut self.excluding, next.excluding),
+        ] {
             all.iter_mut().zip(own).for_each(|(all, own)| *all |= own);
         }
         self.selected += next.selected;
@@ -142,7 +195,9 @@ impl TestFiles {
     /// Returns a test's name within its suite.
     pub fn name(&self, test_file: &TestFile) -> &str {
         let start = test_file.name_start as usize;
-        self.names.get(start..start + test_file.name_len as usize).unwrap_or_default()
+        self.names
+            .get(start..start + test_file.name_len as usize)
+            .unwrap_or_default()
     }
 
     /// Returns the test of this number, counted from 0.

@@ -95,8 +95,10 @@ impl Tree {
 
     /// Returns whether any test is to run.
     pub(crate) fn has_tests(&self) -> bool {
-        let mut all =
-            self.test_files().iter().flat_map(|(index, test_file)| self.sorted_out(index, test_file));
+        let mut all = self
+            .test_files()
+            .iter()
+            .flat_map(|(index, test_file)| self.sorted_out(index, test_file));
         all.any(|(_, _, why)| why.is_none())
     }
 
@@ -106,7 +108,9 @@ impl Tree {
         let variants = self.variants.iter().take(self.selected_variants);
         let variants = variants.map(|variant| variant.name.as_str());
         let programs = self.suites.iter().flat_map(|suite| suite.kind.programs());
-        self.description.get_or_init(|| Description::of_run(&self.run, suites, variants, programs)).clone()
+        self.description
+            .get_or_init(|| Description::of_run(&self.run, suites, variants, programs))
+            .clone()
     }
 
     /// Checks that each shell that the selected suites need exists, and that it can be executed unless
@@ -118,13 +122,25 @@ impl Tree {
         let all: Vec<(&Suite, &Program)> = self
             .suites
             .iter()
-            .flat_map(|suite| suite.kind.programs().into_iter().map(move |program| (suite, program)))
+            .flat_map(|suite| {
+                suite
+                    .kind
+                    .programs()
+                    .into_iter()
+                    .map(move |program| (suite, program))
+            })
             .collect();
         if let Some(error) = engines::lacks_build(&self.run, &all) {
             return Err(error);
         }
-        let used = self.test_files().iter().filter(|(_, test_file)| !self.is_left_out(test_file));
-        let used = engines::used(&self.suites, used.map(|(_, test_file)| (test_file.suite, test_file.key)));
+        let used = self
+            .test_files()
+            .iter()
+            .filter(|(_, test_file)| !self.is_left_out(test_file));
+        let used = engines::used(
+            &self.suites,
+            used.map(|(_, test_file)| (test_file.suite, test_file.key)),
+        );
         engines::check(&self.run, &used)
     }
 
@@ -184,7 +200,10 @@ impl Tree {
             Some(Source::File(path)) => path,
             None => PathBuf::new(),
         };
-        self.run.root().read(&path).map_err(|source| ReadError { path, source })
+        self.run
+            .root()
+            .read(&path)
+            .map_err(|source| ReadError { path, source })
     }
 
     /// Returns where a test's source is; `None` if there is no such test.
@@ -201,7 +220,11 @@ impl Tree {
         if !self.suite(test_file)?.kind.has_labels() {
             return None;
         }
-        self.prepared(index, test_file).as_ref().as_ref().ok()?.labels(self.test_files().name(test_file))
+        self.prepared(index, test_file)
+            .as_ref()
+            .as_ref()
+            .ok()?
+            .labels(self.test_files().name(test_file))
     }
 
     /// Returns the data that the instances of a test share. Reads the test's source unless it was read recently.
@@ -214,13 +237,20 @@ impl Tree {
 
     /// Returns the reference by which a suite's kind identifies a test.
     pub(crate) fn test_ref(&self, test_file: &TestFile) -> TestRef<'_> {
-        TestRef { name: self.test_files().name(test_file), key: test_file.key, outcomes: test_file.outcomes }
+        TestRef {
+            name: self.test_files().name(test_file),
+            key: test_file.key,
+            outcomes: test_file.outcomes,
+        }
     }
 
     /// Returns warnings that stop no test from running. They include the walk's warnings once the tests were listed.
     pub fn warnings(&self) -> Vec<String> {
-        let of_walk =
-            self.test_files.get().map(|test_files| test_files.warnings.as_slice()).unwrap_or_default();
+        let of_walk = self
+            .test_files
+            .get()
+            .map(|test_files| test_files.warnings.as_slice())
+            .unwrap_or_default();
         self.warnings.iter().chain(of_walk).cloned().collect()
     }
 
@@ -239,13 +269,18 @@ impl Tree {
             false if self.run.dialect.heavy_first => StartOrder::HeavyThenSlow,
             false => StartOrder::First(self.slow_words()),
         };
-        self.test_files
-            .get_or_init(|| TestFiles::find(&self.suites, self.selectors.len(), &self.narrowing, order))
+        self.test_files.get_or_init(|| {
+            TestFiles::find(&self.suites, self.selectors.len(), &self.narrowing, order)
+        })
     }
 
     /// Returns the outcomes that mark a test as slow.
     fn slow_words(&self) -> Outcomes {
-        if self.run.dialect.heavy_is_slow { Outcomes::SLOW | Outcomes::HEAVY } else { Outcomes::SLOW }
+        if self.run.dialect.heavy_is_slow {
+            Outcomes::SLOW | Outcomes::HEAVY
+        } else {
+            Outcomes::SLOW
+        }
     }
 
     /// True if a test with these outcomes is slow.
@@ -261,5 +296,8 @@ impl Tree {
 
 /// Returns the nearest directory, from `start` upwards, that is the root of a tree with suites of any kind.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    start.ancestors().find(|dir| is_root(dir)).map(Path::to_path_buf)
+    start
+        .ancestors()
+        .find(|dir| is_root(dir))
+        .map(Path::to_path_buf)
 }

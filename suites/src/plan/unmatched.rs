@@ -17,34 +17,63 @@ struct SuiteNames<'a> {
 
 impl<'a> SuiteNames<'a> {
     fn new(tree: &'a Tree) -> Self {
-        Self { tree, names: HashMap::new() }
+        Self {
+            tree,
+            names: HashMap::new(),
+        }
     }
 
     fn of(&mut self, name: &'a str) -> Vec<&str> {
         let suite = self.tree.suites.iter().find(|suite| suite.name == name);
-        let names = self.names.entry(name).or_insert_with(|| suite.map(Suite::all_names).unwrap_or_default());
+        let names = self
+            .names
+            .entry(name)
+            .or_insert_with(|| suite.map(Suite::all_names).unwrap_or_default());
         names.iter().map(String::as_str).collect()
     }
 
     /// Returns whether the tree may have a test that would be left out. What is in a suite that was not opened is not
     /// known.
-    fn may_have(&mut self, Exclusion { selector, variation }: &'a Exclusion) -> bool {
+    fn may_have(
+        &mut self,
+        Exclusion {
+            selector,
+            variation,
+        }: &'a Exclusion,
+    ) -> bool {
         let is_variant = |variation: &String| {
             let variant = variation.split(',').next().unwrap_or_default();
-            self.tree.run.tables.variants.iter().any(|known| known.name == variant)
+            self.tree
+                .run
+                .tables
+                .variants
+                .iter()
+                .any(|known| known.name == variant)
         };
-        let is_opened = self.tree.suites.iter().any(|suite| suite.name == selector.suite);
+        let is_opened = self
+            .tree
+            .suites
+            .iter()
+            .any(|suite| suite.name == selector.suite);
         let filter = NameFilter::new([(0, selector)].into_iter());
         variation.as_ref().is_none_or(is_variant)
-            && (!is_opened || self.of(&selector.suite).iter().any(|name| filter.takes(name, |_| ())))
+            && (!is_opened
+                || self
+                    .of(&selector.suite)
+                    .iter()
+                    .any(|name| filter.takes(name, |_| ())))
     }
 
     /// Returns what to report for a selector that matched nothing.
     fn unmatched(&mut self, selector: &'a Selector) -> Unmatched {
         let tree = self.tree;
         let names = self.of(&selector.suite);
-        let nearest = suggestion(selector, &names).filter(|text| tree.selects(text, &selector.suite, &names));
-        Unmatched { selector: selector.text.clone(), nearest }
+        let nearest =
+            suggestion(selector, &names).filter(|text| tree.selects(text, &selector.suite, &names));
+        Unmatched {
+            selector: selector.text.clone(),
+            nearest,
+        }
     }
 }
 
@@ -75,10 +104,16 @@ impl Tree {
         let mut names = SuiteNames::new(self);
         let mut unmatched = Vec::new();
         let mut idle = Vec::new();
-        let texts: BTreeSet<&str> = exclusions.iter().map(|one| one.selector.text.as_str()).collect();
+        let texts: BTreeSet<&str> = exclusions
+            .iter()
+            .map(|one| one.selector.text.as_str())
+            .collect();
         for text in texts {
-            let of_text: Vec<(usize, &Exclusion)> =
-                exclusions.iter().enumerate().filter(|(_, one)| one.selector.text == text).collect();
+            let of_text: Vec<(usize, &Exclusion)> = exclusions
+                .iter()
+                .enumerate()
+                .filter(|(_, one)| one.selector.text == text)
+                .collect();
             if of_text.iter().any(|(i, one)| self.has_effect(*i, one)) {
                 continue;
             }
@@ -97,14 +132,19 @@ impl Tree {
         let (suite, test) = name.split_once('/').unwrap_or((name, ""));
         let mut texts = Vec::new();
         if let Some(suite) = self.suites.iter().find(|own| own.name == suite) {
-            suite.filter.takes(test, |i| texts.extend(self.selectors.get(i).map(|one| one.text.as_str())));
+            suite.filter.takes(test, |i| {
+                texts.extend(self.selectors.get(i).map(|one| one.text.as_str()))
+            });
         }
         texts
     }
 
     /// Returns whether the exclusion with this index leaves out any selected test.
     fn has_effect(&self, index: usize, exclusion: &Exclusion) -> bool {
-        let Exclusion { selector, variation } = exclusion;
+        let Exclusion {
+            selector,
+            variation,
+        } = exclusion;
         let Some(variation) = variation else {
             return self.test_files().excludes(index) || self.narrowing.is_dropped(&selector.suite);
         };
@@ -112,10 +152,13 @@ impl Tree {
         let is_test = |suite: &Suite, name: &str| {
             suite.name == selector.suite && selector.pattern == Pattern::Exact(name.to_owned())
         };
-        self.variants.iter().any(|selected| selected.name == variant)
+        self.variants
+            .iter()
+            .any(|selected| selected.name == variant)
             && self.test_files().iter().any(|(_, test_file)| {
                 let name = self.test_files().name(test_file);
-                self.suite(test_file).is_some_and(|suite| is_test(suite, name))
+                self.suite(test_file)
+                    .is_some_and(|suite| is_test(suite, name))
             })
     }
 
@@ -124,10 +167,19 @@ impl Tree {
         let run = &self.run;
         let test_root = self.run.test_root();
         let kinds = kinds(&self.run);
-        let context = SelectionContext { run, test_root: &test_root, kinds: &kinds };
+        let context = SelectionContext {
+            run,
+            test_root: &test_root,
+            kinds: &kinds,
+        };
         let known: Vec<String> = self.directories.iter().cloned().collect();
         let selectors = context.selectors_of_text(text, &known);
-        let filter = NameFilter::new(selectors.iter().filter(|one| one.suite == suite).enumerate());
+        let filter = NameFilter::new(
+            selectors
+                .iter()
+                .filter(|one| one.suite == suite)
+                .enumerate(),
+        );
         names.iter().any(|name| filter.takes(name, |_| ()))
     }
 }

@@ -31,14 +31,22 @@ pub fn unused_rules(
     }
     for file in files {
         unused.extend_from_slice(&file.warnings);
-        unused.extend(unmatched(file, suites, elsewhere(file, suites, directories)));
+        unused.extend(unmatched(
+            file,
+            suites,
+            elsewhere(file, suites, directories),
+        ));
     }
     unused
 }
 
 /// Returns the warnings about a file of `--expectations` that are shown without `--warn-unused`: the first thing in it that
 /// was not understood, and that most of its entries for the selected suites match no test.
-pub fn file_warnings(file: &Arc<EntryFile>, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<String> {
+pub fn file_warnings(
+    file: &Arc<EntryFile>,
+    suites: &[Suite],
+    directories: &BTreeSet<String>,
+) -> Vec<String> {
     let mut warnings = Vec::from_iter(file.warnings.first().cloned());
     let elsewhere = elsewhere(file, suites, directories);
     // These are counted like the unmatched ones, where an entry that holds for several variants is one.
@@ -49,7 +57,9 @@ pub fn file_warnings(file: &Arc<EntryFile>, suites: &[Suite], directories: &BTre
     let unmatched = unmatched(file, suites, elsewhere).len();
     if 2 * unmatched > all {
         let path = file.path.display();
-        warnings.push(format!("{path}: {unmatched} of {all} lines match no test; --warn-unused names them"));
+        warnings.push(format!(
+            "{path}: {unmatched} of {all} lines match no test; --warn-unused names them"
+        ));
     }
     warnings
 }
@@ -58,7 +68,8 @@ pub fn file_warnings(file: &Arc<EntryFile>, suites: &[Suite], directories: &BTre
 fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<bool> {
     let is_elsewhere = |entry: &Entry| {
         let about = |suite: &str| file.within(suite, entry).is_some();
-        !suites.iter().any(|suite| about(&suite.name)) && directories.iter().any(|suite| about(suite))
+        !suites.iter().any(|suite| about(&suite.name))
+            && directories.iter().any(|suite| about(suite))
     };
     file.entries.iter().map(is_elsewhere).collect()
 }
@@ -66,7 +77,12 @@ fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>)
 /// Returns a message for each entry that is not marked as `used` yet and matches no test of the suites, selected or not.
 fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
     for suite in suites {
-        let Some(layer) = suite.status.layers().iter().find(|layer| Arc::ptr_eq(layer.file(), file)) else {
+        let Some(layer) = suite
+            .status
+            .layers()
+            .iter()
+            .find(|layer| Arc::ptr_eq(layer.file(), file))
+        else {
             continue;
         };
         let mut mark = |name: &str, key| {
@@ -89,11 +105,21 @@ fn of_status(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
             None => (rule.rule.as_str(), true),
         };
         let at = names.partition_point(|name| name.as_str() < text);
-        let used =
-            names.get(at).is_some_and(|name| if whole { name == text } else { name.starts_with(text) });
+        let used = names.get(at).is_some_and(|name| {
+            if whole {
+                name == text
+            } else {
+                name.starts_with(text)
+            }
+        });
         // A rule that holds for several variants is reported once.
         if !used && seen.insert((rule.line, &rule.rule)) {
-            unused.push(matches_nothing(status.path(), rule.line, &rule.rule, &rule.condition));
+            unused.push(matches_nothing(
+                status.path(),
+                rule.line,
+                &rule.rule,
+                &rule.condition,
+            ));
         }
     }
 }

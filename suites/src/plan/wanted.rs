@@ -26,9 +26,16 @@ impl Wanted {
     /// Any problem with the tree, its build's configuration or the options.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
         let run = run_facts(options)?;
-        let among = SelectionContext { run: &run, test_root: &run.test_root(), kinds: &kinds(&run) };
+        let among = SelectionContext {
+            run: &run,
+            test_root: &run.test_root(),
+            kinds: &kinds(&run),
+        };
         let selectors = among.selectors()?;
-        let filters = (0..).zip(&selectors).map(|numbered| NameFilter::new([numbered].into_iter())).collect();
+        let filters = (0..)
+            .zip(&selectors)
+            .map(|numbered| NameFilter::new([numbered].into_iter()))
+            .collect();
         Ok(Self { selectors, filters })
     }
 
@@ -38,7 +45,12 @@ impl Wanted {
     /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the options.
     pub fn check_suites(options: &Options) -> Result<(), OpenError> {
         let run = run_facts(options)?;
-        SelectionContext { run: &run, test_root: &run.test_root(), kinds: &kinds(&run) }.check_suites()
+        SelectionContext {
+            run: &run,
+            test_root: &run.test_root(),
+            kinds: &kinds(&run),
+        }
+        .check_suites()
     }
 
     /// True if a test such as `mjsunit/a` is selected. Calls `matched` with each text that selects it.

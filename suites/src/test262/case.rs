@@ -85,7 +85,9 @@ impl TestSource {
         if self.matter.has_flag("raw") {
             return Ok(Vec::new());
         }
-        self.matter.check_includes().map_err(|why| format!("{}: {why}", self.file))?;
+        self.matter
+            .check_includes()
+            .map_err(|why| format!("{}: {why}", self.file))?;
         let async_harness = self.matter.has_flag("async").then_some(BEFORE_ASYNC);
         let includes = self.matter.includes.iter().map(String::as_str);
         let names = BEFORE_ALL.into_iter().chain(async_harness).chain(includes);
@@ -103,9 +105,10 @@ impl TestSource {
                 && matches!((file.canonicalize(), dir.canonicalize()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
         };
         match self.matter.includes.iter().find(|name| leads_out(name)) {
-            Some(name) if !leads_out(BEFORE_ALL[0]) => {
-                Err(format!("{}: the include '{name}' is a link out of {HARNESS}/", self.file))
-            }
+            Some(name) if !leads_out(BEFORE_ALL[0]) => Err(format!(
+                "{}: the include '{name}' is a link out of {HARNESS}/",
+                self.file
+            )),
             _ => Ok(()),
         }
     }
@@ -114,8 +117,15 @@ impl TestSource {
     ///
     /// # Errors
     /// As [`Self::harness`].
-    pub fn half(&self, host: &Host, strict: bool, root: &ReadRoot) -> Result<Option<StrictHalf>, String> {
-        let Some(goal) = host.goal(&self.matter) else { return Ok(None) };
+    pub fn half(
+        &self,
+        host: &Host,
+        strict: bool,
+        root: &ReadRoot,
+    ) -> Result<Option<StrictHalf>, String> {
+        let Some(goal) = host.goal(&self.matter) else {
+            return Ok(None);
+        };
         let negative = self.matter.negative.as_ref();
         let file = goal.file(negative.is_some_and(|negative| negative.phase == Phase::Parse));
         let harness_reports =
@@ -124,7 +134,10 @@ impl TestSource {
         if !harness.is_empty() {
             self.check_links(root)?;
         }
-        let filling = Filling { harness_reports, ..host.filling(strict, &harness, &self.file) };
+        let filling = Filling {
+            harness_reports,
+            ..host.filling(strict, &harness, &self.file)
+        };
         let beside = match self.imports && goal.imports_beside {
             true => imports(root, &self.file),
             false => Vec::new(),
@@ -136,7 +149,10 @@ impl TestSource {
         };
         Ok(Some(StrictHalf {
             args: goal.args(&self.file),
-            recipe: Recipe { beside, ..filling.recipe(&file, goal.harness()) },
+            recipe: Recipe {
+                beside,
+                ..filling.recipe(&file, goal.harness())
+            },
             judge: Judge::Test262 {
                 negative: negative.cloned(),
                 asynchronous: self.matter.has_flag("async"),
@@ -163,14 +179,23 @@ impl Test262Prepared {
     ///
     /// # Errors
     /// An invalid frontmatter, with its file and line.
-    pub fn read(suite: &Arc<Test262Suite>, name: &str, file: String, source: &[u8]) -> Result<Self, String> {
-        let matter = Frontmatter::read(source).map_err(|error| format!("{file}:{}: {error}", error.line))?;
+    pub fn read(
+        suite: &Arc<Test262Suite>,
+        name: &str,
+        file: String,
+        source: &[u8],
+    ) -> Result<Self, String> {
+        let matter =
+            Frontmatter::read(source).map_err(|error| format!("{file}:{}: {error}", error.line))?;
         Ok(Self::new(suite, name, file, matter, source))
     }
 
     /// Returns the texts that [`Self::new`] looks for in a source.
     pub fn texts(host: &Host) -> Vec<&str> {
-        host.mentions().chain(OF_IMPORTS).chain(OF_PROCESS).collect()
+        host.mentions()
+            .chain(OF_IMPORTS)
+            .chain(OF_PROCESS)
+            .collect()
     }
 
     /// Of `source`, only [these texts](Self::texts) matter.
@@ -182,36 +207,82 @@ impl Test262Prepared {
         source: &[u8],
     ) -> Self {
         let skipped = match suite.features.refuses(&matter) {
-            Some(option) => Some(SkippedByHost { reason: option, by_host: false, line: None }),
-            None => suite.host.refuses(name, &matter, source).map(|(reason, line)| SkippedByHost {
-                reason: reason.to_owned(),
-                by_host: true,
-                line,
+            Some(option) => Some(SkippedByHost {
+                reason: option,
+                by_host: false,
+                line: None,
             }),
+            None => suite
+                .host
+                .refuses(name, &matter, source)
+                .map(|(reason, line)| SkippedByHost {
+                    reason: reason.to_owned(),
+                    by_host: true,
+                    line,
+                }),
         };
         let mentions = |text: &str| memchr::memmem::find(source, text.as_bytes()).is_some();
         let imports = OF_IMPORTS.into_iter().any(mentions);
-        let source =
-            TestSource { needs_process: OF_PROCESS.into_iter().any(mentions), matter, file, imports };
-        Self { suite: Arc::clone(suite), source, skipped }
+        let source = TestSource {
+            needs_process: OF_PROCESS.into_iter().any(mentions),
+            matter,
+            file,
+            imports,
+        };
+        Self {
+            suite: Arc::clone(suite),
+            source,
+            skipped,
+        }
     }
 
     /// Returns how a half runs warm, if it may.
     fn warm(&self, context: &CaseContext<'_>, judge: &Judge) -> Option<Box<WarmRun>> {
-        let (warming, goal) = self.suite.run.options.warm.as_ref().zip(self.suite.host.warm.as_ref())?;
-        let TestSource { matter, file, imports, needs_process } = &self.source;
+        let (warming, goal) = self
+            .suite
+            .run
+            .options
+            .warm
+            .as_ref()
+            .zip(self.suite.host.warm.as_ref())?;
+        let TestSource {
+            matter,
+            file,
+            imports,
+            needs_process,
+        } = &self.source;
         let host = &self.suite.host;
-        let Judge::Test262 { harness: report, .. } = *judge else { return None };
+        let Judge::Test262 {
+            harness: report, ..
+        } = *judge
+        else {
+            return None;
+        };
         let harness_reports = report != HarnessReport::Silent;
-        let is_special = ["async", "module", "raw"].into_iter().any(|flag| matter.has_flag(flag));
-        if is_special || *imports || *needs_process || !context.status_flags.is_empty() || warming.has_ended()
+        let is_special = ["async", "module", "raw"]
+            .into_iter()
+            .any(|flag| matter.has_flag(flag));
+        if is_special
+            || *imports
+            || *needs_process
+            || !context.status_flags.is_empty()
+            || warming.has_ended()
         {
             return None;
         }
         let harness = self.source.harness().ok()?;
-        let filling = Filling { harness_reports, ..host.filling(context.strict, &harness, file) };
+        let filling = Filling {
+            harness_reports,
+            ..host.filling(context.strict, &harness, file)
+        };
         Some(Box::new(WarmRun {
-            args: context.extra_flags.iter().cloned().map(Arg::Text).chain(goal.args(file)).collect(),
+            args: context
+                .extra_flags
+                .iter()
+                .cloned()
+                .map(Arg::Text)
+                .chain(goal.args(file))
+                .collect(),
             recipe: filling.recipe(&goal.file(false), goal.harness()),
             tests: warming.tests,
             checked: warming.checks(&context.id, context.seed),
@@ -229,7 +300,8 @@ impl PreparedTest for Test262Prepared {
     }
 
     fn withheld(&self) -> Option<Cause> {
-        let SkippedByHost { reason, line, .. } = self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
+        let SkippedByHost { reason, line, .. } =
+            self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
         let host = &self.suite.host;
         let cause = Cause::new(format!("{reason} (host {})", host.kind));
         Some(match line {
@@ -244,19 +316,34 @@ impl PreparedTest for Test262Prepared {
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
         let run = &self.suite.run;
-        let half = self.source.half(&self.suite.host, context.strict, context.root)?;
+        let half = self
+            .source
+            .half(&self.suite.host, context.strict, context.root)?;
         let (half_args, recipe, judge) = match half {
-            Some(StrictHalf { args, recipe, judge }) => (args, Some(Box::new(recipe)), judge),
+            Some(StrictHalf {
+                args,
+                recipe,
+                judge,
+            }) => (args, Some(Box::new(recipe)), judge),
             // The test is listed, but does not run.
             None => (Vec::new(), None, Judge::ExitCode),
         };
-        let args: Vec<Arg> = context.extra_flags.iter().cloned().map(Arg::Text).chain(half_args).collect();
+        let args: Vec<Arg> = context
+            .extra_flags
+            .iter()
+            .cloned()
+            .map(Arg::Text)
+            .chain(half_args)
+            .collect();
         let mut seconds = run.dialect.timeouts.with_words(context.timeout, &args, &[]);
         if context.slow {
             seconds *= context.slow_factor;
         }
-        let flags =
-            TestFlags { extra: context.extra_flags, file: &context.status_flags, ..TestFlags::default() };
+        let flags = TestFlags {
+            extra: context.extra_flags,
+            file: &context.status_flags,
+            ..TestFlags::default()
+        };
         let phases = context.outcomes.has(Outcomes::FAIL_PHASE_ONLY);
         let expectation = context.expectation((!phases).then_some(flags));
         let (judge, expectation) = match run.as_predictable().filter(|_| context.runs) {
@@ -303,7 +390,11 @@ mod tests {
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
         let includes = vec!["compareArray.js".to_owned()];
         TestSource {
-            matter: Frontmatter { flags, includes, ..Frontmatter::default() },
+            matter: Frontmatter {
+                flags,
+                includes,
+                ..Frontmatter::default()
+            },
             file: "test/a.js".into(),
             imports: false,
             needs_process: false,
@@ -311,7 +402,10 @@ mod tests {
     }
 
     fn half(source: &TestSource, host: &Host, strict: bool) -> StrictHalf {
-        source.half(host, strict, &Path::new("/").into()).unwrap().unwrap()
+        source
+            .half(host, strict, &Path::new("/").into())
+            .unwrap()
+            .unwrap()
     }
 
     #[test]
@@ -322,8 +416,13 @@ mod tests {
         assert_eq!(source(&["onlyStrict"]).strictness(), Strictness::Strict);
         assert_eq!(
             source(&["async"]).harness().unwrap(),
-            ["assert.js", "sta.js", "doneprintHandle.js", "compareArray.js"]
-                .map(|name| format!("harness/{name}"))
+            [
+                "assert.js",
+                "sta.js",
+                "doneprintHandle.js",
+                "compareArray.js"
+            ]
+            .map(|name| format!("harness/{name}"))
         );
         assert!(source(&["raw", "async"]).harness().unwrap().is_empty());
     }
@@ -334,7 +433,9 @@ mod tests {
         let raw = half(&source(&["raw"]), &host, false);
         assert_eq!(raw.recipe.parts, [Part::File("test/a.js".into())]);
         let strict = half(&source(&[]), &host, true);
-        assert!(matches!(&strict.recipe.parts[0], Part::Text(text) if text.starts_with("\"use strict\";\n")));
+        assert!(
+            matches!(&strict.recipe.parts[0], Part::Text(text) if text.starts_with("\"use strict\";\n"))
+        );
     }
 
     #[test]
@@ -345,20 +446,35 @@ mod tests {
             source.harness().map(|files| files[2].clone())
         };
         assert_eq!(with("sm/a.js").unwrap(), "harness/sm/a.js");
-        assert_eq!(with("../x.js").unwrap_err(), "test/a.js: the include '../x.js' is not below harness/");
+        assert_eq!(
+            with("../x.js").unwrap_err(),
+            "test/a.js: the include '../x.js' is not below harness/"
+        );
         assert!(with("a/../../x.js").is_err() && with("/etc/x.js").is_err());
     }
 
     /// Returns the texts of a negative test's files, and whether its judge waits for the harness's report.
     fn negative(kind: &str, phase: Phase, flags: &[&str]) -> (String, bool) {
         let mut source = source(flags);
-        source.matter.negative = Some(Negative { phase, kind: "SyntaxError".into() });
+        source.matter.negative = Some(Negative {
+            phase,
+            kind: "SyntaxError".into(),
+        });
         let half = half(&source, &Host::named(kind).unwrap(), false);
         let texts = half.recipe.all_parts().filter_map(|part| match part {
             Part::Text(text) => Some(text.as_str()),
             _ => None,
         });
-        (texts.collect(), !matches!(half.judge, Judge::Test262 { harness: HarnessReport::Silent, .. }))
+        (
+            texts.collect(),
+            !matches!(
+                half.judge,
+                Judge::Test262 {
+                    harness: HarnessReport::Silent,
+                    ..
+                }
+            ),
+        )
     }
 
     /// An engine that does not load the harness must not pass negative tests with the harness's error.
@@ -366,7 +482,10 @@ mod tests {
     fn the_harness_of_a_negative_test_reports_wherever_it_can() {
         for kind in ["boa", "builtin", "d8", "hermes", "jsc", "node", "qjs", "sm"] {
             let (texts, is_awaited) = negative(kind, Phase::Runtime, &[]);
-            assert!(is_awaited && texts.contains("Test262:HarnessLoaded"), "{kind}: {texts}");
+            assert!(
+                is_awaited && texts.contains("Test262:HarnessLoaded"),
+                "{kind}: {texts}"
+            );
         }
         // The prelude is read before raw tests, too.
         assert!(negative("d8", Phase::Parse, &["raw"]).1);
@@ -375,6 +494,9 @@ mod tests {
 
     #[test]
     fn a_test_that_must_not_parse_shares_its_program_with_nothing() {
-        assert_eq!(negative("hermes", Phase::Parse, &[]), (String::new(), false));
+        assert_eq!(
+            negative("hermes", Phase::Parse, &[]),
+            (String::new(), false)
+        );
     }
 }

@@ -20,12 +20,20 @@ const FEATURES: &str = "features.txt";
 ///
 /// `here` is the current directory, if paths may be relative to it.
 pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
-    let path = Path::new(text).strip_prefix(root).ok().and_then(Path::to_str).unwrap_or(text);
+    let path = Path::new(text)
+        .strip_prefix(root)
+        .ok()
+        .and_then(Path::to_str)
+        .unwrap_or(text);
     let path = path.strip_prefix("./").unwrap_or(path);
-    let from_here = here.filter(|_| !root.join(path).exists() && !root.join("test").join(path).exists());
+    let from_here =
+        here.filter(|_| !root.join(path).exists() && !root.join("test").join(path).exists());
     let from_here = from_here.and_then(|here| {
         let seen = normalize(&here.join(path));
-        let inside = seen.strip_prefix(root.join("test")).ok().filter(|_| seen.exists())?;
+        let inside = seen
+            .strip_prefix(root.join("test"))
+            .ok()
+            .filter(|_| seen.exists())?;
         inside.to_str().map(|inside| format!("test/{inside}"))
     });
     let path = from_here.as_deref().unwrap_or(path);
@@ -33,7 +41,11 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
         Some(name) => (name, true),
         None => (if path == SUITE { "" } else { path }, false),
     };
-    let path = if path == "test" { "" } else { path.strip_prefix("test/").unwrap_or(path) };
+    let path = if path == "test" {
+        ""
+    } else {
+        path.strip_prefix("test/").unwrap_or(path)
+    };
     let (path, is_file) = match path.strip_suffix(".js") {
         _ if is_name && is_test(root, path) => (path, true),
         Some(path) => (path, true),
@@ -47,7 +59,12 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
         }
         path => Pattern::Exact(path.to_owned()),
     };
-    Selector { text: text.to_owned(), suite: SUITE.to_owned(), pattern, origin: Origin::Named }
+    Selector {
+        text: text.to_owned(),
+        suite: SUITE.to_owned(),
+        pattern,
+        origin: Origin::Named,
+    }
 }
 
 /// True if there is a test with this name. A directory may have the same name, as for `built-ins/Array/length`.
@@ -71,13 +88,20 @@ impl FeatureFilter {
     /// A feature that `features.txt` does not list, or a `features.txt` that cannot be read.
     pub fn read(root: &ReadRoot, lists: &[String]) -> Result<Self, OpenError> {
         let mut filter = Self::default();
-        let words =
-            || lists.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|word| !word.is_empty());
+        let words = || {
+            lists
+                .iter()
+                .flat_map(|list| list.split(','))
+                .map(str::trim)
+                .filter(|word| !word.is_empty())
+        };
         if words().next().is_none() {
             return Ok(filter);
         }
         let path = root.join(FEATURES);
-        let text = root.read(&path).map_err(|source| OpenError::Read { path, source })?;
+        let text = root
+            .read(&path)
+            .map_err(|source| OpenError::Read { path, source })?;
         let text = String::from_utf8_lossy(&text);
         let known: Vec<&str> = known_features(&text).collect();
         for word in words() {
@@ -87,7 +111,9 @@ impl FeatureFilter {
             };
             if !known.contains(&feature) {
                 let hint = nearest(feature, known.iter().copied());
-                let hint = hint.map(|hint| format!("; did you mean '{hint}'?")).unwrap_or_default();
+                let hint = hint
+                    .map(|hint| format!("; did you mean '{hint}'?"))
+                    .unwrap_or_default();
                 return Err(OpenError::Option {
                     option: "--features",
                     value: feature.to_owned(),
@@ -101,17 +127,24 @@ impl FeatureFilter {
 
     /// Returns the option that leaves a test out, as written on the command line. `None` if the test runs.
     pub fn refuses(&self, matter: &Frontmatter) -> Option<String> {
-        if let Some(feature) = self.without.iter().find(|feature| matter.has_feature(feature)) {
+        if let Some(feature) = self
+            .without
+            .iter()
+            .find(|feature| matter.has_feature(feature))
+        {
             return Some(format!("--features=-{feature}"));
         }
-        let wanted = self.with.is_empty() || self.with.iter().any(|feature| matter.has_feature(feature));
+        let wanted =
+            self.with.is_empty() || self.with.iter().any(|feature| matter.has_feature(feature));
         (!wanted).then(|| format!("--features=+{}", self.with.join(",+")))
     }
 }
 
 /// Returns the features of a `features.txt`: one per line, with comments.
 fn known_features(text: &str) -> impl Iterator<Item = &str> {
-    text.lines().map(|line| line.split('#').next().unwrap_or_default().trim()).filter(|line| !line.is_empty())
+    text.lines()
+        .map(|line| line.split('#').next().unwrap_or_default().trim())
+        .filter(|line| !line.is_empty())
 }
 
 /// The mark in the names of files that tests import. They lie beside the tests.
@@ -119,11 +152,15 @@ const FIXTURE: &str = "_FIXTURE";
 
 /// Returns the files that a test may import: the fixtures in its directory, and itself. Paths are relative to the root.
 pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
-    let Some((dir, _)) = test.rsplit_once('/') else { return Vec::new() };
+    let Some((dir, _)) = test.rsplit_once('/') else {
+        return Vec::new();
+    };
     let entries = root.list(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut found: Vec<String> =
-        names.filter(|name| name.contains(FIXTURE)).map(|name| format!("{dir}/{name}")).collect();
+    let mut found: Vec<String> = names
+        .filter(|name| name.contains(FIXTURE))
+        .map(|name| format!("{dir}/{name}"))
+        .collect();
     found.push(test.to_owned());
     found.sort_unstable();
     found
@@ -144,7 +181,10 @@ mod tests {
             ("test/built-ins/Array/length.js", ""),
             ("test/built-ins/Array/length/a.js", ""),
             ("test/built-ins/Array/b_FIXTURE.js", ""),
-            ("features.txt", "# Proposals\nTemporal\nAtomics # why\n\nclass\n"),
+            (
+                "features.txt",
+                "# Proposals\nTemporal\nAtomics # why\n\nclass\n",
+            ),
         ] {
             let path = root.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -168,13 +208,18 @@ mod tests {
         }
         let exact = Pattern::Exact("built-ins/Array/length".into());
         let absolute = root.path().join("test/built-ins/Array/length.js");
-        for text in
-            ["test262/built-ins/Array/length", "test/built-ins/Array/length.js", absolute.to_str().unwrap()]
-        {
+        for text in [
+            "test262/built-ins/Array/length",
+            "test/built-ins/Array/length.js",
+            absolute.to_str().unwrap(),
+        ] {
             assert_eq!(pattern(text), exact, "{text}");
         }
         assert_eq!(pattern("language/a"), Pattern::Exact("language/a".into()));
-        assert_eq!(pattern("built-ins/Array/length"), Pattern::Glob(Glob::new("built-ins/Array/length/*")));
+        assert_eq!(
+            pattern("built-ins/Array/length"),
+            Pattern::Glob(Glob::new("built-ins/Array/length/*"))
+        );
         for text in ["test262", "test", "test/", "*"] {
             assert_eq!(pattern(text), Pattern::All, "{text}");
         }
@@ -198,17 +243,34 @@ mod tests {
             FeatureFilter::read(&root.path().into(), &lists)
         };
         let refuses = |filter: &FeatureFilter, features: &[&str]| {
-            let features = features.iter().map(|feature| (*feature).to_owned()).collect();
-            filter.refuses(&Frontmatter { features, ..Frontmatter::default() })
+            let features = features
+                .iter()
+                .map(|feature| (*feature).to_owned())
+                .collect();
+            filter.refuses(&Frontmatter {
+                features,
+                ..Frontmatter::default()
+            })
         };
         let both = filter(&["+Temporal, class", "-Atomics"]).unwrap();
         assert_eq!(refuses(&both, &["class"]), None);
-        assert_eq!(refuses(&both, &["class", "Atomics"]).as_deref(), Some("--features=-Atomics"));
-        assert_eq!(refuses(&both, &[]).as_deref(), Some("--features=+Temporal,+class"));
+        assert_eq!(
+            refuses(&both, &["class", "Atomics"]).as_deref(),
+            Some("--features=-Atomics")
+        );
+        assert_eq!(
+            refuses(&both, &[]).as_deref(),
+            Some("--features=+Temporal,+class")
+        );
         assert_eq!(refuses(&filter(&[]).unwrap(), &["x"]), None);
         let error = filter(&["Atomic"]).unwrap_err();
         assert_eq!(error.exit_code(), 2);
-        assert!(error.to_string().ends_with("lists no such feature; did you mean 'Atomics'?"), "{error}");
+        assert!(
+            error
+                .to_string()
+                .ends_with("lists no such feature; did you mean 'Atomics'?"),
+            "{error}"
+        );
     }
 
     #[test]
@@ -216,7 +278,10 @@ mod tests {
         let root = tree();
         assert_eq!(
             imports(&root.path().into(), "test/built-ins/Array/length.js"),
-            ["test/built-ins/Array/b_FIXTURE.js", "test/built-ins/Array/length.js"]
+            [
+                "test/built-ins/Array/b_FIXTURE.js",
+                "test/built-ins/Array/length.js"
+            ]
         );
     }
 }

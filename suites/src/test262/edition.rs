@@ -53,8 +53,16 @@ impl Edition {
     /// Returns the oldest edition that has everything a test needs. `proposed` are the features that `features.txt`
     /// lists as proposals, sorted.
     pub fn of(hints: Hints<'_>, proposed: &[String]) -> Self {
-        let base = if hints.since_2015 { Self::Year(2015) } else { Self::Es5 };
-        let newest = hints.features.iter().map(|name| Self::of_feature(name, proposed)).fold(base, Self::max);
+        let base = if hints.since_2015 {
+            Self::Year(2015)
+        } else {
+            Self::Es5
+        };
+        let newest = hints
+            .features
+            .iter()
+            .map(|name| Self::of_feature(name, proposed))
+            .fold(base, Self::max);
         match newest {
             Self::Proposal => newest,
             _ if hints.intl => Self::Ecma402,
@@ -71,7 +79,9 @@ impl Edition {
             return Self::Es5;
         }
         match FEATURES.binary_search_by_key(&name, |(feature, _)| feature) {
-            Ok(found) => FEATURES.get(found).map_or(Self::Newer, |(_, year)| Self::Year(*year)),
+            Ok(found) => FEATURES
+                .get(found)
+                .map_or(Self::Newer, |(_, year)| Self::Year(*year)),
             Err(_) => Self::Newer,
         }
     }
@@ -79,13 +89,23 @@ impl Edition {
 
 /// Returns the features that a `features.txt` lists before its heading of standard features.
 pub fn proposed(features: &str) -> Vec<String> {
-    let before = features.lines().take_while(|line| !line.starts_with("## Standard"));
+    let before = features
+        .lines()
+        .take_while(|line| !line.starts_with("## Standard"));
     let names = before.filter_map(|line| line.split('#').next().map(str::trim));
-    names.filter(|name| !name.is_empty()).map(String::from).collect()
+    names
+        .filter(|name| !name.is_empty())
+        .map(String::from)
+        .collect()
 }
 
 /// Features that imply no edition: features of the host or of ECMA-402, or ones as old as ES5.
-const OLD: [&str; 4] = ["caller", "canonical-tz", "host-gc-required", "intl-normative-optional"];
+const OLD: [&str; 4] = [
+    "caller",
+    "canonical-tz",
+    "host-gc-required",
+    "intl-normative-optional",
+];
 
 /// Features with the year of the edition that introduced them, sorted by name.
 const FEATURES: [(&str, u16); 158] = [
@@ -256,7 +276,15 @@ mod tests {
     fn edition(features: &[&str], since_2015: bool, intl: bool) -> String {
         let features: Vec<String> = features.iter().map(|name| (*name).into()).collect();
         let proposed = ["decorators".to_owned()];
-        Edition::of(Hints { features: &features, since_2015, intl }, &proposed).to_string()
+        Edition::of(
+            Hints {
+                features: &features,
+                since_2015,
+                intl,
+            },
+            &proposed,
+        )
+        .to_string()
     }
 
     #[test]
@@ -271,7 +299,10 @@ mod tests {
         assert_eq!(edition(&["BigInt", "let"], true, false), "ES2020");
         assert_eq!(edition(&["host-gc-required"], false, false), "ES5");
         assert_eq!(edition(&["let", "not-known-here"], true, false), "newer");
-        assert_eq!(edition(&["let", "decorators", "not-known-here"], true, false), "proposals");
+        assert_eq!(
+            edition(&["let", "decorators", "not-known-here"], true, false),
+            "proposals"
+        );
         assert_eq!(edition(&["Intl.Locale", "BigInt"], true, true), "ECMA-402");
     }
 

@@ -14,21 +14,42 @@ impl Frontmatter {
     /// [`FrontmatterError`]: the frontmatter has no end, is not YAML, or one of the keys in [`Fields`] has a value of
     /// the wrong kind.
     pub fn read(source: &[u8]) -> Result<Self, FrontmatterError> {
-        let Fields { flags, features, includes, negative, esid, es5id, es6id } =
-            frontmatter::read(source, Quirks::NONE)?;
+        let Fields {
+            flags,
+            features,
+            includes,
+            negative,
+            esid,
+            es5id,
+            es6id,
+        } = frontmatter::read(source, Quirks::NONE)?;
         let negative = negative.map(with_phase).transpose()?;
-        Ok(Self { flags, features, includes, negative, esid, es5id, es6id })
+        Ok(Self {
+            flags,
+            features,
+            includes,
+            negative,
+            esid,
+            es5id,
+            es6id,
+        })
     }
 }
 
 /// Converts `negative` to the judge's type, which requires a type and a known phase.
 fn with_phase(negative: frontmatter::Negative) -> Result<Negative, FrontmatterError> {
-    let wrong = |reason: String| FrontmatterError { line: negative.line, reason };
+    let wrong = |reason: String| FrontmatterError {
+        line: negative.line,
+        reason,
+    };
     let lacks = |key: &str| wrong(format!("'negative' lacks the key '{key}'"));
     let phase = negative.phase.ok_or_else(|| lacks("phase"))?;
     let kind = negative.kind.ok_or_else(|| lacks("type"))?;
-    let phase = Phase::named(&phase)
-        .ok_or_else(|| wrong(format!("unknown phase '{phase}' (parse, resolution, runtime)")))?;
+    let phase = Phase::named(&phase).ok_or_else(|| {
+        wrong(format!(
+            "unknown phase '{phase}' (parse, resolution, runtime)"
+        ))
+    })?;
     Ok(Negative { phase, kind })
 }
 
@@ -39,12 +60,13 @@ mod tests {
     use super::*;
 
     fn read(yaml: &str) -> Frontmatter {
-        Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes()).unwrap()
+        Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes())
+            .unwrap()
     }
 
     fn refused(yaml: &str) -> (usize, String) {
-        let error =
-            Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\n").as_bytes()).unwrap_err();
+        let error = Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\n").as_bytes())
+            .unwrap_err();
         (error.line, error.reason)
     }
 
@@ -58,8 +80,17 @@ mod tests {
         assert_eq!(found.includes, ["a.js", "b.js", "c.js"]);
         assert_eq!(found.flags, ["onlyStrict", "module"]);
         assert_eq!(found.features, ["Symbol.iterator", "class"]);
-        assert_eq!(found.negative, Some(Negative { phase: Phase::Parse, kind: "SyntaxError".into() }));
-        assert_eq!((found.esid.as_deref(), found.es5id.as_deref()), (Some("sec-x"), Some("15.4_A1")));
+        assert_eq!(
+            found.negative,
+            Some(Negative {
+                phase: Phase::Parse,
+                kind: "SyntaxError".into()
+            })
+        );
+        assert_eq!(
+            (found.esid.as_deref(), found.es5id.as_deref()),
+            (Some("sec-x"), Some("15.4_A1"))
+        );
     }
 
     /// V8's reader counts everything after a block that begins with a blank line as part of the block.
@@ -72,16 +103,21 @@ mod tests {
 
     #[test]
     fn nothing_is_no_error() {
-        assert_eq!(Frontmatter::read(b"code();").unwrap(), Frontmatter::default());
+        assert_eq!(
+            Frontmatter::read(b"code();").unwrap(),
+            Frontmatter::default()
+        );
         assert_eq!(read(""), Frontmatter::default());
-        assert_eq!(read("flags:\nfeatures: []\nnegative:"), Frontmatter::default());
+        assert_eq!(
+            read("flags:\nfeatures: []\nnegative:"),
+            Frontmatter::default()
+        );
         assert_eq!(read("flags: [generated, ]").flags, ["generated"]);
     }
 
     #[test]
     fn lines_may_end_in_any_way() {
-        let yaml =
-            "/*---\ninfo: |\n  text\nflags: [raw]\nnegative:\n  type: Test262Error\n  phase: runtime\n---*/";
+        let yaml = "/*---\ninfo: |\n  text\nflags: [raw]\nnegative:\n  type: Test262Error\n  phase: runtime\n---*/";
         for end in ["\n", "\r\n", "\r"] {
             let found = Frontmatter::read(yaml.replace('\n', end).as_bytes()).unwrap();
             assert!(found.has_flag("raw") && found.negative.is_some(), "{end:?}");
@@ -91,17 +127,43 @@ mod tests {
     #[test]
     fn what_makes_no_sense_is_refused_with_its_line() {
         assert_eq!(refused("flags: raw"), (3, "'flags' is not a list".into()));
-        assert_eq!(refused("esid: x\nfeatures: {a: b}"), (4, "'features' is not a list".into()));
-        assert_eq!(refused("flags: [[raw]]"), (3, "'flags' has an item that is not a string".into()));
-        assert_eq!(refused("negative: SyntaxError"), (3, "'negative' is not a mapping".into()));
-        assert_eq!(refused("negative:\n  type: X").1, "'negative' lacks the key 'phase'");
-        assert!(refused("negative:\n  phase: late\n  type: X").1.starts_with("unknown phase 'late'"));
-        assert_eq!(refused("just text").1, "it is a string, expected keys with values");
+        assert_eq!(
+            refused("esid: x\nfeatures: {a: b}"),
+            (4, "'features' is not a list".into())
+        );
+        assert_eq!(
+            refused("flags: [[raw]]"),
+            (3, "'flags' has an item that is not a string".into())
+        );
+        assert_eq!(
+            refused("negative: SyntaxError"),
+            (3, "'negative' is not a mapping".into())
+        );
+        assert_eq!(
+            refused("negative:\n  type: X").1,
+            "'negative' lacks the key 'phase'"
+        );
+        assert!(
+            refused("negative:\n  phase: late\n  type: X")
+                .1
+                .starts_with("unknown phase 'late'")
+        );
+        assert_eq!(
+            refused("just text").1,
+            "it is a string, expected keys with values"
+        );
         assert_eq!(refused("- a").1, "it is a list, expected keys with values");
         assert_eq!(refused("esid: x\nflags: [a\nfeatures: [b]").0, 5);
-        assert!(refused(&format!("info: {}", "[".repeat(50))).1.contains("nested more than"));
+        assert!(
+            refused(&format!("info: {}", "[".repeat(50)))
+                .1
+                .contains("nested more than")
+        );
         let endless = Frontmatter::read(b"\n/*---\nflags: [x]").unwrap_err();
-        assert_eq!((endless.line, endless.reason.as_str()), (2, "it has no end (---*/)"));
+        assert_eq!(
+            (endless.line, endless.reason.as_str()),
+            (2, "it has no end (---*/)")
+        );
     }
 
     proptest! {

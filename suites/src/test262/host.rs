@@ -28,7 +28,11 @@ macro_rules! kind {
 /// The built-in kinds: name, host file, prelude.
 const KINDS: &[(&str, &str, &str)] = &[
     kind!("boa"),
-    (BUILTIN, include_str!("../../../conf/hosts/builtin.toml"), ""),
+    (
+        BUILTIN,
+        include_str!("../../../conf/hosts/builtin.toml"),
+        "",
+    ),
     kind!("d8"),
     kind!("hermes"),
     kind!("jsc"),
@@ -119,7 +123,11 @@ struct HostSkipReason {
 }
 
 fn kinds() -> String {
-    KINDS.iter().map(|(kind, ..)| *kind).collect::<Vec<_>>().join(" ")
+    KINDS
+        .iter()
+        .map(|(kind, ..)| *kind)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 impl Host {
@@ -140,13 +148,18 @@ impl Host {
         match flotilla_roots::read(path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
                 let path = path.with_file_name(prelude);
-                let bytes = flotilla_roots::read(&path).map_err(|source| HostError::Read { path, source })?;
+                let bytes = flotilla_roots::read(&path)
+                    .map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Err(HostError::Unknown { kinds: kinds(), name: name.to_owned() })
-            }
-            Err(source) => Err(HostError::Read { path: path.to_owned(), source }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {
+                kinds: kinds(),
+                name: name.to_owned(),
+            }),
+            Err(source) => Err(HostError::Read {
+                path: path.to_owned(),
+                source,
+            }),
         }
     }
 
@@ -164,9 +177,14 @@ impl Host {
     /// # Errors
     /// [`HostError::Shell`] if no kind has a shell of this name.
     pub fn of_shell(shell: &Path) -> Result<Self, HostError> {
-        let name = shell.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = shell
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         for (kind, text, prelude) in KINDS {
-            let file: HostFile = toml::from_str(text).map_err(|error| content(kind, &error.to_string()))?;
+            let file: HostFile =
+                toml::from_str(text).map_err(|error| content(kind, &error.to_string()))?;
             let is = |known: &String| {
                 let rest = name.strip_prefix(known.as_str());
                 rest.is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphabetic()))
@@ -175,7 +193,10 @@ impl Host {
                 return Self::parse(kind, text, |_| Ok((*prelude).to_owned()));
             }
         }
-        Err(HostError::Shell { kinds: kinds(), shell: name })
+        Err(HostError::Shell {
+            kinds: kinds(),
+            shell: name,
+        })
     }
 
     /// Parses a host file. `prelude` reads the prelude file that it names.
@@ -190,20 +211,42 @@ impl Host {
         let file: HostFile =
             toml::from_str(text).map_err(|error| content(name, error.to_string().trim_end()))?;
         let wrong = |detail: String| content(name, &detail);
-        let uncaught = Uncaught { pattern: file.error, phases: file.syntax_error };
+        let uncaught = Uncaught {
+            pattern: file.error,
+            phases: file.syntax_error,
+        };
         uncaught.check().map_err(wrong)?;
         let script = Goal::read(&file.script).map_err(wrong)?;
         let raw = match &file.raw {
             Some(raw) => Goal::read(raw).map_err(wrong)?,
-            None => Goal { file: vec![Piece::Test], imports_beside: true, ..script.clone() },
+            None => Goal {
+                file: vec![Piece::Test],
+                imports_beside: true,
+                ..script.clone()
+            },
         };
         let line = |at| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
         Ok(Self {
             kind: name.to_owned(),
-            prelude: file.prelude.as_deref().map(prelude).transpose()?.unwrap_or_default(),
+            prelude: file
+                .prelude
+                .as_deref()
+                .map(prelude)
+                .transpose()?
+                .unwrap_or_default(),
             raw,
-            module: file.module.as_ref().map(Goal::read).transpose().map_err(wrong)?,
-            warm: file.warm.as_ref().map(Goal::read_warm).transpose().map_err(wrong)?,
+            module: file
+                .module
+                .as_ref()
+                .map(Goal::read)
+                .transpose()
+                .map_err(wrong)?,
+            warm: file
+                .warm
+                .as_ref()
+                .map(Goal::read_warm)
+                .transpose()
+                .map_err(wrong)?,
             script,
             uncaught,
             can_block: file.can_block,
@@ -234,7 +277,12 @@ impl Host {
     }
 
     /// Returns the reason why this host cannot run a test, whatever its engine can do, with the line of its rule.
-    pub fn refuses(&self, name: &str, matter: &Frontmatter, source: &[u8]) -> Option<(&str, Option<usize>)> {
+    pub fn refuses(
+        &self,
+        name: &str,
+        matter: &Frontmatter,
+        source: &[u8],
+    ) -> Option<(&str, Option<usize>)> {
         if matter.has_flag("module") && self.module.is_none() {
             return Some(("the host does not support modules", None));
         }
@@ -246,9 +294,15 @@ impl Host {
         }
         let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
-        let below = |dir: &String| name.strip_prefix(dir.as_str()).is_some_and(|rest| rest.starts_with('/'));
+        let below = |dir: &String| {
+            name.strip_prefix(dir.as_str())
+                .is_some_and(|rest| rest.starts_with('/'))
+        };
         // A test that must already fail to parse never runs, so it needs nothing from the host.
-        let runs = matter.negative.as_ref().is_none_or(|negative| negative.phase != Phase::Parse);
+        let runs = matter
+            .negative
+            .as_ref()
+            .is_none_or(|negative| negative.phase != Phase::Parse);
         let rule = self.left_out.iter().find(|(_, rule)| {
             runs && (any(&rule.features, &matter.features) || rule.mentions.iter().any(mentions))
                 || any(&rule.flags, &matter.flags)
@@ -260,7 +314,10 @@ impl Host {
 
     /// Returns the texts that [`Self::refuses`] looks for in a source.
     pub fn mentions(&self) -> impl Iterator<Item = &str> {
-        self.left_out.iter().flat_map(|(_, rule)| &rule.mentions).map(String::as_str)
+        self.left_out
+            .iter()
+            .flat_map(|(_, rule)| &rule.mentions)
+            .map(String::as_str)
     }
 
     /// Returns the pattern that finds an uncaught error in the shell's output.
@@ -269,8 +326,19 @@ impl Host {
     }
 
     /// Returns the values for the placeholders of its files, for a harness that does not report.
-    pub fn filling<'a>(&'a self, strict: bool, harness: &'a [String], test: &'a str) -> Filling<'a> {
-        Filling { prelude: &self.prelude, strict, harness, harness_reports: false, test }
+    pub fn filling<'a>(
+        &'a self,
+        strict: bool,
+        harness: &'a [String],
+        test: &'a str,
+    ) -> Filling<'a> {
+        Filling {
+            prelude: &self.prelude,
+            strict,
+            harness,
+            harness_reports: false,
+            test,
+        }
     }
 
     /// Returns an empty test without harness files, which fails only if a shell does not load this host.
@@ -280,8 +348,17 @@ impl Host {
         let harness_reports = has_harness(file) || harness.is_some_and(has_harness);
         Trial {
             program,
-            args: extra_flags.iter().cloned().map(Arg::Text).chain(self.script.args(EMPTY)).collect(),
-            recipe: Filling { harness_reports, ..self.filling(false, &[], EMPTY) }.recipe(file, harness),
+            args: extra_flags
+                .iter()
+                .cloned()
+                .map(Arg::Text)
+                .chain(self.script.args(EMPTY))
+                .collect(),
+            recipe: Filling {
+                harness_reports,
+                ..self.filling(false, &[], EMPTY)
+            }
+            .recipe(file, harness),
             marker: harness_reports.then(|| HARNESS_LOADED.to_owned()),
             failure: format!("the host {} does not load on this shell", self.kind),
         }
@@ -289,7 +366,10 @@ impl Host {
 }
 
 fn content(file: &str, detail: &str) -> HostError {
-    HostError::Content { file: file.to_owned(), detail: detail.to_owned() }
+    HostError::Content {
+        file: file.to_owned(),
+        detail: detail.to_owned(),
+    }
 }
 
 impl Goal {
@@ -298,12 +378,20 @@ impl Goal {
         // A compiled file that contains the test's text lies in another directory than the test. Imports are then
         // resolved there, unless the file also contains the test's path.
         let imports_beside = pieces.contains(&Piece::Test) && !pieces.contains(&Piece::Path);
-        let args: Vec<Arg> = file.args.iter().map(|word| argument(word)).collect::<Result<_, _>>()?;
+        let args: Vec<Arg> = file
+            .args
+            .iter()
+            .map(|word| argument(word))
+            .collect::<Result<_, _>>()?;
         match (file.harness.is_none(), args.contains(&Arg::Harness)) {
             (true, true) => {
-                return Err(format!("an argument is {HARNESS}, but 'harness' is missing"));
+                return Err(format!(
+                    "an argument is {HARNESS}, but 'harness' is missing"
+                ));
             }
-            (false, false) => return Err(format!("'harness' is set, but no argument is {HARNESS}")),
+            (false, false) => {
+                return Err(format!("'harness' is set, but no argument is {HARNESS}"));
+            }
             _ => {}
         }
         Ok(Self {
@@ -318,8 +406,13 @@ impl Goal {
     fn read_warm(file: &GoalFile) -> Result<Self, String> {
         let goal = Self::read(file)?;
         let is_fixed = |piece: &Piece| matches!(piece, Piece::Text(_) | Piece::Prelude);
-        let fits = goal.args.iter().all(|arg| matches!(arg, Arg::Text(_) | Arg::Harness))
-            && goal.harness().is_some_and(|pieces| pieces.iter().all(is_fixed));
+        let fits = goal
+            .args
+            .iter()
+            .all(|arg| matches!(arg, Arg::Text(_) | Arg::Harness))
+            && goal
+                .harness()
+                .is_some_and(|pieces| pieces.iter().all(is_fixed));
         fits.then_some(goal).ok_or_else(|| {
             format!("[warm] takes only {HARNESS} in 'args', and only %{{prelude}} in 'harness'")
         })
@@ -342,7 +435,11 @@ impl Goal {
             return Cow::Borrowed(&self.file);
         }
         let others = [Piece::Prelude, Piece::Harness];
-        self.file.iter().filter(|piece| !others.contains(piece)).cloned().collect()
+        self.file
+            .iter()
+            .filter(|piece| !others.contains(piece))
+            .cloned()
+            .collect()
     }
 
     /// Returns the pieces of the harness file, which the shell reads first, if there is one.

@@ -26,40 +26,159 @@ fn every_kind_can_be_used() {
 #[test]
 fn the_prelude_for_d8_needs_no_more_than_es2015() {
     let (_, _, prelude) = KINDS.iter().find(|(kind, ..)| *kind == "d8").unwrap();
-    for newer in ["?.", "??", "**", "...", "async", "await", "catch {", "globalThis", " %"] {
+    for newer in [
+        "?.",
+        "??",
+        "**",
+        "...",
+        "async",
+        "await",
+        "catch {",
+        "globalThis",
+        " %",
+    ] {
         let line = prelude
             .lines()
             .filter(|line| !line.trim_start().starts_with("//"))
             .find(|line| line.contains(newer));
-        assert_eq!(line.filter(|line| !line.contains("evaluate(\"")), None, "{newer}");
+        assert_eq!(
+            line.filter(|line| !line.contains("evaluate(\"")),
+            None,
+            "{newer}"
+        );
     }
 }
 
 /// Reports that the shells themselves printed (docs/test262.md has their versions); those of d8 are put together from
 /// its source.
 const REPORTS: [(&str, Phase, &str, &str); 26] = [
-    ("qjs", Phase::Parse, SYNTAX, "SyntaxError: variable name expected\n    at s.js:2:5\n"),
-    ("qjs", Phase::Resolution, SYNTAX, "SyntaxError: Could not find export 'x' in module 'a.js'\n"),
-    ("qjs", Phase::Resolution, SYNTAX, "SyntaxError: invalid redefinition\n    at a_FIXTURE.js:1:8\n"),
-    ("qjs", Phase::Runtime, SYNTAX, "SyntaxError: late\n    at <eval> (s.js:1:11)\n"),
+    (
+        "qjs",
+        Phase::Parse,
+        SYNTAX,
+        "SyntaxError: variable name expected\n    at s.js:2:5\n",
+    ),
+    (
+        "qjs",
+        Phase::Resolution,
+        SYNTAX,
+        "SyntaxError: Could not find export 'x' in module 'a.js'\n",
+    ),
+    (
+        "qjs",
+        Phase::Resolution,
+        SYNTAX,
+        "SyntaxError: invalid redefinition\n    at a_FIXTURE.js:1:8\n",
+    ),
+    (
+        "qjs",
+        Phase::Runtime,
+        SYNTAX,
+        "SyntaxError: late\n    at <eval> (s.js:1:11)\n",
+    ),
     ("qjs", Phase::Runtime, "Test262Error", "{ message: \"\" }\n"),
-    ("jsc", Phase::Parse, SYNTAX, "Exception: SyntaxError: Unexpected token '='.\nat s.js:2\n"),
-    ("jsc", Phase::Resolution, SYNTAX, "Exception: SyntaxError: Importing binding name 'x' is not found.\n"),
-    ("jsc", Phase::Resolution, SYNTAX, "Exception: SyntaxError: JSON Parse error: Expected '}'\n"),
-    ("jsc", Phase::Resolution, SYNTAX, "Exception: SyntaxError: Import attribute \"if\" is not supported\n"),
-    ("jsc", Phase::Runtime, SYNTAX, "Exception: SyntaxError: late\nat s.js:1\nglobal code@s.js:1:22\n"),
-    ("jsc", Phase::Runtime, "RangeError", "Locale not supported by C library.\nException: RangeError: m\n"),
-    ("sm", Phase::Parse, SYNTAX, "s.js:2:4 SyntaxError: missing variable name:\ns.js:2:4 var = 1;\n"),
-    ("sm", Phase::Resolution, SYNTAX, "/t/s.js:1:8 SyntaxError: import not found: x\nStack:\n"),
-    ("sm", Phase::Resolution, SYNTAX, "/t/a_FIXTURE.js:4:0 SyntaxError: invalid operand:\n"),
-    ("sm", Phase::Runtime, SYNTAX, "/t/v.js:1:7 SyntaxError: late\nStack:\n  @/t/v.js:1:7\n"),
-    ("sm", Phase::Runtime, "RangeError", "/t/v.js:1:7 RangeError: m\nStack:\n  @/t/v.js:1:7\n"),
-    ("hermes", Phase::Parse, SYNTAX, "s.js:2:5: error: 'identifier' expected\nvar = 1;\n"),
-    ("hermes", Phase::Runtime, SYNTAX, "Uncaught SyntaxError: late\n    at global (v.js:1:21)\n"),
-    ("boa", Phase::Parse, SYNTAX, "Error: \n   0: \u{1b}[91mSyntaxError: expected token\u{1b}[0m\n"),
-    ("boa", Phase::Runtime, "TypeError", "Uncaught Error: TypeError: cannot convert (r.js:1:6)\n"),
-    ("boa", Phase::Runtime, "Test262Error", "Uncaught Error: Test262Error {\n    message: \"a\"\n}\n"),
-    ("d8", Phase::Parse, SYNTAX, "s.js:1: SyntaxError: Unexpected token '='\nvar = 1;\n    ^\n\n"),
+    (
+        "jsc",
+        Phase::Parse,
+        SYNTAX,
+        "Exception: SyntaxError: Unexpected token '='.\nat s.js:2\n",
+    ),
+    (
+        "jsc",
+        Phase::Resolution,
+        SYNTAX,
+        "Exception: SyntaxError: Importing binding name 'x' is not found.\n",
+    ),
+    (
+        "jsc",
+        Phase::Resolution,
+        SYNTAX,
+        "Exception: SyntaxError: JSON Parse error: Expected '}'\n",
+    ),
+    (
+        "jsc",
+        Phase::Resolution,
+        SYNTAX,
+        "Exception: SyntaxError: Import attribute \"if\" is not supported\n",
+    ),
+    (
+        "jsc",
+        Phase::Runtime,
+        SYNTAX,
+        "Exception: SyntaxError: late\nat s.js:1\nglobal code@s.js:1:22\n",
+    ),
+    (
+        "jsc",
+        Phase::Runtime,
+        "RangeError",
+        "Locale not supported by C library.\nException: RangeError: m\n",
+    ),
+    (
+        "sm",
+        Phase::Parse,
+        SYNTAX,
+        "s.js:2:4 SyntaxError: missing variable name:\ns.js:2:4 var = 1;\n",
+    ),
+    (
+        "sm",
+        Phase::Resolution,
+        SYNTAX,
+        "/t/s.js:1:8 SyntaxError: import not found: x\nStack:\n",
+    ),
+    (
+        "sm",
+        Phase::Resolution,
+        SYNTAX,
+        "/t/a_FIXTURE.js:4:0 SyntaxError: invalid operand:\n",
+    ),
+    (
+        "sm",
+        Phase::Runtime,
+        SYNTAX,
+        "/t/v.js:1:7 SyntaxError: late\nStack:\n  @/t/v.js:1:7\n",
+    ),
+    (
+        "sm",
+        Phase::Runtime,
+        "RangeError",
+        "/t/v.js:1:7 RangeError: m\nStack:\n  @/t/v.js:1:7\n",
+    ),
+    (
+        "hermes",
+        Phase::Parse,
+        SYNTAX,
+        "s.js:2:5: error: 'identifier' expected\nvar = 1;\n",
+    ),
+    (
+        "hermes",
+        Phase::Runtime,
+        SYNTAX,
+        "Uncaught SyntaxError: late\n    at global (v.js:1:21)\n",
+    ),
+    (
+        "boa",
+        Phase::Parse,
+        SYNTAX,
+        "Error: \n   0: \u{1b}[91mSyntaxError: expected token\u{1b}[0m\n",
+    ),
+    (
+        "boa",
+        Phase::Runtime,
+        "TypeError",
+        "Uncaught Error: TypeError: cannot convert (r.js:1:6)\n",
+    ),
+    (
+        "boa",
+        Phase::Runtime,
+        "Test262Error",
+        "Uncaught Error: Test262Error {\n    message: \"a\"\n}\n",
+    ),
+    (
+        "d8",
+        Phase::Parse,
+        SYNTAX,
+        "s.js:1: SyntaxError: Unexpected token '='\nvar = 1;\n    ^\n\n",
+    ),
     (
         "d8",
         Phase::Parse,
@@ -78,7 +197,12 @@ const REPORTS: [(&str, Phase, &str, &str); 26] = [
         SYNTAX,
         "s.js:1: SyntaxError: late\nthrow x;\n^\nSyntaxError: late\n    at s.js:1:7\n",
     ),
-    ("d8", Phase::Runtime, SYNTAX, "s.js:1: SyntaxError: Identifier 'undefined' has already been declared\n"),
+    (
+        "d8",
+        Phase::Runtime,
+        SYNTAX,
+        "s.js:1: SyntaxError: Identifier 'undefined' has already been declared\n",
+    ),
 ];
 const SYNTAX: &str = "SyntaxError";
 const PHASES: [Phase; 3] = [Phase::Parse, Phase::Resolution, Phase::Runtime];
@@ -99,7 +223,10 @@ fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
     };
     let passes = |phase: &Phase| {
         let by = Judge::Test262 {
-            negative: Some(Negative { phase: *phase, kind: error.into() }),
+            negative: Some(Negative {
+                phase: *phase,
+                kind: error.into(),
+            }),
             asynchronous: false,
             uncaught: Host::named(host).unwrap().uncaught().clone(),
             harness: HarnessReport::Silent,
@@ -113,7 +240,11 @@ fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
 fn errors_and_their_phases_are_read_from_what_shells_print() {
     for (host, phase, error, stderr) in REPORTS {
         // Only a SyntaxError can be of several phases.
-        let expected = if error == SYNTAX { &[phase][..] } else { &PHASES };
+        let expected = if error == SYNTAX {
+            &[phase][..]
+        } else {
+            &PHASES
+        };
         assert_eq!(accepted(host, error, stderr), expected, "{host}: {stderr}");
     }
 }
@@ -122,8 +253,14 @@ fn errors_and_their_phases_are_read_from_what_shells_print() {
 fn a_report_without_any_sign_of_its_phase_fits_each() {
     for (host, stderr) in [
         ("qjs", "SyntaxError: redeclaration of 'undefined'\n\n"),
-        ("jsc", "Exception: SyntaxError: a message of a later version\n"),
-        ("sm", "/t/e.js:SyntaxError: local binding for export 'x' not found\n"),
+        (
+            "jsc",
+            "Exception: SyntaxError: a message of a later version\n",
+        ),
+        (
+            "sm",
+            "/t/e.js:SyntaxError: local binding for export 'x' not found\n",
+        ),
     ] {
         assert_eq!(accepted(host, SYNTAX, stderr), PHASES, "{host}");
     }
@@ -132,7 +269,10 @@ fn a_report_without_any_sign_of_its_phase_fits_each() {
 #[test]
 fn shells_without_intl_skip_its_tests() {
     for (kind, ..) in KINDS {
-        let skips = Host::named(kind).unwrap().refuses("intl402/a", &Frontmatter::default(), b"").is_some();
+        let skips = Host::named(kind)
+            .unwrap()
+            .refuses("intl402/a", &Frontmatter::default(), b"")
+            .is_some();
         assert_eq!(skips, ["builtin", "hermes", "qjs"].contains(kind), "{kind}");
     }
 }
@@ -160,7 +300,10 @@ fn shells_are_known_by_the_beginning_of_their_names() {
         assert_eq!(kind(shell).unwrap(), expected, "{shell}");
     }
     let error = kind("/opt/nodelike").unwrap_err().to_string();
-    assert!(error.contains("nodelike") && error.contains("--host") && error.contains("hermes"), "{error}");
+    assert!(
+        error.contains("nodelike") && error.contains("--host") && error.contains("hermes"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -168,44 +311,79 @@ fn what_a_host_file_should_not_have_is_refused_with_its_place() {
     let refused = |text: &str| parse(text).unwrap_err().to_string();
     assert!(parse(SMALL).is_ok());
     let error = refused(&SMALL.replace("can-block", "can-blok"));
-    assert!(error.starts_with("cannot use the host x.toml: ") && error.contains("line 1"), "{error}");
+    assert!(
+        error.starts_with("cannot use the host x.toml: ") && error.contains("line 1"),
+        "{error}"
+    );
     assert!(refused(&SMALL.replace("P<type>", "P<kind>")).contains("group 'type'"));
     assert!(refused(&SMALL.replace("\\w+)", "\\w+")).contains("regex parse error"));
     assert!(refused(&SMALL.replace("%{harness}", "%{x}")).contains("unknown placeholder '%{x}'"));
-    let apart = SMALL.replace("[\"%{compiled}\"]", "[\"%{compiled-harness}\", \"%{compiled}\"]");
+    let apart = SMALL.replace(
+        "[\"%{compiled}\"]",
+        "[\"%{compiled-harness}\", \"%{compiled}\"]",
+    );
     assert!(refused(&apart).contains("'harness' is missing"));
     assert!(parse(&format!("{apart}harness = \"%{{harness}}\"\n")).is_ok());
     assert!(refused(&format!("{SMALL}harness = \"%{{harness}}\"\n")).contains("no argument is"));
     let unknown = Host::named("no-such-kind").unwrap_err().to_string();
-    assert!(unknown.starts_with("unknown host 'no-such-kind'\n    kinds: boa builtin d8"), "{unknown}");
+    assert!(
+        unknown.starts_with("unknown host 'no-such-kind'\n    kinds: boa builtin d8"),
+        "{unknown}"
+    );
 }
 
 #[test]
 fn a_host_states_what_it_cannot_run() {
-    let text =
-        format!("{SMALL}[[left-out]]\nfeatures = [\"x\"]\nmentions = [\"$262.agent\"]\nreason = \"no\"\n");
+    let text = format!(
+        "{SMALL}[[left-out]]\nfeatures = [\"x\"]\nmentions = [\"$262.agent\"]\nreason = \"no\"\n"
+    );
     let host = parse(&text).unwrap();
     let refuses = |flags: &[&str], features: &[&str], source: &str| {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
-        let matter = Frontmatter { flags: owned(flags), features: owned(features), ..Frontmatter::default() };
-        host.refuses("a/b", &matter, source.as_bytes()).map(|(reason, _)| reason.to_owned())
+        let matter = Frontmatter {
+            flags: owned(flags),
+            features: owned(features),
+            ..Frontmatter::default()
+        };
+        host.refuses("a/b", &matter, source.as_bytes())
+            .map(|(reason, _)| reason.to_owned())
     };
     assert_eq!(refuses(&["raw"], &["y"], ""), None);
     let builtin = Host::builtin().unwrap();
-    let intl = |name: &str| builtin.refuses(name, &Frontmatter::default(), b"").is_some();
+    let intl = |name: &str| {
+        builtin
+            .refuses(name, &Frontmatter::default(), b"")
+            .is_some()
+    };
     assert!(intl("intl402/Locale/a") && intl("staging/intl402/a") && !intl("built-ins/intl402/a"));
     assert_eq!(refuses(&[], &["x"], "").as_deref(), Some("no"));
-    assert_eq!(refuses(&[], &[], "$262.agent.start()").as_deref(), Some("no"));
+    assert_eq!(
+        refuses(&[], &[], "$262.agent.start()").as_deref(),
+        Some("no")
+    );
     let negative = |phase| Frontmatter {
         features: vec!["x".into()],
-        negative: Some(Negative { phase, kind: "SyntaxError".into() }),
+        negative: Some(Negative {
+            phase,
+            kind: "SyntaxError".into(),
+        }),
         ..Frontmatter::default()
     };
-    assert!(host.refuses("a/b", &negative(Phase::Parse), b"").is_none(), "it never runs");
-    assert!(host.refuses("a/b", &negative(Phase::Runtime), b"").is_some());
-    assert_eq!(refuses(&["module"], &[], "").as_deref(), Some("the host does not support modules"));
     assert!(
-        refuses(&["CanBlockIsFalse"], &[], "").is_some() && refuses(&["CanBlockIsTrue"], &[], "").is_none()
+        host.refuses("a/b", &negative(Phase::Parse), b"").is_none(),
+        "it never runs"
+    );
+    assert!(
+        host.refuses("a/b", &negative(Phase::Runtime), b"")
+            .is_some()
+    );
+    assert_eq!(
+        refuses(&["module"], &[], "").as_deref(),
+        Some("the host does not support modules")
+    );
+    assert!(
+        refuses(&["CanBlockIsFalse"], &[], "").is_some()
+            && refuses(&["CanBlockIsTrue"], &[], "").is_none()
     );
 }
 

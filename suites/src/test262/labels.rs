@@ -5,7 +5,9 @@ use crate::kind::Labels;
 
 /// Returns the first two directories of a test's name, or the only one if there is no second.
 pub fn area(name: &str) -> &str {
-    let Some((dirs, _)) = name.rsplit_once('/') else { return "" };
+    let Some((dirs, _)) = name.rsplit_once('/') else {
+        return "";
+    };
     match dirs.match_indices('/').nth(1) {
         Some((end, _)) => &dirs[..end],
         None => dirs,
@@ -14,8 +16,20 @@ pub fn area(name: &str) -> &str {
 
 /// Returns the labels of a test with this name and frontmatter.
 pub fn labels(name: &str, matter: &Frontmatter) -> Labels {
-    let Frontmatter { features, esid, es5id, es6id, .. } = matter.clone();
-    Labels { area: area(name).to_owned(), features, esid, es5id, es6id }
+    let Frontmatter {
+        features,
+        esid,
+        es5id,
+        es6id,
+        ..
+    } = matter.clone();
+    Labels {
+        area: area(name).to_owned(),
+        features,
+        esid,
+        es5id,
+        es6id,
+    }
 }
 
 #[cfg(test)]

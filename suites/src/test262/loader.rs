@@ -40,7 +40,10 @@ impl Test262Loader {
         let bytes = run
             .root()
             .read_if_there(&path)
-            .map_err(|source| OpenError::Read { path: path.clone(), source })?;
+            .map_err(|source| OpenError::Read {
+                path: path.clone(),
+                source,
+            })?;
         // A checkout has no status file, unless a user wrote down what their engine does.
         let bytes = bytes.unwrap_or_else(|| b"[]".to_vec());
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
@@ -59,7 +62,11 @@ impl Test262Loader {
             ahead: Default::default(),
             run: Arc::clone(run),
         };
-        Ok(Opened { suite: Some(Box::new(Arc::new(suite))), status, ..Opened::default() })
+        Ok(Opened {
+            suite: Some(Box::new(Arc::new(suite))),
+            status,
+            ..Opened::default()
+        })
     }
 
     /// Returns the host for the shell: the one given with `--host`, otherwise the one that fits the program.
@@ -92,7 +99,8 @@ impl Loader for Test262Loader {
 
     fn unused_options(&self) -> Option<&'static str> {
         let options = &self.run.options;
-        let given = options.host.is_some() || !options.features.is_empty() || options.warm.is_some();
+        let given =
+            options.host.is_some() || !options.features.is_empty() || options.warm.is_some();
         (given && self.whole_tree().is_none()).then_some(
             "--host, --features and --warm are ignored: they apply only to a checkout of test262 itself",
         )

@@ -41,10 +41,13 @@ impl ReadAhead {
         if names.len() < MIN_FILES {
             return Self::default();
         }
-        let file =
-            cache.map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
+        let file = cache
+            .map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
         let text = file.as_deref().and_then(load).unwrap_or_default();
-        let mut all = Self { lines: HashMap::with_capacity(names.len()), text: String::new() };
+        let mut all = Self {
+            lines: HashMap::with_capacity(names.len()),
+            text: String::new(),
+        };
         all.extend(text);
         let new_line = |name: &str, opened: &mut OpenDirectory| {
             let known = all.line(name);
@@ -56,17 +59,29 @@ impl ReadAhead {
         };
         let chunks: Vec<_> = names.chunks(AT_A_TIME).collect();
         let outdated = map_in_parallel(&chunks, THREADS, |_, names| {
-            let fit_in_a_line = names.iter().filter(|name| !name.bytes().any(|byte| byte < b' '));
+            let fit_in_a_line = names
+                .iter()
+                .filter(|name| !name.bytes().any(|byte| byte < b' '));
             let mut opened = OpenDirectory::default();
-            fit_in_a_line.filter_map(|name| new_line(name, &mut opened)).collect::<String>()
+            fit_in_a_line
+                .filter_map(|name| new_line(name, &mut opened))
+                .collect::<String>()
         });
         let outdated = outdated.concat();
-        let has_stamp = |line: &str| line.split('\t').nth(1).is_some_and(|stamp| !stamp.is_empty());
+        let has_stamp = |line: &str| {
+            line.split('\t')
+                .nth(1)
+                .is_some_and(|stamp| !stamp.is_empty())
+        };
         let is_worth_saving = outdated.lines().any(has_stamp);
         all.extend(outdated);
         if let Some(file) = file.filter(|_| is_worth_saving) {
             // Sorted, so that the next listing finds neighbours in the processor's cache.
-            let mut lines: Vec<&str> = all.lines.values().map(|range| &all.text[range.clone()]).collect();
+            let mut lines: Vec<&str> = all
+                .lines
+                .values()
+                .map(|range| &all.text[range.clone()])
+                .collect();
             lines.sort_unstable();
             // If this fails, the next listing is only slower.
             let _ = save(&file, lines.concat());
@@ -78,10 +93,17 @@ impl ReadAhead {
     fn extend(&mut self, text: String) {
         let mut at = self.text.len();
         for line in text.split_inclusive('\n') {
-            self.lines.extend(line.split_once('\t').map(|(name, _)| (hash(name), at..at + line.len())));
+            self.lines.extend(
+                line.split_once('\t')
+                    .map(|(name, _)| (hash(name), at..at + line.len())),
+            );
             at += line.len();
         }
-        self.text = if self.text.is_empty() { text } else { std::mem::take(&mut self.text) + &text };
+        self.text = if self.text.is_empty() {
+            text
+        } else {
+            std::mem::take(&mut self.text) + &text
+        };
     }
 
     /// Returns the stamp and the facts of a test.
@@ -118,7 +140,12 @@ impl OpenDirectory {
             let descriptor = open(dir.join(parent), flags, Mode::empty()).ok()?;
             let device = fstat(&descriptor).ok()?.st_dev;
             let file_system = fstatfs(&descriptor).ok()?.f_type as u32;
-            self.0 = Some(TestDirectory { name: parent.into(), descriptor, device, file_system });
+            self.0 = Some(TestDirectory {
+                name: parent.into(),
+                descriptor,
+                device,
+                file_system,
+            });
         }
         let open = self.0.as_ref()?;
         let now = SystemTime::now();
@@ -157,31 +184,72 @@ fn facts<'a>(
 
 /// `None` if the line would not say the same, because a value has a separator.
 fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
-    let Frontmatter { flags, features, includes, negative, esid, es5id, es6id } = matter;
-    let negative = negative.as_ref().map(|it| format!("{}{ITEM}{}", it.phase, it.kind));
-    let lists = [flags, features, includes].map(|list| list.join(ITEM)).join("\t");
-    let others = [&negative, esid, es5id, es6id].map(|text| text.as_deref().unwrap_or_default()).join("\t");
+    let Frontmatter {
+        flags,
+        features,
+        includes,
+        negative,
+        esid,
+        es5id,
+        es6id,
+    } = matter;
+    let negative = negative
+        .as_ref()
+        .map(|it| format!("{}{ITEM}{}", it.phase, it.kind));
+    let lists = [flags, features, includes]
+        .map(|list| list.join(ITEM))
+        .join("\t");
+    let others = [&negative, esid, es5id, es6id]
+        .map(|text| text.as_deref().unwrap_or_default())
+        .join("\t");
     let line = format!("{lists}\t{others}\t{found}");
-    (!line.contains(['\n', '\r']) && decode(&line).is_some_and(|read| read.0 == *matter && read.1 == found))
-        .then_some(line)
+    (!line.contains(['\n', '\r'])
+        && decode(&line).is_some_and(|read| read.0 == *matter && read.1 == found))
+    .then_some(line)
 }
 
 fn decode(line: &str) -> Option<(Frontmatter, &str)> {
     // For such short fields, a set of characters is found sooner than a single one.
     let mut fields = line.split(['\t']);
-    let mut list = || Some(fields.next()?.split_terminator(['\x1f']).map(String::from).collect());
+    let mut list = || {
+        Some(
+            fields
+                .next()?
+                .split_terminator(['\x1f'])
+                .map(String::from)
+                .collect(),
+        )
+    };
     let flags = list()?;
     let features = list()?;
     let includes = list()?;
     let negative = match fields.next()?.split_once(['\x1f']) {
-        Some((phase, kind)) => Some(Negative { phase: Phase::named(phase)?, kind: kind.into() }),
+        Some((phase, kind)) => Some(Negative {
+            phase: Phase::named(phase)?,
+            kind: kind.into(),
+        }),
         None => None,
     };
-    let mut text = || fields.next().map(|text| (!text.is_empty()).then(|| text.to_owned()));
+    let mut text = || {
+        fields
+            .next()
+            .map(|text| (!text.is_empty()).then(|| text.to_owned()))
+    };
     let esid = text()?;
     let es5id = text()?;
     let es6id = text()?;
-    Some((Frontmatter { flags, features, includes, negative, esid, es5id, es6id }, fields.next()?))
+    Some((
+        Frontmatter {
+            flags,
+            features,
+            includes,
+            negative,
+            esid,
+            es5id,
+            es6id,
+        },
+        fields.next()?,
+    ))
 }
 
 #[cfg(test)]
@@ -209,16 +277,24 @@ mod tests {
         fs::write(&fresh, "/*---\nflags: [raw]\n---*/ $262.agent").unwrap();
         let line = facts(&fresh, None, &["import", "$262.agent"]).unwrap();
         assert_eq!(line, "\traw\t\t\t\t\t\t\t$262.agent");
-        assert_eq!(facts(&fresh, Some("\tstale"), &["$262.agent"]).unwrap(), line);
+        assert_eq!(
+            facts(&fresh, Some("\tstale"), &["$262.agent"]).unwrap(),
+            line
+        );
 
         let old = Path::new("/etc/passwd");
         let line = facts(old, None, &[]).unwrap();
         if line.starts_with('\t') {
-            return flotilla_messages::for_tests::skipped("/etc on a file system with reliable times");
+            return flotilla_messages::for_tests::skipped(
+                "/etc on a file system with reliable times",
+            );
         }
         let marked = format!("{line}kept");
         assert_eq!(facts(old, Some(&marked), &[]).unwrap(), marked);
-        assert_eq!(facts(old, Some(&format!("x{}", &marked[1..])), &[]).unwrap(), line);
+        assert_eq!(
+            facts(old, Some(&format!("x{}", &marked[1..])), &[]).unwrap(),
+            line
+        );
     }
 
     proptest! {

@@ -26,10 +26,20 @@ impl SuiteKind for Arc<Test262Suite> {
         warnings: &mut Vec<String>,
     ) -> Result<(), ReadError> {
         let visit = |file: FoundFile<'_>| {
-            let key = FileKey { dir: 0, extension: 0, utf8: file.utf8 };
+            let key = FileKey {
+                dir: 0,
+                extension: 0,
+                utf8: file.utf8,
+            };
             visit(file.name, TestKey(key.pack()));
         };
-        walk(&self.run.root().at(self.tests_dir()), &self.walk, enter, visit, warnings)
+        walk(
+            &self.run.root().at(self.tests_dir()),
+            &self.walk,
+            enter,
+            visit,
+            warnings,
+        )
     }
 
     fn variants(&self) -> &VariantChoice {
@@ -66,10 +76,20 @@ impl SuiteKind for Arc<Test262Suite> {
     }
 
     fn read_ahead(&self, names: &[&str]) {
-        let cache = self.run.options.cache.as_ref().map(|cache| cache.join("frontmatter"));
+        let cache = self
+            .run
+            .options
+            .cache
+            .as_ref()
+            .map(|cache| cache.join("frontmatter"));
         let texts = Test262Prepared::texts(&self.host);
         self.ahead.get_or_init(|| {
-            ReadAhead::new(&self.run.root().at(self.tests_dir()), names, &texts, cache.as_deref())
+            ReadAhead::new(
+                &self.run.root().at(self.tests_dir()),
+                names,
+                &texts,
+                cache.as_deref(),
+            )
         });
     }
 
@@ -79,12 +99,23 @@ impl SuiteKind for Arc<Test262Suite> {
         }
         let file = [TESTS, "/", test.name, EXTENSION].concat();
         if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
-            return Ok(Box::new(Test262Prepared::new(self, test.name, file, matter, texts.as_bytes())));
+            return Ok(Box::new(Test262Prepared::new(
+                self,
+                test.name,
+                file,
+                matter,
+                texts.as_bytes(),
+            )));
         }
         let path = self.run.root().join(&file);
-        let source =
-            self.run.root().read(&path).map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        Ok(Box::new(Test262Prepared::read(self, test.name, file, &source)?))
+        let source = self
+            .run
+            .root()
+            .read(&path)
+            .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        Ok(Box::new(Test262Prepared::read(
+            self, test.name, file, &source,
+        )?))
     }
 
     /// Returns `None` for the built-in shell, which is known to load its host.
@@ -97,7 +128,15 @@ impl SuiteKind for Arc<Test262Suite> {
     fn needs(&self, _: &str, filter: &NameFilter) -> Result<Needs, Bound> {
         let mut paths = vec![PathBuf::from("harness")];
         paths.extend(filter.directories().map(|dir| Path::new(TESTS).join(dir)));
-        let engines = vec![Engine { program: self.program.clone(), probe: Some(EMPTY) }];
-        Ok(Needs { paths, engines, native: false, rest: false })
+        let engines = vec![Engine {
+            program: self.program.clone(),
+            probe: Some(EMPTY),
+        }];
+        Ok(Needs {
+            paths,
+            engines,
+            native: false,
+            rest: false,
+        })
     }
 }

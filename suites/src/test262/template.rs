@@ -25,7 +25,8 @@ pub enum Piece {
 }
 
 /// The placeholders of compiled files, for error messages.
-const PLACES: &str = "%{prelude} %{strict} %{harness} %{test}, each also as %{quoted-...}, %{quoted-path}";
+const PLACES: &str =
+    "%{prelude} %{strict} %{harness} %{test}, each also as %{quoted-...}, %{quoted-path}";
 /// The placeholders of arguments, for error messages.
 const WORDS: &str = "%{compiled}, %{compiled-harness} and %{test}";
 /// The directive that makes a test strict (INTERPRETING.md, "Strict Mode").
@@ -43,8 +44,10 @@ pub fn pieces(text: &str) -> Result<Vec<Piece>, String> {
             found.push(Piece::Text(before.to_owned()));
         }
         let (name, behind) = after.split_once('}').ok_or("unclosed placeholder '%{'")?;
-        found
-            .push(piece(name).ok_or_else(|| format!("unknown placeholder '%{{{name}}}' (known: {PLACES})"))?);
+        found.push(
+            piece(name)
+                .ok_or_else(|| format!("unknown placeholder '%{{{name}}}' (known: {PLACES})"))?,
+        );
         rest = behind;
     }
     if !rest.is_empty() {
@@ -61,7 +64,9 @@ fn piece(name: &str) -> Option<Piece> {
         "test" => Piece::Test,
         "quoted-path" => Piece::Path,
         name => {
-            let inner = name.strip_prefix("quoted-").filter(|inner| !inner.starts_with("quoted-"))?;
+            let inner = name
+                .strip_prefix("quoted-")
+                .filter(|inner| !inner.starts_with("quoted-"))?;
             Piece::Quoted(Box::new(piece(inner)?))
         }
     })
@@ -83,9 +88,11 @@ pub fn argument(word: &str) -> Result<Arg, String> {
         _ if word == COMPILED => Arg::Compiled,
         _ if word == HARNESS => Arg::Harness,
         Some(("", "")) => Arg::Path(String::new()),
-        Some((before, after)) => {
-            Arg::Embedded { before: before.to_owned(), path: String::new(), after: after.to_owned() }
-        }
+        Some((before, after)) => Arg::Embedded {
+            before: before.to_owned(),
+            path: String::new(),
+            after: after.to_owned(),
+        },
         None => Arg::Text(word.to_owned()),
     };
     let texts: [&str; 2] = match &arg {
@@ -94,7 +101,9 @@ pub fn argument(word: &str) -> Result<Arg, String> {
         _ => ["", ""],
     };
     match texts.iter().any(|text| text.contains("%{")) {
-        true => Err(format!("unknown placeholder in the argument '{word}' (known: {WORDS})")),
+        true => Err(format!(
+            "unknown placeholder in the argument '{word}' (known: {WORDS})"
+        )),
         false => Ok(arg),
     }
 }
@@ -118,7 +127,11 @@ impl Filling<'_> {
     /// Returns the recipe of a test whose file, and the harness file before it, consist of these pieces.
     pub fn recipe(&self, file: &[Piece], harness: Option<&[Piece]>) -> Recipe {
         let harness = harness.map(|pieces| self.parts(pieces));
-        Recipe { parts: self.parts(file), harness, beside: Vec::new() }
+        Recipe {
+            parts: self.parts(file),
+            harness,
+            beside: Vec::new(),
+        }
     }
 
     /// Returns the parts of a file that consists of these pieces.
@@ -168,7 +181,11 @@ impl Filling<'_> {
 
     fn file(&self, path: &str, in_quotes: bool, parts: &mut Vec<Part>) {
         let path = path.to_owned();
-        parts.push(if in_quotes { Part::QuotedFile(path) } else { Part::File(path) });
+        parts.push(if in_quotes {
+            Part::QuotedFile(path)
+        } else {
+            Part::File(path)
+        });
     }
 }
 
@@ -176,9 +193,11 @@ impl Filling<'_> {
 pub fn filled(arg: &Arg, test: &str) -> Arg {
     match arg {
         Arg::Path(_) => Arg::Path(test.to_owned()),
-        Arg::Embedded { before, after, .. } => {
-            Arg::Embedded { before: before.clone(), path: test.to_owned(), after: after.clone() }
-        }
+        Arg::Embedded { before, after, .. } => Arg::Embedded {
+            before: before.clone(),
+            path: test.to_owned(),
+            after: after.clone(),
+        },
         other => other.clone(),
     }
 }
@@ -190,7 +209,13 @@ mod tests {
     use super::*;
 
     fn filling<'a>(strict: bool, harness: &'a [String]) -> Filling<'a> {
-        Filling { prelude: "p();", strict, harness, harness_reports: false, test: "test/a.js" }
+        Filling {
+            prelude: "p();",
+            strict,
+            harness,
+            harness_reports: false,
+            test: "test/a.js",
+        }
     }
 
     #[test]
@@ -206,13 +231,17 @@ mod tests {
                 Part::File("test/a.js".into()),
             ]
         );
-        assert_eq!(filling(false, &[]).parts(&pieces)[0], Part::Text("p();\n".into()));
+        assert_eq!(
+            filling(false, &[]).parts(&pieces)[0],
+            Part::Text("p();\n".into())
+        );
     }
 
     #[test]
     fn quoted_places_are_filled_for_a_string() {
         let pieces =
-            pieces("run(\"%{quoted-strict}%{quoted-harness}%{quoted-test}\", \"%{quoted-path}\")").unwrap();
+            pieces("run(\"%{quoted-strict}%{quoted-harness}%{quoted-test}\", \"%{quoted-path}\")")
+                .unwrap();
         let harness = ["h.js".to_owned()];
         assert_eq!(
             filling(true, &harness).parts(&pieces),
@@ -231,18 +260,33 @@ mod tests {
     #[test]
     fn a_harness_reports_after_its_last_file() {
         let harness = ["h.js".to_owned()];
-        let filling = Filling { harness_reports: true, ..filling(false, &harness) };
+        let filling = Filling {
+            harness_reports: true,
+            ..filling(false, &harness)
+        };
         let parts = filling.parts(&pieces("%{prelude}%{harness}%{test}").unwrap());
         let report = Part::Text("\n;print(\"Test262:HarnessLoaded\");\n".into());
-        assert_eq!(parts[1..], [Part::File("h.js".into()), report, Part::File("test/a.js".into())]);
+        assert_eq!(
+            parts[1..],
+            [
+                Part::File("h.js".into()),
+                report,
+                Part::File("test/a.js".into())
+            ]
+        );
         let quoted = filling.parts(&pieces("run(\"%{quoted-harness}\")").unwrap());
-        assert_eq!(quoted[2], Part::Text("\\n;print(\\\"Test262:HarnessLoaded\\\");\\n\")".into()));
+        assert_eq!(
+            quoted[2],
+            Part::Text("\\n;print(\\\"Test262:HarnessLoaded\\\");\\n\")".into())
+        );
     }
 
     #[test]
     fn places_that_nothing_fills_are_refused() {
         assert!(
-            pieces("%{tset}").unwrap_err().starts_with("unknown placeholder '%{tset}' (known: %{prelude}")
+            pieces("%{tset}")
+                .unwrap_err()
+                .starts_with("unknown placeholder '%{tset}' (known: %{prelude}")
         );
         assert!(pieces("%{quoted-quoted-path}").is_err() && pieces("%{path}").is_err());
         assert_eq!(pieces("%{test").unwrap_err(), "unclosed placeholder '%{'");
@@ -255,8 +299,14 @@ mod tests {
         assert_eq!(argument("%{compiled-harness}"), Ok(Arg::Harness));
         assert_eq!(argument("-m"), Ok(Arg::Text("-m".into())));
         let module = argument("--module-file=%{test}").unwrap();
-        assert_eq!(filled(&module, "test/a.js").relative(), "--module-file=test/a.js");
-        assert_eq!(filled(&argument("%{test}").unwrap(), "t.js"), Arg::Path("t.js".into()));
+        assert_eq!(
+            filled(&module, "test/a.js").relative(),
+            "--module-file=test/a.js"
+        );
+        assert_eq!(
+            filled(&argument("%{test}").unwrap(), "t.js"),
+            Arg::Path("t.js".into())
+        );
     }
 
     proptest! {

@@ -41,10 +41,11 @@ pub fn normalize(flag: &str) -> Cow<'_, str> {
 /// Whether one of two flags in normal spelling is the negation of the other. `--nobody` counts as the negation of
 /// `--body`, as in V8.
 fn are_opposite(one: &str, other: &str) -> bool {
-    let negates = |one: &str, other: &str| match (one.strip_prefix("--no"), other.strip_prefix("--")) {
-        (Some(one), Some(other)) => one == other,
-        _ => false,
-    };
+    let negates =
+        |one: &str, other: &str| match (one.strip_prefix("--no"), other.strip_prefix("--")) {
+            (Some(one), Some(other)) => one == other,
+            _ => false,
+        };
     negates(one, other) || negates(other, one)
 }
 
@@ -52,8 +53,16 @@ impl Flag {
     fn new(text: &str) -> Self {
         let normal = normalize(text);
         match normal.strip_suffix('*') {
-            Some(start) => Self { text: text.into(), normal: start.into(), prefix: true },
-            None => Self { text: text.into(), normal: normal.into_owned(), prefix: false },
+            Some(start) => Self {
+                text: text.into(),
+                normal: start.into(),
+                prefix: true,
+            },
+            None => Self {
+                text: text.into(),
+                normal: normal.into_owned(),
+                prefix: false,
+            },
         }
     }
 
@@ -96,23 +105,43 @@ impl Conflicts {
             };
             entries.map(entry).collect()
         };
-        let mut entries =
-            table("INCOMPATIBLE_FLAGS_PER_VARIANT", &tables.per_variant, &|key| variant == Some(key));
+        let mut entries = table(
+            "INCOMPATIBLE_FLAGS_PER_VARIANT",
+            &tables.per_variant,
+            &|key| variant == Some(key),
+        );
         // From V8 11.1 on, variables can be negated: "!code_comments".
-        entries.extend(table("INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE", &tables.per_build, &|key| match key
-            .strip_prefix('!')
-        {
-            Some(variable) => holds(variable) == Some(false),
-            None => holds(key) == Some(true),
-        }));
-        let of_extra = table("INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &tables.per_extra_flag, &|_| true);
+        entries.extend(table(
+            "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE",
+            &tables.per_build,
+            &|key| match key.strip_prefix('!') {
+                Some(variable) => holds(variable) == Some(false),
+                None => holds(key) == Some(true),
+            },
+        ));
+        let of_extra = table(
+            "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG",
+            &tables.per_extra_flag,
+            &|_| true,
+        );
         let keys = tables.per_extra_flag.iter().map(|(key, _)| Flag::new(key));
         entries.extend(
-            of_extra.into_iter().zip(keys).map(|(entry, key)| RuleEntry { with: Some(key), ..entry }),
+            of_extra
+                .into_iter()
+                .zip(keys)
+                .map(|(entry, key)| RuleEntry {
+                    with: Some(key),
+                    ..entry
+                }),
         );
-        let own = variant.and_then(|variant| tables.variants.iter().find(|known| known.name == variant));
+        let own =
+            variant.and_then(|variant| tables.variants.iter().find(|known| known.name == variant));
         let variant = own.map(|variant| variant.flags.clone());
-        Self { rules, variant, entries }
+        Self {
+            rules,
+            variant,
+            entries,
+        }
     }
 
     /// Returns why a test with these flags is expected to fail, if it is. The last of several reasons counts, as in V8.
@@ -122,7 +151,11 @@ impl Conflicts {
             true => (self.heeded(flags.all), self.heeded(flags.without_extra)),
             false => (self.heeded(flags.file), Vec::new()),
         };
-        let without_extra = if self.rules.whole_command { &without_extra } else { &all };
+        let without_extra = if self.rules.whole_command {
+            &without_extra
+        } else {
+            &all
+        };
         let of_tables = self.entries.iter().rev().find_map(|entry| {
             let (among, other) = match &entry.with {
                 None => (&all, None),
@@ -132,17 +165,27 @@ impl Conflicts {
                 Some(found) => !(self.rules.same_flag_agrees && other == Some(found)),
                 None => false,
             };
-            entry.flags.iter().rfind(contradicts).map(|flag| (entry.rule.as_str(), flag.text.clone()))
+            entry
+                .flags
+                .iter()
+                .rfind(contradicts)
+                .map(|flag| (entry.rule.as_str(), flag.text.clone()))
         });
-        let (rule, flag) = of_tables.or_else(|| Some(("Flag negations", self.negation(all, extra)?)))?;
-        Some(format!("Rule {rule} in {VARIANTS_FILE} expected a flag contradiction error with {flag}."))
+        let (rule, flag) =
+            of_tables.or_else(|| Some(("Flag negations", self.negation(all, extra)?)))?;
+        Some(format!(
+            "Rule {rule} in {VARIANTS_FILE} expected a flag contradiction error with {flag}."
+        ))
     }
 
     /// Returns the flags that count, in normal spelling. From V8 9.3 on, words that are not flags are dropped.
     fn heeded<'a>(&self, flags: &'a [String]) -> Vec<Cow<'a, str>> {
         let is_flag = |flag: &&String| !self.rules.negations || flag.starts_with("--");
-        let mut heeded: Vec<Cow<'_, str>> =
-            flags.iter().filter(is_flag).map(|flag| normalize(flag)).collect();
+        let mut heeded: Vec<Cow<'_, str>> = flags
+            .iter()
+            .filter(is_flag)
+            .map(|flag| normalize(flag))
+            .collect();
         if self.rules.whole_command {
             leave_out_ignored(&mut heeded, self.rules);
         }
@@ -150,7 +193,11 @@ impl Conflicts {
     }
 
     /// Returns the opposite of the last flag whose opposite is also given.
-    fn negation<'a>(&'a self, mut all: Vec<Cow<'a, str>>, extra: Vec<Cow<'a, str>>) -> Option<String> {
+    fn negation<'a>(
+        &'a self,
+        mut all: Vec<Cow<'a, str>>,
+        extra: Vec<Cow<'a, str>>,
+    ) -> Option<String> {
         if !self.rules.negations {
             return None;
         }
@@ -187,7 +234,9 @@ fn leave_out_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
         flags.truncate(at);
     }
     while rules.overwriting_switch
-        && let Some(at) = flags.iter().position(|flag| flag == "--allow-overwriting-for-next-flag")
+        && let Some(at) = flags
+            .iter()
+            .position(|flag| flag == "--allow-overwriting-for-next-flag")
     {
         flags.drain(at..flags.len().min(at + 2));
     }
@@ -204,19 +253,42 @@ mod tests {
 
     fn tables() -> Tables {
         let list = |pairs: &[(&str, &[&str])]| {
-            pairs.iter().map(|(k, v)| ((*k).into(), v.iter().map(|f| (*f).into()).collect())).collect()
+            pairs
+                .iter()
+                .map(|(k, v)| ((*k).into(), v.iter().map(|f| (*f).into()).collect()))
+                .collect()
         };
-        let mut tables =
-            Tables::read(&std::path::Path::new("/nonexistent").into(), &V9_2, Framework::Standard).unwrap();
+        let mut tables = Tables::read(
+            &std::path::Path::new("/nonexistent").into(),
+            &V9_2,
+            Framework::Standard,
+        )
+        .unwrap();
         tables.variants = vec![
-            Variant { name: "stress".into(), flags: vec!["--no-lift".into()] },
-            Variant { name: "x".into(), flags: Vec::new() },
+            Variant {
+                name: "stress".into(),
+                flags: vec!["--no-lift".into()],
+            },
+            Variant {
+                name: "x".into(),
+                flags: Vec::new(),
+            },
         ];
-        tables.per_variant =
-            list(&[("stress", &["--no-stress-opt", "--always-opt", "--max-size=*"]), ("x", &["--y"])]);
-        tables.per_build = list(&[("lite_mode", &["--no-lazy"]), ("!comments", &["--comments"])]);
-        tables.per_extra_flag =
-            list(&[("--gc-interval=*", &["--gc-interval=*"]), ("--stress_more", &["--less"])]);
+        tables.per_variant = list(&[
+            (
+                "stress",
+                &["--no-stress-opt", "--always-opt", "--max-size=*"],
+            ),
+            ("x", &["--y"]),
+        ]);
+        tables.per_build = list(&[
+            ("lite_mode", &["--no-lazy"]),
+            ("!comments", &["--comments"]),
+        ]);
+        tables.per_extra_flag = list(&[
+            ("--gc-interval=*", &["--gc-interval=*"]),
+            ("--stress_more", &["--less"]),
+        ]);
         tables
     }
 
@@ -228,8 +300,14 @@ mod tests {
         }
     }
 
-    const V9_3: Contradictions = Contradictions { negations: true, ..V9_2.contradictions };
-    const V12_7: Contradictions = Contradictions { same_flag_agrees: true, ..V9_3 };
+    const V9_3: Contradictions = Contradictions {
+        negations: true,
+        ..V9_2.contradictions
+    };
+    const V12_7: Contradictions = Contradictions {
+        same_flag_agrees: true,
+        ..V9_3
+    };
     const V13_2: Contradictions = NEWEST.contradictions;
 
     /// Returns why a test with these flags in its source is expected to fail.
@@ -240,15 +318,30 @@ mod tests {
         extra: &[&str],
         flags: &[&str],
     ) -> Option<String> {
-        let owned = |flags: &[&str]| flags.iter().map(|flag| String::from(*flag)).collect::<Vec<_>>();
+        let owned = |flags: &[&str]| {
+            flags
+                .iter()
+                .map(|flag| String::from(*flag))
+                .collect::<Vec<_>>()
+        };
         let extra = owned(extra);
         let file = owned(flags);
         let tables = tables();
-        let found = tables.variants.iter().find(|known| Some(known.name.as_str()) == variant);
-        let variant_flags = found.map(|variant| variant.flags.clone()).unwrap_or_default();
+        let found = tables
+            .variants
+            .iter()
+            .find(|known| Some(known.name.as_str()) == variant);
+        let variant_flags = found
+            .map(|variant| variant.flags.clone())
+            .unwrap_or_default();
         let all = [extra.as_slice(), &variant_flags, &file].concat();
         let without_extra = [variant_flags.as_slice(), &file].concat();
-        let flags = TestFlags { all: &all, without_extra: &without_extra, extra: &extra, file: &file };
+        let flags = TestFlags {
+            all: &all,
+            without_extra: &without_extra,
+            extra: &extra,
+            file: &file,
+        };
         Conflicts::new(&tables, rules, variant, holds(lite)).reason(flags)
     }
 
@@ -259,11 +352,19 @@ mod tests {
     #[test]
     fn a_rule_about_a_variable_the_build_does_not_know_is_left_out() {
         let mut tables = tables();
-        tables.per_build =
-            vec![("!unheard_of".into(), vec!["--a".into()]), ("nor_this".into(), vec!["--a".into()])];
+        tables.per_build = vec![
+            ("!unheard_of".into(), vec!["--a".into()]),
+            ("nor_this".into(), vec!["--a".into()]),
+        ];
         let file = ["--a".to_owned()];
-        let flags = TestFlags { file: &file, ..TestFlags::default() };
-        assert_eq!(Conflicts::new(&tables, V9_2.contradictions, None, holds(true)).reason(flags), None);
+        let flags = TestFlags {
+            file: &file,
+            ..TestFlags::default()
+        };
+        assert_eq!(
+            Conflicts::new(&tables, V9_2.contradictions, None, holds(true)).reason(flags),
+            None
+        );
     }
 
     #[test]
@@ -280,7 +381,12 @@ mod tests {
 
     #[test]
     fn spellings_of_a_flag_are_one() {
-        for flag in ["--no-stress-opt", "--nostress-opt", "--no_stress_opt", "--nostress_opt"] {
+        for flag in [
+            "--no-stress-opt",
+            "--nostress-opt",
+            "--no_stress_opt",
+            "--nostress_opt",
+        ] {
             assert!(why("stress", false, &[], &[flag]).is_some(), "{flag}");
         }
         assert!(why("stress", false, &[], &["--stress-opt"]).is_none());
@@ -295,31 +401,64 @@ mod tests {
     #[test]
     fn builds_and_extra_flags_contradict_too_and_the_last_counts() {
         assert!(
-            why("default", true, &[], &["--no-lazy"]).unwrap().contains("PER_BUILD_VARIABLE[\"lite_mode\"]")
+            why("default", true, &[], &["--no-lazy"])
+                .unwrap()
+                .contains("PER_BUILD_VARIABLE[\"lite_mode\"]")
         );
         assert_eq!(why("default", false, &[], &["--no-lazy"]), None);
         assert_eq!(why("default", false, &[], &["--comments"]), None);
-        assert_eq!(why("default", false, &["--gc-interval", "5"], &["--gc-interval=7"]), None);
-        let last =
-            why("stress", true, &["--gc-interval=5", "--stress-more"], &["--always-opt", "--gc-interval=7"]);
-        assert!(last.unwrap().contains("PER_EXTRA_FLAG[\"--gc-interval=*\"]"));
+        assert_eq!(
+            why(
+                "default",
+                false,
+                &["--gc-interval", "5"],
+                &["--gc-interval=7"]
+            ),
+            None
+        );
+        let last = why(
+            "stress",
+            true,
+            &["--gc-interval=5", "--stress-more"],
+            &["--always-opt", "--gc-interval=7"],
+        );
+        assert!(
+            last.unwrap()
+                .contains("PER_EXTRA_FLAG[\"--gc-interval=*\"]")
+        );
         assert!(why("default", false, &["--stress-more"], &["--less"]).is_some());
     }
 
     #[test]
     fn a_flag_and_its_negation_contradict_each_other_from_9_3_on() {
-        let negation = |variant, extra: &[&str], flags: &[&str]| why_in(V9_3, variant, false, extra, flags);
-        assert_eq!(why("x", false, &[], &["--a", "--no-a"]), None, "9.2 knows no such rule");
+        let negation =
+            |variant, extra: &[&str], flags: &[&str]| why_in(V9_3, variant, false, extra, flags);
+        assert_eq!(
+            why("x", false, &[], &["--a", "--no-a"]),
+            None,
+            "9.2 knows no such rule"
+        );
         let found = negation(Some("x"), &[], &["--a", "--no_a", "3"]).unwrap();
         assert_eq!(
             found,
             "Rule Flag negations in tools/testrunner/local/variants.py expected a flag contradiction error with --a."
         );
-        assert!(negation(Some("stress"), &[], &["--lift"]).unwrap().ends_with("with --lift."));
+        assert!(
+            negation(Some("stress"), &[], &["--lift"])
+                .unwrap()
+                .ends_with("with --lift.")
+        );
         assert!(negation(Some("x"), &["--noa"], &["--a"]).is_some());
         assert_eq!(negation(Some("x"), &[], &["--a=1", "--no-a=2"]), None);
-        assert!(negation(Some("x"), &[], &["--a=1", "--no-a=1"]).is_some(), "values are a flag's text");
-        assert_eq!(negation(Some("unheard_of"), &[], &["--a", "--no-a"]), None, "only under known variants");
+        assert!(
+            negation(Some("x"), &[], &["--a=1", "--no-a=1"]).is_some(),
+            "values are a flag's text"
+        );
+        assert_eq!(
+            negation(Some("unheard_of"), &[], &["--a", "--no-a"]),
+            None,
+            "only under known variants"
+        );
         assert_eq!(negation(None, &[], &["--a", "--no-a"]), None);
         assert!(
             why_in(V13_2, None, false, &[], &["--a", "--no-a"]).is_some(),
@@ -329,8 +468,9 @@ mod tests {
 
     #[test]
     fn the_very_flag_that_is_extra_agrees_with_itself_from_12_7_on() {
-        let interval =
-            |rules, of_test| why_in(rules, Some("x"), false, &["--gc-interval=5"], &[of_test]).is_some();
+        let interval = |rules, of_test| {
+            why_in(rules, Some("x"), false, &["--gc-interval=5"], &[of_test]).is_some()
+        };
         assert!(interval(V9_3, "--gc-interval=5"));
         assert!(!interval(V12_7, "--gc-interval=5") && interval(V12_7, "--gc-interval=6"));
         assert!(!interval(V13_2, "--gc-interval=5") && interval(V13_2, "--gc-interval=6"));
@@ -339,9 +479,16 @@ mod tests {
     #[test]
     fn the_whole_command_line_counts_from_13_2_on() {
         let of_variant = |rules| why_in(rules, Some("stress"), false, &["--lift"], &[]).is_some();
-        assert!(of_variant(V9_3) && of_variant(V13_2), "negations look at extra flags in both");
-        let of_extra = |rules| why_in(rules, Some("stress"), false, &["--always-opt"], &[]).is_some();
-        assert!(!of_extra(V12_7) && of_extra(V13_2), "tables look at the file's flags before");
+        assert!(
+            of_variant(V9_3) && of_variant(V13_2),
+            "negations look at extra flags in both"
+        );
+        let of_extra =
+            |rules| why_in(rules, Some("stress"), false, &["--always-opt"], &[]).is_some();
+        assert!(
+            !of_extra(V12_7) && of_extra(V13_2),
+            "tables look at the file's flags before"
+        );
     }
 
     #[test]
@@ -352,7 +499,11 @@ mod tests {
         assert!(!found(&["--no-abort-on-contradictory-flags", "--y"]));
         assert!(found(&["--y", "--fuzzing"]), "what stands before counts");
         assert!(!found(&["--allow-overwriting-for-next-flag", "--y"]));
-        assert!(!found(&["--a", "--allow_overwriting_for_next_flag", "--no-a"]));
+        assert!(!found(&[
+            "--a",
+            "--allow_overwriting_for_next_flag",
+            "--no-a"
+        ]));
         assert!(!found(&["--allow-overwriting-for-next-flag"]));
     }
 

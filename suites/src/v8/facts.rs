@@ -44,7 +44,8 @@ impl TreeFacts {
     /// A problem with the build's configuration or the tree's tables, or a test262 checkout without its harness.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
         let root = &options.root;
-        let has_runner = root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
+        let has_runner =
+            root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
         // Without a runner in the tree, the build's configuration may show the version.
         let config = if has_runner { None } else { config_of(options) };
         let detected = detect(root, config.as_deref());
@@ -57,7 +58,12 @@ impl TreeFacts {
         } else {
             Tables::read(root, &detected.dialect, options.framework)?
         };
-        Ok(Self { detected, build, tables, has_runner })
+        Ok(Self {
+            detected,
+            build,
+            tables,
+            has_runner,
+        })
     }
 
     /// Returns whether the build runs tests only in the default variant, even if other variants were requested. In V8 3
@@ -114,7 +120,12 @@ impl RunFacts {
     /// # Errors
     /// An option with an open quote.
     pub fn new(options: Options, ground: TreeFacts) -> Result<Self, OpenError> {
-        let TreeFacts { detected, build, tables, has_runner } = ground;
+        let TreeFacts {
+            detected,
+            build,
+            tables,
+            has_runner,
+        } = ground;
         let dialect = &detected.dialect;
         let (extra_flags, extra_d8_flags) = extra_flags(&options, &build, &tables, dialect)?;
         let prefix = split("--command-prefix", &options.command_prefix)?;
@@ -142,7 +153,12 @@ impl RunFacts {
 
     /// Returns the directory of the suites.
     pub fn test_root(&self) -> PathBuf {
-        self.root().join(self.options.test_root.as_deref().unwrap_or(Path::new("test")))
+        self.root().join(
+            self.options
+                .test_root
+                .as_deref()
+                .unwrap_or(Path::new("test")),
+        )
     }
 
     /// Whether the build is a predictable one.
@@ -157,7 +173,9 @@ impl RunFacts {
 
     /// Returns the missing program of `shell` if its file does not exist.
     pub fn missing(&self, suite: &str, shell: &str) -> Option<Missing> {
-        let Program::Shell(path) = self.program(shell) else { return None };
+        let Program::Shell(path) = self.program(shell) else {
+            return None;
+        };
         let there = PathBuf::from(path.resolve(self.root())).exists();
         // Python is not part of the build, so ninja has no target for it.
         (!there && shell != PYTHON).then(|| Missing {
@@ -171,7 +189,10 @@ impl RunFacts {
     /// Returns the build's directory, relative to the root.
     pub fn build_place(&self) -> String {
         let dir = self.build.dir.as_deref().unwrap_or(Path::new(""));
-        dir.strip_prefix(self.root()).unwrap_or(dir).display().to_string()
+        dir.strip_prefix(self.root())
+            .unwrap_or(dir)
+            .display()
+            .to_string()
     }
 
     /// Returns how a predictable build judges tests of V8 and of test262, regardless of the suite's own judge and the
@@ -181,7 +202,11 @@ impl RunFacts {
         self.is_predictable().then(|| {
             (
                 Judge::Allocations { required },
-                Expectation { outcomes: vec![Outcome::Pass], reason: None, doubt: None },
+                Expectation {
+                    outcomes: vec![Outcome::Pass],
+                    reason: None,
+                    doubt: None,
+                },
             )
         })
     }

@@ -13,17 +13,30 @@ use crate::v8::tables::Tables;
 /// # Errors
 /// An open quote.
 pub fn split(option: &'static str, value: &str) -> Result<Vec<String>, OpenError> {
-    shlex::split(value).map_err(|e| OpenError::Option { option, value: value.into(), reason: e.to_string() })
+    shlex::split(value).map_err(|e| OpenError::Option {
+        option,
+        value: value.into(),
+        reason: e.to_string(),
+    })
 }
 
 /// Returns the flags of the build's mode, followed by those of the runner.
 pub fn mode_flags(build: &Build, tables: &Tables, dialect: &Dialect) -> Vec<String> {
     let debug = build.mode.has_debug_flags();
-    let mode = if debug { &tables.debug_flags } else { &tables.release_flags };
-    let of_build = dialect.debug_flags_by_property.iter().filter(|(of, _)| debug && build.has(*of));
+    let mode = if debug {
+        &tables.debug_flags
+    } else {
+        &tables.release_flags
+    };
+    let of_build = dialect
+        .debug_flags_by_property
+        .iter()
+        .filter(|(of, _)| debug && build.has(*of));
     let of_build = of_build.map(|(_, flag)| String::from(*flag));
     let slow = (build.mode == Mode::SlowRelease).then(|| "--enable-slow-asserts".to_owned());
-    let more = of_build.chain(slow).chain(tables.runner_flags.iter().cloned());
+    let more = of_build
+        .chain(slow)
+        .chain(tables.runner_flags.iter().cloned());
     mode.iter().cloned().chain(more).collect()
 }
 
@@ -51,7 +64,11 @@ pub fn extra_flags(
     let mut of_d8 = Vec::new();
     if build.has(Property::Asan) {
         let asan = dialect.asan_flags.iter().map(|flag| String::from(*flag));
-        if dialect.asan_flags_for_d8 { of_d8.extend(asan) } else { flags.extend(asan) }
+        if dialect.asan_flags_for_d8 {
+            of_d8.extend(asan)
+        } else {
+            flags.extend(asan)
+        }
     }
     if options.novfp3 {
         flags.push("--noenable-vfp3".into());
@@ -71,7 +88,9 @@ pub fn extra_flags(
 pub fn base_timeout(options: &Options, build: &Build, tables: &Tables, dialect: &Dialect) -> f64 {
     let timeouts = &dialect.timeouts;
     let mut seconds = options.timeout.map_or(timeouts.default, f64::from) * timeouts.always;
-    seconds *= tables.mode_factor.unwrap_or(build.mode.patience(timeouts.debug));
+    seconds *= tables
+        .mode_factor
+        .unwrap_or(build.mode.patience(timeouts.debug));
     if tables.slow_archs.contains(&build.arch) {
         seconds *= timeouts.slow_arch;
     }

@@ -39,10 +39,22 @@ impl V8Frontmatter {
     fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, String> {
         let fields = read(source, quirks).map_err(|error| error.sentence())?;
         fields.check_includes()?;
-        let Fields { flags, features, includes, negative, .. } = fields;
+        let Fields {
+            flags,
+            features,
+            includes,
+            negative,
+            ..
+        } = fields;
         let is_negative = negative.is_some();
         let negative_type = negative.and_then(|negative| negative.kind);
-        Ok(Self { flags, features, includes, negative: is_negative, negative_type })
+        Ok(Self {
+            flags,
+            features,
+            includes,
+            negative: is_negative,
+            negative_type,
+        })
     }
 
     /// Whether a flag is set.
@@ -63,13 +75,17 @@ mod tests {
     use super::*;
 
     fn read(yaml: &str) -> V8Frontmatter {
-        V8Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes()).unwrap()
+        V8Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes())
+            .unwrap()
     }
 
     #[test]
     fn the_type_alone_is_how_2016_said_negative() {
         let found = V8Frontmatter::read_classic(b"/*---\nnegative: SyntaxError\n---*/\n").unwrap();
-        assert_eq!((found.negative, found.negative_type.as_deref()), (true, Some("SyntaxError")));
+        assert_eq!(
+            (found.negative, found.negative_type.as_deref()),
+            (true, Some("SyntaxError"))
+        );
         assert!(V8Frontmatter::read_classic(b"/*---\nnegative: [a]\n---*/\n").is_err());
     }
 
@@ -83,7 +99,10 @@ mod tests {
         assert_eq!(found.includes, ["a.js", "b.js"]);
         assert!(found.has_flag("onlyStrict") && found.has_flag("module") && !found.has_flag("no"));
         assert!(found.has_feature("class") && found.has_feature("Symbol.iterator"));
-        assert_eq!((found.negative, found.negative_type.as_deref()), (true, Some("SyntaxError")));
+        assert_eq!(
+            (found.negative, found.negative_type.as_deref()),
+            (true, Some("SyntaxError"))
+        );
     }
 
     #[test]
@@ -103,8 +122,14 @@ mod tests {
 
     #[test]
     fn a_source_without_frontmatter_declares_nothing() {
-        assert_eq!(V8Frontmatter::read(b"code();").unwrap(), V8Frontmatter::default());
-        assert_eq!(V8Frontmatter::read(b"/*---\nflags: [x]").unwrap(), V8Frontmatter::default());
+        assert_eq!(
+            V8Frontmatter::read(b"code();").unwrap(),
+            V8Frontmatter::default()
+        );
+        assert_eq!(
+            V8Frontmatter::read(b"/*---\nflags: [x]").unwrap(),
+            V8Frontmatter::default()
+        );
     }
 
     #[test]
@@ -125,11 +150,21 @@ mod tests {
 
     #[test]
     fn what_cannot_be_understood_is_refused() {
-        let refused =
-            |yaml: &str| V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes()).unwrap_err();
-        assert_eq!(refused("nonsense"), "its frontmatter cannot be parsed at 'nonsense'");
-        assert_eq!(refused("flags: raw"), "its frontmatter's 'flags' is not a list");
-        assert_eq!(refused("negative: SyntaxError"), "its frontmatter's 'negative' has no type");
+        let refused = |yaml: &str| {
+            V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes()).unwrap_err()
+        };
+        assert_eq!(
+            refused("nonsense"),
+            "its frontmatter cannot be parsed at 'nonsense'"
+        );
+        assert_eq!(
+            refused("flags: raw"),
+            "its frontmatter's 'flags' is not a list"
+        );
+        assert_eq!(
+            refused("negative: SyntaxError"),
+            "its frontmatter's 'negative' has no type"
+        );
         let deep: String = (0..100).map(|n| format!("{}a:\n", " ".repeat(n))).collect();
         assert!(refused(&deep).contains("nested more than"));
     }

@@ -33,8 +33,13 @@ impl Mode {
     }
 
     /// The values of `--mode` in classic trees.
-    const CLASSIC: [Self; 5] =
-        [Self::Release, Self::Debug, Self::OptDebug, Self::TryRelease, Self::SlowRelease];
+    const CLASSIC: [Self; 5] = [
+        Self::Release,
+        Self::Debug,
+        Self::OptDebug,
+        Self::TryRelease,
+        Self::SlowRelease,
+    ];
 
     /// Returns the mode's part of a build directory's name in classic trees.
     pub fn dir_suffix(self) -> &'static str {
@@ -71,14 +76,24 @@ impl Mode {
 /// # Errors
 /// A name that is not a mode of classic trees.
 pub fn classic_mode(name: &str) -> Result<Mode, OpenError> {
-    Mode::CLASSIC.into_iter().find(|mode| mode.label() == name).ok_or_else(|| OpenError::Option {
-        option: "--mode",
-        value: name.into(),
-        reason: format!("expected one of {}", Mode::CLASSIC.map(Mode::label).join(", ")),
-    })
+    Mode::CLASSIC
+        .into_iter()
+        .find(|mode| mode.label() == name)
+        .ok_or_else(|| OpenError::Option {
+            option: "--mode",
+            value: name.into(),
+            reason: format!(
+                "expected one of {}",
+                Mode::CLASSIC.map(Mode::label).join(", ")
+            ),
+        })
 }
 
 /// Returns the error for an unknown mode in a tree that is not classic (V8 6.6 or later).
 pub fn unknown_mode(mode: &str) -> OpenError {
-    OpenError::Option { option: "--mode", value: mode.into(), reason: "expected debug or release".into() }
+    OpenError::Option {
+        option: "--mode",
+        value: mode.into(),
+        reason: "expected debug or release".into(),
+    }
 }

@@ -14,7 +14,8 @@ use super::mode::Mode;
 use super::runner_source::{self, StatusWords};
 use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS, Variant};
 use super::tables::{
-    BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order, owned,
+    BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order,
+    owned,
 };
 use crate::files::python::PythonScript;
 use crate::kit::error::ListError;
@@ -64,7 +65,11 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
         aliases: aliases.unwrap_or_default(),
         groups,
         per_variant: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_VARIANT", &LISTS),
-        per_build: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE", &LISTS),
+        per_build: reader.or_empty(
+            VARIANTS_FILE,
+            "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE",
+            &LISTS,
+        ),
         per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
         runner_flags: reader.runner_flags(options.framework.as_str()),
         // The flags of debug builds are in code since V8 11.1.
@@ -85,14 +90,28 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
         tables.gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "GC_STRESS_FLAGS", &STRINGS);
     }
     if options.random_gc_stress {
-        tables.random_gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "RANDOM_GC_STRESS_FLAGS", &STRINGS);
+        tables.random_gc_stress_flags =
+            reader.or_empty(STANDARD_RUNNER, "RANDOM_GC_STRESS_FLAGS", &STRINGS);
     }
-    let TableReader { factors, status_words, mut problems, .. } = reader;
+    let TableReader {
+        factors,
+        status_words,
+        mut problems,
+        ..
+    } = reader;
     let order = runner_source::order(root);
     for (is_missing, file, what) in [
         (factors.is_none(), BUILD_CONFIG, "SCALE_FACTOR"),
-        (status_words.is_none(), runner_source::STATUS_WORDS_FILE, "the keywords of status files"),
-        (order.is_none(), runner_source::ORDER_FILE, "the order of a command line's parts"),
+        (
+            status_words.is_none(),
+            runner_source::STATUS_WORDS_FILE,
+            "the keywords of status files",
+        ),
+        (
+            order.is_none(),
+            runner_source::ORDER_FILE,
+            "the order of a command line's parts",
+        ),
     ] {
         if is_missing {
             problems.add(format!("{file}: cannot read {what}"));
@@ -133,18 +152,32 @@ impl TableReader {
         if options.untrusted {
             return Self::from_text(&options.root, "--untrusted-tree does not allow it");
         }
-        Self::from_python(options).unwrap_or_else(|error| Self::from_text(&options.root, &error.to_string()))
+        Self::from_python(options)
+            .unwrap_or_else(|error| Self::from_text(&options.root, &error.to_string()))
     }
 
     fn from_python(options: &Options) -> Result<Self, ListError> {
         let output = SCRIPT.run(Vec::new(), &options.listings)?;
-        let Evaluated { modules, modes, factors, status_words } =
-            output.values().next().ok_or(ListError::Silent)??;
-        let modules = modules.into_iter().map(|(file, values)| (file, values.into())).collect();
-        let mut reader = Self { modules, modes, factors, status_words, ..Self::default() };
-        reader.problems.noise = output
-            .other_line()
-            .map(|line| format!("python3 printed more than the tables of tools/testrunner; ignored: {line}"));
+        let Evaluated {
+            modules,
+            modes,
+            factors,
+            status_words,
+        } = output.values().next().ok_or(ListError::Silent)??;
+        let modules = modules
+            .into_iter()
+            .map(|(file, values)| (file, values.into()))
+            .collect();
+        let mut reader = Self {
+            modules,
+            modes,
+            factors,
+            status_words,
+            ..Self::default()
+        };
+        reader.problems.noise = output.other_line().map(|line| {
+            format!("python3 printed more than the tables of tools/testrunner; ignored: {line}")
+        });
         Ok(reader)
     }
 
@@ -180,7 +213,8 @@ impl TableReader {
         }
         let table = (shape.convert)(module.approximate(name)?);
         if table.is_none() {
-            self.problems.add(format!("{file}: {name} should be {}", shape.words));
+            self.problems
+                .add(format!("{file}: {name} should be {}", shape.words));
         }
         table
     }
@@ -197,7 +231,10 @@ impl TableReader {
 
     /// Returns a list that a tree need not have.
     fn optional_strings(&self, file: &str, name: &str) -> Vec<String> {
-        let value = self.modules.get(file).and_then(|module| module.approximate(name));
+        let value = self
+            .modules
+            .get(file)
+            .and_then(|module| module.approximate(name));
         value.and_then(ModuleValue::strings).unwrap_or_default()
     }
 
@@ -208,7 +245,11 @@ impl TableReader {
         // Code sorts this list, so only Python knows it.
         let order = list("ALL_VARIANTS");
         if order.is_empty() {
-            return Some(in_order(all, &list("SLOW_VARIANTS"), &list("FAST_VARIANTS")));
+            return Some(in_order(
+                all,
+                &list("SLOW_VARIANTS"),
+                &list("FAST_VARIANTS"),
+            ));
         }
         let find = |name: &String| all.iter().find(|variant| variant.name == *name).cloned();
         Some(order.iter().filter_map(find).collect())
@@ -216,10 +257,13 @@ impl TableReader {
 
     /// Returns the flags that the runner of this name passes to all tests.
     fn runner_flags(&mut self, framework: &str) -> Vec<String> {
-        let Some(all) = self.approximate(BASE_RUNNER, "DEFAULT_FLAGS", &LISTS) else { return Vec::new() };
+        let Some(all) = self.approximate(BASE_RUNNER, "DEFAULT_FLAGS", &LISTS) else {
+            return Vec::new();
+        };
         let own = all.into_iter().find(|(name, _)| name == framework);
         if own.is_none() {
-            self.problems.add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{framework}'"));
+            self.problems
+                .add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{framework}'"));
         }
         own.map(|(_, flags)| flags).unwrap_or_default()
     }

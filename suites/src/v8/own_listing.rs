@@ -18,7 +18,12 @@ const SCRIPT: PythonScript = PythonScript {
 pub fn query(run: &RunFacts, tests: Vec<String>) -> RunnerQuery {
     let mut args = options(run);
     args.extend(tests.into_iter().map(OsString::from));
-    RunnerQuery { runner: "tools/run-tests.py", script: SCRIPT, args, is_built: run.build.config.is_some() }
+    RunnerQuery {
+        runner: "tools/run-tests.py",
+        script: SCRIPT,
+        args,
+        is_built: run.build.config.is_some(),
+    }
 }
 
 /// Returns the options of V8's runner that mean the same as those of a run.
@@ -26,16 +31,38 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     let options = &run.options;
     let mut args = vec![
         option("--test-root", run.test_root()),
-        option("--outdir", run.build.dir.as_ref().unwrap_or(&options.outdir)),
+        option(
+            "--outdir",
+            run.build.dir.as_ref().unwrap_or(&options.outdir),
+        ),
         option("--random-seed", options.random_seed.to_string()),
         option("--command-prefix", &options.command_prefix),
         option("--slow-tests", options.slow_tests.as_str()),
         option("--pass-fail-tests", options.pass_fail_tests.as_str()),
     ];
-    args.extend(options.variants.iter().map(|list| option("--variants", list.replace(' ', ""))));
-    args.extend(options.extra_flags.iter().map(|flags| option("--extra-flags", flags)));
-    args.extend(options.timeout.map(|seconds| option("--timeout", seconds.to_string())));
-    args.extend(options.coverage_dir.iter().map(|dir| option("--sancov-dir", dir)));
+    args.extend(
+        options
+            .variants
+            .iter()
+            .map(|list| option("--variants", list.replace(' ', ""))),
+    );
+    args.extend(
+        options
+            .extra_flags
+            .iter()
+            .map(|flags| option("--extra-flags", flags)),
+    );
+    args.extend(
+        options
+            .timeout
+            .map(|seconds| option("--timeout", seconds.to_string())),
+    );
+    args.extend(
+        options
+            .coverage_dir
+            .iter()
+            .map(|dir| option("--sancov-dir", dir)),
+    );
     if let Some(shard) = options.shard {
         args.push(option("--shard-run", shard.run.to_string()));
         args.push(option("--shard-count", shard.count.to_string()));
@@ -47,10 +74,21 @@ fn options(run: &RunFacts) -> Vec<OsString> {
         (options.gc_stress, "--gc-stress"),
         (options.random_gc_stress, "--random-gc-stress"),
         (options.novfp3, "--novfp3"),
-        (options.slow_simulator_tests, "--dont-skip-slow-simulator-tests"),
-        (options.framework == Framework::NumFuzzer, "--framework=num_fuzzer"),
+        (
+            options.slow_simulator_tests,
+            "--dont-skip-slow-simulator-tests",
+        ),
+        (
+            options.framework == Framework::NumFuzzer,
+            "--framework=num_fuzzer",
+        ),
     ];
-    args.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, switch)| switch.into()));
+    args.extend(
+        switches
+            .into_iter()
+            .filter(|(is_on, _)| *is_on)
+            .map(|(_, switch)| switch.into()),
+    );
     args
 }
 
@@ -61,7 +99,9 @@ pub fn selection(selector: &Selector) -> Option<String> {
         Pattern::All => Some(format!("{suite}/*")),
         Pattern::Exact(name) => Some(format!("{suite}/{name}")),
         Pattern::Below(dir) => Some(format!("{suite}/{dir}/*")),
-        Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => Some(selector.text.clone()),
+        Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => {
+            Some(selector.text.clone())
+        }
         Pattern::Glob(_) | Pattern::Whole(_) => None,
     }
 }

@@ -18,15 +18,31 @@ const TSAN_SUPPRESSIONS: &str = "tools/sanitizers/tsan_suppressions.txt";
 
 /// Returns the environment variables for the tests of a build. The value from the caller's own environment is appended
 /// last, where it takes precedence.
-pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTreeMap<String, String> {
+pub fn environment(
+    build: &Build,
+    options: &Options,
+    dialect: &Dialect,
+) -> BTreeMap<String, String> {
     let classic = dialect.layout == Layout::PerMode;
     let symbolizer = || -> Vec<String> {
-        let native_arm64 = cfg!(target_os = "linux") && build.arch == "arm64" && host_arch() == "arm64";
-        let path = dialect.arm64_symbolizer.filter(|_| native_arm64).unwrap_or(SYMBOLIZER);
+        let native_arm64 =
+            cfg!(target_os = "linux") && build.arch == "arm64" && host_arch() == "arm64";
+        let path = dialect
+            .arm64_symbolizer
+            .filter(|_| native_arm64)
+            .unwrap_or(SYMBOLIZER);
         let there = options.root.join(path).is_file();
-        there.then(|| format!("external_symbolizer_path={path}")).into_iter().collect()
+        there
+            .then(|| format!("external_symbolizer_path={path}"))
+            .into_iter()
+            .collect()
     };
-    let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+    let words = |words: &[&str]| {
+        words
+            .iter()
+            .map(|word| (*word).to_owned())
+            .collect::<Vec<_>>()
+    };
     let mut variables: Vec<(&str, Vec<String>, &str)> = Vec::new();
     if build.has(Property::Asan) {
         // LeakSanitizer cannot work beside the watchpoints of that API, which use ptrace.
@@ -34,9 +50,17 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
         let more: &[&str] = if classic {
             &[]
         } else if cfg!(target_os = "linux") && !may_leak {
-            &["allow_user_segv_handler=1", "allocator_may_return_null=1", "detect_leaks=1"]
+            &[
+                "allow_user_segv_handler=1",
+                "allocator_may_return_null=1",
+                "detect_leaks=1",
+            ]
         } else {
-            &["allow_user_segv_handler=1", "allocator_may_return_null=1", "detect_leaks=0"]
+            &[
+                "allow_user_segv_handler=1",
+                "allocator_may_return_null=1",
+                "detect_leaks=0",
+            ]
         };
         let (first, leaks) = more.split_at(more.len().saturating_sub(1));
         let components = match build.has(Property::ComponentBuild) {
@@ -50,9 +74,17 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
         ));
     }
     if build.has(Property::Ubsan) {
-        variables.push(("UBSAN_OPTIONS", [words(&["print_stacktrace=1"]), symbolizer()].concat(), ":"));
+        variables.push((
+            "UBSAN_OPTIONS",
+            [words(&["print_stacktrace=1"]), symbolizer()].concat(),
+            ":",
+        ));
     } else if build.has(Property::Cfi) {
-        let all = [words(&["print_stacktrace=1", "print_summary=1", "symbolize=1"]), symbolizer()].concat();
+        let all = [
+            words(&["print_stacktrace=1", "print_summary=1", "symbolize=1"]),
+            symbolizer(),
+        ]
+        .concat();
         variables.push(("UBSAN_OPTIONS", all, ":"));
     }
     if build.has(Property::Msan) {
@@ -60,16 +92,27 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
     }
     if build.has(Property::Tsan) {
         let known = options.root.join(TSAN_SUPPRESSIONS).is_file();
-        let known = known.then(|| format!("suppressions={TSAN_SUPPRESSIONS}")).into_iter().collect();
-        let rest =
-            words(&["exit_code=0", "report_thread_leaks=0", "history_size=7", "report_destroy_locked=0"]);
+        let known = known
+            .then(|| format!("suppressions={TSAN_SUPPRESSIONS}"))
+            .into_iter()
+            .collect();
+        let rest = words(&[
+            "exit_code=0",
+            "report_thread_leaks=0",
+            "history_size=7",
+            "report_destroy_locked=0",
+        ]);
         variables.push(("TSAN_OPTIONS", [symbolizer(), known, rest].concat(), " "));
     }
     // In V8, this replaces the ASAN_OPTIONS from above.
     if let Some(dir) = &options.coverage_dir {
         variables.retain(|(name, ..)| *name != "ASAN_OPTIONS");
         let dir = format!("coverage_dir={}", quoted(dir));
-        let more: &[&str] = if classic { &[] } else { &["allow_user_segv_handler=1"] };
+        let more: &[&str] = if classic {
+            &[]
+        } else {
+            &["allow_user_segv_handler=1"]
+        };
         variables.push((
             "ASAN_OPTIONS",
             [words(&["coverage=1"]), vec![dir], symbolizer(), words(more)].concat(),
@@ -84,7 +127,10 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
     }
     if build.is("sandbox_hardware_support") {
         environment.extend(
-            dialect.hardware_sandbox_env.iter().map(|(name, value)| ((*name).into(), (*value).into())),
+            dialect
+                .hardware_sandbox_env
+                .iter()
+                .map(|(name, value)| ((*name).into(), (*value).into())),
         );
     }
     environment
@@ -93,7 +139,11 @@ pub fn environment(build: &Build, options: &Options, dialect: &Dialect) -> BTree
 /// Formats a path for a sanitizer: a path with characters that separate options is quoted.
 fn quoted(path: &Path) -> String {
     let text = path.to_string_lossy();
-    if text.contains([':', ' ', ',']) { format!("\"{text}\"") } else { text.into_owned() }
+    if text.contains([':', ' ', ',']) {
+        format!("\"{text}\"")
+    } else {
+        text.into_owned()
+    }
 }
 
 #[cfg(test)]
@@ -116,7 +166,11 @@ mod tests {
             fs::write(path, "").unwrap();
         }
         let build_with = with.iter().map(|word| (*word).into()).collect();
-        let mut options = Options { root: root.path().into(), build_with, ..Options::default() };
+        let mut options = Options {
+            root: root.path().into(),
+            build_with,
+            ..Options::default()
+        };
         change(&mut options);
         let build = Build::read(&options, dialect, false).unwrap();
         environment(&build, &options, dialect)
@@ -131,9 +185,14 @@ mod tests {
     fn a_plain_build_gets_no_sanitizer_options() {
         assert!(variables(&V9_2, &[], |_| ()).is_empty());
         let own = |options: &mut Options| {
-            options.sanitizer_options.insert("ASAN_OPTIONS".into(), "x=1".into());
+            options
+                .sanitizer_options
+                .insert("ASAN_OPTIONS".into(), "x=1".into());
         };
-        assert!(variables(&V9_2, &[], own).is_empty(), "it keeps what it inherits");
+        assert!(
+            variables(&V9_2, &[], own).is_empty(),
+            "it keeps what it inherits"
+        );
     }
 
     #[test]
@@ -147,8 +206,14 @@ mod tests {
                 "{symbolizer}:allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks={leaks}"
             )
         );
-        assert_eq!(one(&variables(&V5_4, &["asan"], |_| ()), "ASAN_OPTIONS"), symbolizer);
-        assert_eq!(one(&variables(&V7_0, &["msan"], |_| ()), "MSAN_OPTIONS"), symbolizer);
+        assert_eq!(
+            one(&variables(&V5_4, &["asan"], |_| ()), "ASAN_OPTIONS"),
+            symbolizer
+        );
+        assert_eq!(
+            one(&variables(&V7_0, &["msan"], |_| ()), "MSAN_OPTIONS"),
+            symbolizer
+        );
         assert_eq!(
             one(&variables(&V9_2, &["tsan"], |_| ()), "TSAN_OPTIONS"),
             format!(
@@ -169,9 +234,13 @@ mod tests {
     #[test]
     fn what_the_caller_says_comes_last() {
         let own = |options: &mut Options| {
-            options.sanitizer_options.insert("ASAN_OPTIONS".into(), "detect_leaks=0".into());
+            options
+                .sanitizer_options
+                .insert("ASAN_OPTIONS".into(), "detect_leaks=0".into());
         };
-        assert!(one(&variables(&V9_2, &["asan"], own), "ASAN_OPTIONS").ends_with(":detect_leaks=0"));
+        assert!(
+            one(&variables(&V9_2, &["asan"], own), "ASAN_OPTIONS").ends_with(":detect_leaks=0")
+        );
     }
 
     #[test]
@@ -179,7 +248,10 @@ mod tests {
         let dir = |options: &mut Options| options.coverage_dir = Some("/tmp/a b".into());
         let symbolizer = format!("external_symbolizer_path={SYMBOLIZER}");
         let expected = format!("coverage=1:coverage_dir=\"/tmp/a b\":{symbolizer}");
-        assert_eq!(one(&variables(&V5_4, &["asan"], dir), "ASAN_OPTIONS"), expected);
+        assert_eq!(
+            one(&variables(&V5_4, &["asan"], dir), "ASAN_OPTIONS"),
+            expected
+        );
         let expected = format!("{expected}:allow_user_segv_handler=1");
         assert_eq!(one(&variables(&V9_2, &[], dir), "ASAN_OPTIONS"), expected);
     }

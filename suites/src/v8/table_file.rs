@@ -29,14 +29,20 @@ pub(super) struct Shape<T> {
 }
 
 /// A list of strings.
-pub(super) const STRINGS: Shape<Vec<String>> =
-    Shape { words: "a list of strings", convert: ModuleValue::strings };
+pub(super) const STRINGS: Shape<Vec<String>> = Shape {
+    words: "a list of strings",
+    convert: ModuleValue::strings,
+};
 /// Lists of strings by name.
-pub(super) const LISTS: Shape<Lists> =
-    Shape { words: "a dictionary from names to lists of strings", convert: lists };
+pub(super) const LISTS: Shape<Lists> = Shape {
+    words: "a dictionary from names to lists of strings",
+    convert: lists,
+};
 /// The flags of variants.
-pub(super) const VARIANTS: Shape<Vec<Variant>> =
-    Shape { words: "a dictionary from variants to lists of flags", convert: variants };
+pub(super) const VARIANTS: Shape<Vec<Variant>> = Shape {
+    words: "a dictionary from variants to lists of flags",
+    convert: variants,
+};
 
 /// A Python file of the tree; empty if the file does not exist.
 pub(super) struct TableFile {
@@ -62,7 +68,11 @@ impl TableFile {
             Err(e) if e.kind() == io::ErrorKind::NotFound => (Module::default(), false),
             Err(source) => return Err(OpenError::Read { path, source }),
         };
-        Ok(Self { path, module, exists })
+        Ok(Self {
+            path,
+            module,
+            exists,
+        })
     }
 
     /// Returns the value that the file assigns to a name, if it does.
@@ -70,12 +80,18 @@ impl TableFile {
     /// # Errors
     /// A value that is not a literal.
     pub(super) fn get(&self, name: &str) -> Result<Option<&ModuleValue>, OpenError> {
-        self.module.get(name).map_err(|problem| OpenError::Syntax(problem.clone()))
+        self.module
+            .get(name)
+            .map_err(|problem| OpenError::Syntax(problem.clone()))
     }
 
     /// Returns the error for a value of `name` with an unexpected shape.
     pub(super) fn shape(&self, name: &'static str, expected: &'static str) -> OpenError {
-        OpenError::Table { file: self.path.clone(), name, expected }
+        OpenError::Table {
+            file: self.path.clone(),
+            name,
+            expected,
+        }
     }
 
     /// Returns the table of this name, if the file has one.
@@ -83,8 +99,12 @@ impl TableFile {
     /// # Errors
     /// A value that is not a literal, or has another shape.
     fn table<T>(&self, name: &'static str, shape: &Shape<T>) -> Result<Option<T>, OpenError> {
-        let Some(value) = self.get(name)? else { return Ok(None) };
-        (shape.convert)(value).map(Some).ok_or_else(|| self.shape(name, shape.words))
+        let Some(value) = self.get(name)? else {
+            return Ok(None);
+        };
+        (shape.convert)(value)
+            .map(Some)
+            .ok_or_else(|| self.shape(name, shape.words))
     }
 
     pub(super) fn strings(&self, name: &'static str) -> Result<Option<Vec<String>>, OpenError> {
@@ -102,14 +122,20 @@ impl TableFile {
     /// Reads VARIANT_FLAGS of trees before 2015: flags by name; in 2012, lists of flags without names.
     pub(super) fn classic_variants(&self) -> Result<Option<Vec<Variant>>, OpenError> {
         const NAME: &str = "VARIANT_FLAGS";
-        const SHAPE: &str = "a dictionary from variants to lists of flags, or a list of lists of flags";
-        let Some(value) = self.get(NAME)? else { return Ok(None) };
+        const SHAPE: &str =
+            "a dictionary from variants to lists of flags, or a list of lists of flags";
+        let Some(value) = self.get(NAME)? else {
+            return Ok(None);
+        };
         let shape = || self.shape(NAME, SHAPE);
         let variants = match value {
             ModuleValue::Dict(pairs) => pairs
                 .iter()
                 .map(|(key, flags)| match (key, flags.strings()) {
-                    (ModuleValue::Str(name), Some(flags)) => Ok(Variant { name: name.clone(), flags }),
+                    (ModuleValue::Str(name), Some(flags)) => Ok(Variant {
+                        name: name.clone(),
+                        flags,
+                    }),
                     _ => Err(shape()),
                 })
                 .collect::<Result<_, _>>()?,
@@ -122,7 +148,10 @@ impl TableFile {
                         Some("stress-opt") => "stress",
                         Some(first) => first,
                     };
-                    Ok(Variant { name: name.into(), flags })
+                    Ok(Variant {
+                        name: name.into(),
+                        flags,
+                    })
                 })
                 .collect::<Result<_, OpenError>>()?,
             _ => return Err(shape()),
@@ -133,7 +162,9 @@ impl TableFile {
 
 /// Converts a dictionary of lists. V8 9.3 has a list within a list of flags; its elements are inserted in its place.
 fn lists(value: &ModuleValue) -> Option<Lists> {
-    let ModuleValue::Dict(pairs) = value else { return None };
+    let ModuleValue::Dict(pairs) = value else {
+        return None;
+    };
     let entry = |(key, value): &(ModuleValue, ModuleValue)| match key {
         ModuleValue::Str(key) => Some((key.clone(), flat(value)?)),
         _ => None,
@@ -144,18 +175,27 @@ fn lists(value: &ModuleValue) -> Option<Lists> {
 /// Converts ALL_VARIANT_FLAGS and similar tables. Until V8 14, each variant has a list of lists of flags, of which the
 /// first counts.
 fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
-    let ModuleValue::Dict(pairs) = value else { return None };
+    let ModuleValue::Dict(pairs) = value else {
+        return None;
+    };
     let variant = |(key, value): &(ModuleValue, ModuleValue)| {
-        let (ModuleValue::Str(name), ModuleValue::List(items)) = (key, value) else { return None };
+        let (ModuleValue::Str(name), ModuleValue::List(items)) = (key, value) else {
+            return None;
+        };
         let flags = value.strings().or_else(|| items.first()?.strings())?;
-        Some(Variant { name: name.clone(), flags })
+        Some(Variant {
+            name: name.clone(),
+            flags,
+        })
     };
     pairs.iter().map(variant).collect()
 }
 
 /// Returns the strings of a list whose elements are strings and lists of strings.
 fn flat(value: &ModuleValue) -> Option<Vec<String>> {
-    let ModuleValue::List(items) = value else { return None };
+    let ModuleValue::List(items) = value else {
+        return None;
+    };
     let mut strings = Vec::with_capacity(items.len());
     for item in items {
         match item {

@@ -78,7 +78,8 @@ pub(super) const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
 /// The file with the groups of suites, from 2017 on.
 pub(super) const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 /// The value in every version of V8 that has this table (since 2018).
-const RANDOM_GC_STRESS_FLAGS: &[&str] = &["--random-gc-interval=5000", "--stress-compaction-random"];
+const RANDOM_GC_STRESS_FLAGS: &[&str] =
+    &["--random-gc-interval=5000", "--stress-compaction-random"];
 /// Where V8 10 keeps the tables that depend on the build.
 pub(super) const BUILD_CONFIG: &str = "tools/testrunner/build_config.py";
 /// The runner of classic trees.
@@ -91,7 +92,11 @@ impl Tables {
     ///
     /// # Errors
     /// A file of the tree that exists but cannot be read, or a table of an unexpected shape.
-    pub fn read(root: &ReadRoot, dialect: &Dialect, framework: Framework) -> Result<Self, OpenError> {
+    pub fn read(
+        root: &ReadRoot,
+        dialect: &Dialect,
+        framework: Framework,
+    ) -> Result<Self, OpenError> {
         if dialect.layout == Layout::PerMode {
             return Self::read_classic(root, dialect);
         }
@@ -104,21 +109,43 @@ impl Tables {
             Some(all) => all,
             None => dialect_variants(dialect),
         };
-        let slow = variants.strings("SLOW_VARIANTS")?.unwrap_or_else(|| owned(dialect.slow_variants));
-        let fast = variants.strings("FAST_VARIANTS")?.unwrap_or_else(|| owned(&["default"]));
-        let or = |found: Option<Vec<String>>, fallback: &[&str]| found.unwrap_or_else(|| owned(fallback));
+        let slow = variants
+            .strings("SLOW_VARIANTS")?
+            .unwrap_or_else(|| owned(dialect.slow_variants));
+        let fast = variants
+            .strings("FAST_VARIANTS")?
+            .unwrap_or_else(|| owned(&["default"]));
+        let or = |found: Option<Vec<String>>, fallback: &[&str]| {
+            found.unwrap_or_else(|| owned(fallback))
+        };
         Ok(Self {
             variants: in_order(all, &slow, &fast),
             aliases: match standard.lists("VARIANT_ALIASES")? {
                 Some(aliases) => aliases,
-                None => dialect.aliases.iter().map(|(name, of)| ((*name).into(), owned(of))).collect(),
+                None => dialect
+                    .aliases
+                    .iter()
+                    .map(|(name, of)| ((*name).into(), owned(of)))
+                    .collect(),
             },
             groups: base.lists("TEST_MAP")?,
-            per_variant: variants.lists("INCOMPATIBLE_FLAGS_PER_VARIANT")?.unwrap_or_default(),
-            per_build: variants.lists("INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE")?.unwrap_or_default(),
-            per_extra_flag: variants.lists("INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG")?.unwrap_or_default(),
-            gc_stress_flags: or(standard.strings("GC_STRESS_FLAGS")?, dialect.gc_stress_flags),
-            random_gc_stress_flags: or(standard.strings("RANDOM_GC_STRESS_FLAGS")?, RANDOM_GC_STRESS_FLAGS),
+            per_variant: variants
+                .lists("INCOMPATIBLE_FLAGS_PER_VARIANT")?
+                .unwrap_or_default(),
+            per_build: variants
+                .lists("INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE")?
+                .unwrap_or_default(),
+            per_extra_flag: variants
+                .lists("INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG")?
+                .unwrap_or_default(),
+            gc_stress_flags: or(
+                standard.strings("GC_STRESS_FLAGS")?,
+                dialect.gc_stress_flags,
+            ),
+            random_gc_stress_flags: or(
+                standard.strings("RANDOM_GC_STRESS_FLAGS")?,
+                RANDOM_GC_STRESS_FLAGS,
+            ),
             runner_flags: runner_flags(&standard, &base, dialect, framework)?,
             debug_flags: or(base.strings("DEBUG_FLAGS")?, dialect.debug_flags),
             release_flags: or(base.strings("RELEASE_FLAGS")?, dialect.release_flags),
@@ -146,12 +173,16 @@ impl Tables {
             own if own.exists => own,
             _ => TableFile::open(root, RUN_TESTS)?,
         };
-        let or = |found: Option<Vec<String>>, fallback: &[&str]| found.unwrap_or_else(|| owned(fallback));
+        let or = |found: Option<Vec<String>>, fallback: &[&str]| {
+            found.unwrap_or_else(|| owned(fallback))
+        };
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
             Some(all) => all,
             None => match variants.classic_variants()? {
                 Some(own) => own,
-                None => runner.classic_variants()?.unwrap_or_else(|| dialect_variants(dialect)),
+                None => runner
+                    .classic_variants()?
+                    .unwrap_or_else(|| dialect_variants(dialect)),
             },
         };
         let names = || -> Vec<String> { all.iter().map(|variant| variant.name.clone()).collect() };
@@ -173,20 +204,40 @@ impl Tables {
             None => base.strings(name),
             found => Ok(found),
         };
-        let modes = runner.lists("MODE_FLAGS").ok().flatten().unwrap_or_default();
-        let of_mode =
-            |mode: &str| modes.iter().find(|(name, _)| name == mode).map(|(_, flags)| flags.clone());
+        let modes = runner
+            .lists("MODE_FLAGS")
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        let of_mode = |mode: &str| {
+            modes
+                .iter()
+                .find(|(name, _)| name == mode)
+                .map(|(_, flags)| flags.clone())
+        };
         let debug = own("DEBUG_FLAGS")?.or_else(|| of_mode("debug"));
         let release = own("RELEASE_FLAGS")?.or_else(|| of_mode("release"));
-        let default_group = runner.strings("DEFAULT_TESTS")?.map(|suites| vec![("default".into(), suites)]);
+        let default_group = runner
+            .strings("DEFAULT_TESTS")?
+            .map(|suites| vec![("default".into(), suites)]);
         Ok(Self {
             // In 2015 this table was computed by code, and its flags were the same as those of the variants.
-            fast: variants.variants("FAST_VARIANT_FLAGS").ok().flatten().unwrap_or_default(),
+            fast: variants
+                .variants("FAST_VARIANT_FLAGS")
+                .ok()
+                .flatten()
+                .unwrap_or_default(),
             variants: in_order(all, &owned(dialect.slow_variants), &owned(&["default"])),
             aliases,
-            groups: runner.lists("TEST_MAP")?.or(base.lists("TEST_MAP")?).or(default_group),
+            groups: runner
+                .lists("TEST_MAP")?
+                .or(base.lists("TEST_MAP")?)
+                .or(default_group),
             gc_stress_flags: or(runner.strings("GC_STRESS_FLAGS")?, dialect.gc_stress_flags),
-            random_gc_stress_flags: or(runner.strings("RANDOM_GC_STRESS_FLAGS")?, RANDOM_GC_STRESS_FLAGS),
+            random_gc_stress_flags: or(
+                runner.strings("RANDOM_GC_STRESS_FLAGS")?,
+                RANDOM_GC_STRESS_FLAGS,
+            ),
             debug_flags: or(debug, dialect.debug_flags),
             release_flags: or(release, dialect.release_flags),
             slow_archs: or(runner.strings("SLOW_ARCHS")?, dialect.timeouts.slow_archs),
@@ -207,7 +258,11 @@ impl Tables {
         }
         let list = list.filter(|list| !list.is_empty()).unwrap_or("dev");
         // As the only name, this variant stands for all of `exhaustive`.
-        let list = if list == "infra_staging" { "exhaustive" } else { list };
+        let list = if list == "infra_staging" {
+            "exhaustive"
+        } else {
+            list
+        };
         let mut wanted: Vec<&str> = Vec::new();
         for name in list.split(',').map(str::trim) {
             match self.aliases.iter().find(|(alias, _)| alias == name) {
@@ -216,7 +271,10 @@ impl Tables {
             }
         }
         let names = || self.variants.iter().map(|variant| variant.name.as_str());
-        if let Some(unknown) = wanted.iter().find(|wanted| !names().any(|name| name == **wanted)) {
+        if let Some(unknown) = wanted
+            .iter()
+            .find(|wanted| !names().any(|name| name == **wanted))
+        {
             let aliases = || self.aliases.iter().map(|(alias, _)| alias.as_str());
             return Err(OpenError::UnknownVariant {
                 name: (*unknown).into(),
@@ -226,7 +284,12 @@ impl Tables {
                 doubts: self.problems.doubts.clone().into(),
             });
         }
-        Ok(self.variants.iter().filter(|variant| wanted.contains(&variant.name.as_str())).cloned().collect())
+        Ok(self
+            .variants
+            .iter()
+            .filter(|variant| wanted.contains(&variant.name.as_str()))
+            .cloned()
+            .collect())
     }
 }
 
@@ -234,17 +297,28 @@ impl Tables {
 ///
 /// # Errors
 /// As [`Tables::read`].
-pub fn feature_flags(suite_root: &ReadRoot, dialect: &Dialect) -> Result<Vec<(String, String)>, OpenError> {
+pub fn feature_flags(
+    suite_root: &ReadRoot,
+    dialect: &Dialect,
+) -> Result<Vec<(String, String)>, OpenError> {
     const SHAPE: &str = "a dictionary from features to flags";
     let source = TableFile::open(suite_root, "testcfg.py")?;
     let Some(found) = source.get("FEATURE_FLAGS")? else {
-        return Ok(dialect.feature_flags.iter().map(|(a, b)| ((*a).into(), (*b).into())).collect());
+        return Ok(dialect
+            .feature_flags
+            .iter()
+            .map(|(a, b)| ((*a).into(), (*b).into()))
+            .collect());
     };
-    let ModuleValue::Dict(pairs) = found else { return Err(source.shape("FEATURE_FLAGS", SHAPE)) };
+    let ModuleValue::Dict(pairs) = found else {
+        return Err(source.shape("FEATURE_FLAGS", SHAPE));
+    };
     pairs
         .iter()
         .map(|pair| match pair {
-            (ModuleValue::Str(feature), ModuleValue::Str(flag)) => Ok((feature.clone(), flag.clone())),
+            (ModuleValue::Str(feature), ModuleValue::Str(flag)) => {
+                Ok((feature.clone(), flag.clone()))
+            }
             _ => Err(source.shape("FEATURE_FLAGS", SHAPE)),
         })
         .collect()
@@ -255,7 +329,9 @@ pub fn feature_flags(suite_root: &ReadRoot, dialect: &Dialect) -> Result<Vec<(St
 /// # Errors
 /// As [`Tables::read`].
 pub fn skipped_features(suite_root: &ReadRoot) -> Result<Vec<String>, OpenError> {
-    Ok(TableFile::open(suite_root, "testcfg.py")?.strings("SKIPPED_FEATURES")?.unwrap_or_default())
+    Ok(TableFile::open(suite_root, "testcfg.py")?
+        .strings("SKIPPED_FEATURES")?
+        .unwrap_or_default())
 }
 
 /// Returns the runner's own flags: until V8 13.2 `EXTRA_DEFAULT_FLAGS`, from then on those of the framework. A runner
@@ -267,7 +343,10 @@ fn runner_flags(
     framework: Framework,
 ) -> Result<Vec<String>, OpenError> {
     let by_framework = base.lists("DEFAULT_FLAGS")?.unwrap_or_default();
-    if let Some((_, flags)) = by_framework.into_iter().find(|(of, _)| of == framework.as_str()) {
+    if let Some((_, flags)) = by_framework
+        .into_iter()
+        .find(|(of, _)| of == framework.as_str())
+    {
         return Ok(flags);
     }
     if framework == Framework::NumFuzzer {
@@ -281,7 +360,12 @@ fn runner_flags(
 }
 
 fn dialect_factors(dialect: &Dialect) -> Vec<(String, f64)> {
-    dialect.timeouts.builds.iter().map(|(name, factor)| ((*name).to_owned(), *factor)).collect()
+    dialect
+        .timeouts
+        .builds
+        .iter()
+        .map(|(name, factor)| ((*name).to_owned(), *factor))
+        .collect()
 }
 
 pub(super) fn owned(texts: &[&str]) -> Vec<String> {
@@ -289,12 +373,19 @@ pub(super) fn owned(texts: &[&str]) -> Vec<String> {
 }
 
 fn dialect_variants(dialect: &Dialect) -> Vec<Variant> {
-    let variant = |(name, flags): &(&str, &[&str])| Variant { name: (*name).into(), flags: owned(flags) };
+    let variant = |(name, flags): &(&str, &[&str])| Variant {
+        name: (*name).into(),
+        flags: owned(flags),
+    };
     dialect.variants.iter().map(variant).collect()
 }
 
 /// Sorts slow variants first and fast ones last, otherwise in source order.
-pub(super) fn in_order(mut variants: Vec<Variant>, slow: &[String], fast: &[String]) -> Vec<Variant> {
+pub(super) fn in_order(
+    mut variants: Vec<Variant>,
+    slow: &[String],
+    fast: &[String],
+) -> Vec<Variant> {
     variants.sort_by_key(|variant| {
         if slow.contains(&variant.name) {
             0
@@ -326,7 +417,10 @@ mod tests {
     }
 
     fn names(variants: &[Variant]) -> Vec<&str> {
-        variants.iter().map(|variant| variant.name.as_str()).collect()
+        variants
+            .iter()
+            .map(|variant| variant.name.as_str())
+            .collect()
     }
 
     const VARIANTS_PY: &str = "ALL_VARIANT_FLAGS = {\n  'default': [[]],\n  'b': [['--b']],\n  'slow': [['--s']],\n  'a': [['--a']],\n}\n\
@@ -338,16 +432,31 @@ mod tests {
     fn the_trees_own_tables_count() {
         let (_root, tables) = tree(&[
             (VARIANTS_FILE, VARIANTS_PY),
-            (STANDARD_RUNNER, "V = ['default']\nM = ['a']\nVARIANT_ALIASES = {'dev': V, 'most': M + V}\n"),
-            (BASE_RUNNER, "TEST_MAP = {\n  # c\n  \"default\": [\"mjsunit\"],\n}\n"),
+            (
+                STANDARD_RUNNER,
+                "V = ['default']\nM = ['a']\nVARIANT_ALIASES = {'dev': V, 'most': M + V}\n",
+            ),
+            (
+                BASE_RUNNER,
+                "TEST_MAP = {\n  # c\n  \"default\": [\"mjsunit\"],\n}\n",
+            ),
         ]);
         let tables = tables.unwrap();
         assert_eq!(names(&tables.variants), ["slow", "b", "a", "default"]);
-        assert_eq!(names(&tables.select(Some("most,b")).unwrap()), ["b", "a", "default"]);
+        assert_eq!(
+            names(&tables.select(Some("most,b")).unwrap()),
+            ["b", "a", "default"]
+        );
         assert_eq!(names(&tables.select(None).unwrap()), ["default"]);
-        assert_eq!(tables.per_variant, [("a".into(), vec!["--no-a".to_string(), "--x".into()])]);
+        assert_eq!(
+            tables.per_variant,
+            [("a".into(), vec!["--no-a".to_string(), "--x".into()])]
+        );
         assert_eq!(tables.per_build[0].1, ["--no-a", "--x"]);
-        assert_eq!(tables.groups, Some(vec![("default".into(), vec!["mjsunit".into()])]));
+        assert_eq!(
+            tables.groups,
+            Some(vec![("default".into(), vec!["mjsunit".into()])])
+        );
     }
 
     #[test]
@@ -365,7 +474,10 @@ mod tests {
                 "default"
             ]
         );
-        assert_eq!(names(&tables.select(Some("infra_staging")).unwrap()).len(), 5);
+        assert_eq!(
+            names(&tables.select(Some("infra_staging")).unwrap()).len(),
+            5
+        );
     }
 
     #[test]
@@ -373,29 +485,41 @@ mod tests {
         let (_root, tables) = tree(&[]);
         let error = tables.unwrap().select(Some("stress,jitles")).unwrap_err();
         let text = error.to_string();
-        assert!(text.starts_with("unknown variant 'jitles'; did you mean 'jitless'?\n"), "{text}");
+        assert!(
+            text.starts_with("unknown variant 'jitles'; did you mean 'jitless'?\n"),
+            "{text}"
+        );
         assert_eq!(error.exit_code(), 5);
     }
 
     #[test]
     fn a_list_within_a_list_of_flags_is_read() {
-        let text = "A = ['--a', '--b']\nINCOMPATIBLE_FLAGS_PER_VARIANT = {'x': ['--c', A, '--d']}\n";
+        let text =
+            "A = ['--a', '--b']\nINCOMPATIBLE_FLAGS_PER_VARIANT = {'x': ['--c', A, '--d']}\n";
         let (_root, tables) = tree(&[(VARIANTS_FILE, text)]);
-        assert_eq!(tables.unwrap().per_variant[0].1, ["--c", "--a", "--b", "--d"]);
+        assert_eq!(
+            tables.unwrap().per_variant[0].1,
+            ["--c", "--a", "--b", "--d"]
+        );
     }
 
     #[test]
     fn the_runners_flags_depend_on_the_framework() {
         let flags = |files: &[(&str, &str)], framework| {
             let (root, _) = tree(files);
-            Tables::read(&root.path().into(), &V9_2, framework).unwrap().runner_flags
+            Tables::read(&root.path().into(), &V9_2, framework)
+                .unwrap()
+                .runner_flags
         };
         let both = "DEFAULT_FLAGS = {'standard_runner': ['--s'], 'num_fuzzer': ['--f']}\n";
         assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::Standard), ["--s"]);
         assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::NumFuzzer), ["--f"]);
         let before = [(STANDARD_RUNNER, "EXTRA_DEFAULT_FLAGS = ['--e']\n")];
         assert_eq!(flags(&before, Framework::Standard), ["--e"]);
-        assert_eq!(flags(&before, Framework::NumFuzzer), V9_2.number_fuzzer_flags);
+        assert_eq!(
+            flags(&before, Framework::NumFuzzer),
+            V9_2.number_fuzzer_flags
+        );
         assert!(flags(&[(STANDARD_RUNNER, "A = 1\n")], Framework::Standard).is_empty());
     }
 

@@ -12,7 +12,10 @@ use crate::trees::*;
 fn a_command_line_has_its_parts_in_order() {
     let root = tree(&[
         ("out/build/v8_build_config.json", CONFIG),
-        ("test/mjsunit/mjsunit.status", "[[ALWAYS, {'d/a': ['--from-status']}]]"),
+        (
+            "test/mjsunit/mjsunit.status",
+            "[[ALWAYS, {'d/a': ['--from-status']}]]",
+        ),
         (
             "test/mjsunit/d/a.js",
             "// Flags: --one 'two three'\n// Files: test/lib/x.js ../up.js\n// Env: TEST_FILE_NAME\n\
@@ -58,25 +61,48 @@ fn a_command_line_has_its_parts_in_order() {
     assert_eq!(case.env, BTreeMap::from([("TZ".into(), "UTC".into())]));
     assert_eq!(case.timeout.as_secs(), 120);
     assert_eq!(case.judge, Judge::ExitCode);
-    assert_eq!(case.program, Program::Shell(Arg::Path("out/build/d8".into())));
+    assert_eq!(
+        case.program,
+        Program::Shell(Arg::Path("out/build/d8".into()))
+    );
 
-    let isolates = Options { isolates: true, no_harness: true, command_prefix: String::new(), ..options };
+    let isolates = Options {
+        isolates: true,
+        no_harness: true,
+        command_prefix: String::new(),
+        ..options
+    };
     let (_, argv) = only_case(&Tree::open(isolates).unwrap());
     assert_eq!(argv.iter().filter(|word| *word == "--isolate").count(), 1);
-    assert_eq!(argv.iter().filter(|word| *word == "test/mjsunit/d/a.js").count(), 2);
+    assert_eq!(
+        argv.iter()
+            .filter(|word| *word == "test/mjsunit/d/a.js")
+            .count(),
+        2
+    );
     assert!(!argv.contains(&"test/mjsunit/mjsunit.js".to_string()));
 }
 
 #[test]
 fn debug_builds_have_their_flags_and_message_tests_not_all_of_them() {
     let root = tree(&[
-        ("out/v8_build_config.json", &CONFIG.replace("\"is_debug\": false", "\"is_debug\": true")),
+        (
+            "out/v8_build_config.json",
+            &CONFIG.replace("\"is_debug\": false", "\"is_debug\": true"),
+        ),
         ("test/message/message.status", NO_RULES),
         ("test/message/fail/a.mjs", ""),
     ]);
     let (case, argv) = only_case(&open(&root, &[]));
     assert_eq!(argv[2..4], ["test/message/fail/a.mjs", "--random-seed=7"]);
-    assert_eq!(argv[4..], ["--nohard-abort", "--verify-heap", "--testing-d8-test-runner"]);
+    assert_eq!(
+        argv[4..],
+        [
+            "--nohard-abort",
+            "--verify-heap",
+            "--testing-d8-test-runner"
+        ]
+    );
     assert_eq!(case.timeout.as_secs(), 240);
     assert_eq!(
         case.judge,
@@ -84,10 +110,16 @@ fn debug_builds_have_their_flags_and_message_tests_not_all_of_them() {
             fails: true,
             basename: "a.mjs".into(),
             exit_code_counts: true,
-            rules: TemplateRules { skip_linker_warnings: true, ..TemplateRules::default() },
+            rules: TemplateRules {
+                skip_linker_warnings: true,
+                ..TemplateRules::default()
+            },
         }
     );
-    assert_eq!(case.expected_file, Some(Arg::Path("test/message/fail/a.out".into())));
+    assert_eq!(
+        case.expected_file,
+        Some(Arg::Path("test/message/fail/a.out".into()))
+    );
 }
 
 #[test]
@@ -99,12 +131,18 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
              INCOMPATIBLE_FLAGS_PER_VARIANT = {'jitless': ['--opt']}\n\
              INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE = {}\nINCOMPATIBLE_FLAGS_PER_EXTRA_FLAG = {}\n",
         ),
-        ("test/mjsunit/mjsunit.status", "[[ALWAYS, {'a': [PASS, SLOW], 'b': [FAIL]}]]"),
+        (
+            "test/mjsunit/mjsunit.status",
+            "[[ALWAYS, {'a': [PASS, SLOW], 'b': [FAIL]}]]",
+        ),
         ("test/mjsunit/a.js", "// Flags: --opt\n"),
         ("test/mjsunit/b.js", ""),
     ]);
-    let found =
-        Tree::open(Options { variants: Some("default,jitless".into()), ..options(&root, &[]) }).unwrap();
+    let found = Tree::open(Options {
+        variants: Some("default,jitless".into()),
+        ..options(&root, &[])
+    })
+    .unwrap();
     let cases = cases(&found);
     let contradicted = &cases["mjsunit/a.VariantProc-jitless-0"];
     assert_eq!(contradicted.expectation.outcomes, [Outcome::Fail]);
@@ -115,10 +153,20 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
              contradiction error with --opt."
         )
     );
-    assert_eq!(contradicted.timeout.as_secs(), 480, "it is slow all the same");
-    assert_eq!(cases["mjsunit/a.VariantProc-default-1"].expectation.reason, None);
     assert_eq!(
-        cases["mjsunit/b.VariantProc-default-1"].expectation.reason.as_deref(),
+        contradicted.timeout.as_secs(),
+        480,
+        "it is slow all the same"
+    );
+    assert_eq!(
+        cases["mjsunit/a.VariantProc-default-1"].expectation.reason,
+        None
+    );
+    assert_eq!(
+        cases["mjsunit/b.VariantProc-default-1"]
+            .expectation
+            .reason
+            .as_deref(),
         Some("Rule 'b' (ALWAYS) in test/mjsunit/mjsunit.status:1 says FAIL.")
     );
 }
@@ -126,16 +174,28 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
 #[test]
 fn test262_runs_in_both_modes_as_its_frontmatter_says() {
     let root = tree(&[
-        ("test/test262/test262.status", "[[ALWAYS, {'phase': [FAIL_PHASE_ONLY], 'sloppy': [FAIL_SLOPPY]}]]"),
+        (
+            "test/test262/test262.status",
+            "[[ALWAYS, {'phase': [FAIL_PHASE_ONLY], 'sloppy': [FAIL_SLOPPY]}]]",
+        ),
         (
             "test/test262/data/test/both.js",
             "/*---\nfeatures: [WeakRef]\nincludes: [a.js, detachArrayBuffer.js]\n---*/",
         ),
-        ("test/test262/data/test/module.js", "/*---\nflags: [module, noStrict]\n---*/"),
-        ("test/test262/data/test/phase.js", "/*---\nnegative:\n  phase: parse\n  type: SyntaxError\n---*/"),
+        (
+            "test/test262/data/test/module.js",
+            "/*---\nflags: [module, noStrict]\n---*/",
+        ),
+        (
+            "test/test262/data/test/phase.js",
+            "/*---\nnegative:\n  phase: parse\n  type: SyntaxError\n---*/",
+        ),
         ("test/test262/data/test/sloppy.js", "/*---\n---*/"),
         ("test/test262/data/test/strict_FIXTURE.js", ""),
-        ("test/test262/local-tests/test/both.js", "/*---\nflags: [onlyStrict]\n---*/"),
+        (
+            "test/test262/local-tests/test/both.js",
+            "/*---\nflags: [onlyStrict]\n---*/",
+        ),
     ]);
     let found = open(&root, &["test262"]);
     let one = |name: &str| -> Vec<TestCase> {
@@ -148,7 +208,11 @@ fn test262_runs_in_both_modes_as_its_frontmatter_says() {
         both.iter().map(|c| c.id.as_str()).collect::<Vec<_>>(),
         ["test262/both.VariantProc-default-strict-0"; 2]
     );
-    assert!(both[0].relative_argv().contains(&"test/test262/local-tests/test/both.js".to_string()));
+    assert!(
+        both[0]
+            .relative_argv()
+            .contains(&"test/test262/local-tests/test/both.js".to_string())
+    );
     assert_eq!(both[0].variant_flags, ["--use-strict"]);
 
     let module = one("module");
@@ -171,15 +235,32 @@ fn test262_runs_in_both_modes_as_its_frontmatter_says() {
     );
 
     let phase = one("phase");
-    let ids: Vec<&str> =
-        phase.iter().filter_map(|case| case.id.strip_prefix("test262/phase.VariantProc-")).collect();
-    assert_eq!(ids, ["default-0", "default-strict-0", "default-0", "default-strict-0-fail-phase-reverse"]);
+    let ids: Vec<&str> = phase
+        .iter()
+        .filter_map(|case| case.id.strip_prefix("test262/phase.VariantProc-"))
+        .collect();
+    assert_eq!(
+        ids,
+        [
+            "default-0",
+            "default-strict-0",
+            "default-0",
+            "default-strict-0-fail-phase-reverse"
+        ]
+    );
     let negative = |case: &TestCase| matches!(case.judge, Judge::Exception { negative: true, .. });
-    assert_eq!(phase.iter().map(negative).collect::<Vec<_>>(), [false, false, false, true]);
+    assert_eq!(
+        phase.iter().map(negative).collect::<Vec<_>>(),
+        [false, false, false, true]
+    );
     let adapts = |case: &TestCase| {
-        case.relative_argv().contains(&"test/test262/harness-adapt-donotevaluate.js".to_string())
+        case.relative_argv()
+            .contains(&"test/test262/harness-adapt-donotevaluate.js".to_string())
     };
-    assert_eq!(phase.iter().map(adapts).collect::<Vec<_>>(), [true, true, true, false]);
+    assert_eq!(
+        phase.iter().map(adapts).collect::<Vec<_>>(),
+        [true, true, true, false]
+    );
     assert!(phase[0].relative_argv().contains(&"--throws".to_string()));
 
     let sloppy = one("sloppy");
@@ -200,10 +281,17 @@ fn test262_features_bring_flags_and_includes_come_from_the_harness() {
             "test/test262/data/test/built-ins/Atomics/x.js",
             "/*---\nflags: [noStrict]\nfeatures: [a, b, IsHTMLDDA]\nincludes: [a.js, detachArrayBuffer.js]\n---*/",
         ),
-        ("test/test262/data/test/skipped.js", "/*---\nfeatures: [no]\n---*/"),
+        (
+            "test/test262/data/test/skipped.js",
+            "/*---\nfeatures: [no]\n---*/",
+        ),
     ]);
     let (_, argv) = only_case(&open(&root, &["test262"]));
-    let from = argv.iter().position(|word| word.ends_with("harness-adapt.js")).unwrap() + 1;
+    let from = argv
+        .iter()
+        .position(|word| word.ends_with("harness-adapt.js"))
+        .unwrap()
+        + 1;
     assert_eq!(
         argv[from..from + 5],
         [
@@ -214,17 +302,33 @@ fn test262_features_bring_flags_and_includes_come_from_the_harness() {
             "test/test262/data/test/built-ins/Atomics/x.js"
         ]
     );
-    let flags = ["--ignore-unhandled-promises", "--allow-natives-syntax", "--b", "--a", "--no-arguments"];
+    let flags = [
+        "--ignore-unhandled-promises",
+        "--allow-natives-syntax",
+        "--b",
+        "--a",
+        "--no-arguments",
+    ];
     assert_eq!(argv[argv.len() - 5..], flags);
 }
 
 #[test]
 fn intl_tests_do_not_see_lc_all() {
-    let root =
-        tree(&[("test/intl/intl.status", NO_RULES), ("test/intl/a.js", ""), ("test/intl/utils.js", "")]);
+    let root = tree(&[
+        ("test/intl/intl.status", NO_RULES),
+        ("test/intl/a.js", ""),
+        ("test/intl/utils.js", ""),
+    ]);
     let (case, argv) = only_case(&open(&root, &["intl"]));
     assert_eq!(case.unset_env, ["LC_ALL"]);
-    assert_eq!(argv[3..6], ["test/intl/assert.js", "test/intl/utils.js", "test/intl/a.js"]);
+    assert_eq!(
+        argv[3..6],
+        [
+            "test/intl/assert.js",
+            "test/intl/utils.js",
+            "test/intl/a.js"
+        ]
+    );
 }
 
 #[test]
@@ -247,7 +351,10 @@ fn older_versions_have_their_own_order_and_directives() {
             ..options(root, &["mjsunit"])
         };
         let found = Tree::open(options).unwrap();
-        let cases: Vec<TestCase> = found.entries().map(|entry| found.case(entry.id).unwrap()).collect();
+        let cases: Vec<TestCase> = found
+            .entries()
+            .map(|entry| found.case(entry.id).unwrap())
+            .collect();
         (
             cases.len(),
             cases[0].relative_argv()[3..].to_vec(),
@@ -256,9 +363,19 @@ fn older_versions_have_their_own_order_and_directives() {
         )
     };
     let (tests, argv, seconds, dialect) = command(&files(&header(7, 0)));
-    let stress =
-        ["--stress-opt", "--no-liftoff", "--stress-lazy-source-positions", "--no-wasm-generic-wrapper"];
-    let start = ["test/mjsunit/mjsunit.js", "--module", "test/mjsunit/m.js", "--random-seed=7", "--x"];
+    let stress = [
+        "--stress-opt",
+        "--no-liftoff",
+        "--stress-lazy-source-positions",
+        "--no-wasm-generic-wrapper",
+    ];
+    let start = [
+        "test/mjsunit/mjsunit.js",
+        "--module",
+        "test/mjsunit/m.js",
+        "--random-seed=7",
+        "--x",
+    ];
     assert_eq!(argv[..5], start);
     assert_eq!(argv[5..9], stress);
     assert_eq!(argv[9..], ["--nohard-abort", "--f"]);
@@ -266,6 +383,12 @@ fn older_versions_have_their_own_order_and_directives() {
 
     let (tests, argv, seconds, dialect) = command(&files(&header(8, 5)));
     assert_eq!(argv[1..4], ["test/mjsunit/m.js", "--random-seed=7", "--x"]);
-    assert_eq!(argv[8..], ["--nohard-abort", "--testing-d8-test-runner", "--f"]);
-    assert_eq!((tests, seconds, dialect.as_str()), (2, 960, "V8 8.6 (for 8.5)"));
+    assert_eq!(
+        argv[8..],
+        ["--nohard-abort", "--testing-d8-test-runner", "--f"]
+    );
+    assert_eq!(
+        (tests, seconds, dialect.as_str()),
+        (2, 960, "V8 8.6 (for 8.5)")
+    );
 }

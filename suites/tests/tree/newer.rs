@@ -27,17 +27,33 @@ fn a_tree_newer_than_what_is_known_hides_nothing() {
     assert_eq!(running(&tree).len(), 3, "what may be skipped runs");
     let warnings = tree.warnings();
     let says = |words: &str| warnings.iter().any(|warning| warning.contains(words));
-    assert!(says("mjsunit.status:2: unknown name 'has_new_thing'"), "{warnings:?}");
-    assert!(says("mjsunit.status:4: unknown outcome 'MAYBE_NOT'"), "{warnings:?}");
-    assert!(!says("status:5: unknown"), "no word of any version: {warnings:?}");
+    assert!(
+        says("mjsunit.status:2: unknown name 'has_new_thing'"),
+        "{warnings:?}"
+    );
+    assert!(
+        says("mjsunit.status:4: unknown outcome 'MAYBE_NOT'"),
+        "{warnings:?}"
+    );
+    assert!(
+        !says("status:5: unknown"),
+        "no word of any version: {warnings:?}"
+    );
     assert!(tree.not_understood() >= 2, "{warnings:?}");
     let doubt = |name: &str| {
         let all = tree.entries().map(|entry| tree.case(entry.id).unwrap());
-        all.filter(|case| case.name.name == name).find_map(|case| case.expectation.doubt)
+        all.filter(|case| case.name.name == name)
+            .find_map(|case| case.expectation.doubt)
     };
     assert!(doubt("a").unwrap().contains("mjsunit.status:2"));
-    assert!(!doubt("b").unwrap().contains("mjsunit.status"), "asan is false, whatever has_new_thing is");
-    assert_eq!(refused(&tree_of((13, 8), &[], &files), &["mjsunit"]).exit_code(), 5);
+    assert!(
+        !doubt("b").unwrap().contains("mjsunit.status"),
+        "asan is false, whatever has_new_thing is"
+    );
+    assert_eq!(
+        refused(&tree_of((13, 8), &[], &files), &["mjsunit"]).exit_code(),
+        5
+    );
 }
 
 #[test]
@@ -47,13 +63,25 @@ fn a_table_of_a_suite_that_is_not_understood_makes_that_suite_doubtful() {
         ("test/mjsunit/a.js", ""),
         ("test/message/message.status", "[]"),
         ("test/message/b.js", ""),
-        ("test/message/testcfg.py", "ADDITIONAL_VARIANTS = sorted(x)\n"),
+        (
+            "test/message/testcfg.py",
+            "ADDITIONAL_VARIANTS = sorted(x)\n",
+        ),
     ];
     let root = tree_of((14, 1), &[], &files);
     let tree = open(&root, &["mjsunit", "message"]);
     let problem = "test/message/testcfg.py:1:23: calls are not supported";
-    assert!(tree.warnings().iter().any(|warning| warning.starts_with(problem)), "{:?}", tree.warnings());
-    let doubts: Vec<_> = tree.entries().map(|entry| tree.case(entry.id).unwrap().expectation.doubt).collect();
+    assert!(
+        tree.warnings()
+            .iter()
+            .any(|warning| warning.starts_with(problem)),
+        "{:?}",
+        tree.warnings()
+    );
+    let doubts: Vec<_> = tree
+        .entries()
+        .map(|entry| tree.case(entry.id).unwrap().expectation.doubt)
+        .collect();
     assert_eq!(doubts[1], Some(format!("{problem}.")));
     assert_ne!(doubts[0], doubts[1]);
 }
@@ -61,21 +89,29 @@ fn a_table_of_a_suite_that_is_not_understood_makes_that_suite_doubtful() {
 #[test]
 fn a_key_that_is_missing_in_a_newer_tree_hides_no_test() {
     let status = "[\n['not i18n', {'a': [SKIP]}],\n['mode == debug', {'b': [SKIP]}],\n]";
-    let files =
-        [("test/mjsunit/mjsunit.status", status), ("test/mjsunit/a.js", ""), ("test/mjsunit/b.js", "")];
+    let files = [
+        ("test/mjsunit/mjsunit.status", status),
+        ("test/mjsunit/a.js", ""),
+        ("test/mjsunit/b.js", ""),
+    ];
     let root = tree_of((14, 1), &[], &files);
     let path = root.path().join("out/build/v8_build_config.json");
     let config = std::fs::read_to_string(&path).unwrap();
-    let without =
-        config.replace("\"i18n\": true", "\"other\": true").replace("\"debugging_features\"", "\"more\"");
+    let without = config
+        .replace("\"i18n\": true", "\"other\": true")
+        .replace("\"debugging_features\"", "\"more\"");
     assert!(!without.contains("i18n") && !without.contains("debugging_features"));
     std::fs::write(&path, without).unwrap();
     let tree = open(&root, &["mjsunit"]);
-    let doubts: Vec<Option<String>> =
-        tree.entries().map(|entry| tree.case(entry.id).unwrap().expectation.doubt).collect();
+    let doubts: Vec<Option<String>> = tree
+        .entries()
+        .map(|entry| tree.case(entry.id).unwrap().expectation.doubt)
+        .collect();
     assert_eq!(doubts.len(), 2);
     assert!(
-        doubts.iter().all(|doubt| doubt.as_ref().is_some_and(|doubt| doubt.contains("may apply"))),
+        doubts.iter().all(|doubt| doubt
+            .as_ref()
+            .is_some_and(|doubt| doubt.contains("may apply"))),
         "{doubts:?}"
     );
 }
@@ -92,10 +128,15 @@ fn what_may_be_slow_runs_among_slow_tests() {
     let root = tree_of((14, 1), &[], &files);
     let names = |change: fn(&mut Options)| -> Vec<String> {
         let tree = with(&root, &["mjsunit"], change);
-        tree.entries().map(|entry| tree.case(entry.id).unwrap().name.name).collect()
+        tree.entries()
+            .map(|entry| tree.case(entry.id).unwrap().name.name)
+            .collect()
     };
     assert_eq!(names(|options| options.slow_tests = Filter::Run), ["a"]);
-    assert_eq!(names(|options| options.pass_fail_tests = Filter::Run), ["b"]);
+    assert_eq!(
+        names(|options| options.pass_fail_tests = Filter::Run),
+        ["b"]
+    );
 }
 
 #[test]
@@ -116,8 +157,9 @@ fn keys_of_any_type_are_what_python_takes_them_for() {
     let path = root.path().join("out/build/v8_build_config.json");
     let config = std::fs::read_to_string(&path).unwrap();
     let more = "{\"interrupt_fuzzer\": true, \"several\": [\"x64\"], \"odd\": \"bullhead\", \"device_type\": \"bullhead\", ";
-    let changed =
-        config.replacen('{', more, 1).replace("\"debugging_features\": false", "\"debugging_features\": 1");
+    let changed = config
+        .replacen('{', more, 1)
+        .replace("\"debugging_features\": false", "\"debugging_features\": 1");
     std::fs::write(&path, changed).unwrap();
     assert_eq!(running(&open(&root, &["mjsunit"])).len(), 1, "a alone");
 }

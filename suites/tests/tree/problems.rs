@@ -21,15 +21,30 @@ fn a_test_that_cannot_be_read_is_that_tests_verdict() {
     assert_eq!(results.len(), 3, "each is listed");
     let unrunnable = results[0].as_ref().unwrap_err();
     assert!(
-        unrunnable.reason.starts_with("cannot split its flags ''open': a quotation mark is not closed (")
+        unrunnable
+            .reason
+            .starts_with("cannot split its flags ''open': a quotation mark is not closed (")
     );
-    assert!(unrunnable.reason.ends_with("test/mjsunit/a.js)"), "{}", unrunnable.reason);
+    assert!(
+        unrunnable.reason.ends_with("test/mjsunit/a.js)"),
+        "{}",
+        unrunnable.reason
+    );
     assert_eq!(unrunnable.id, "mjsunit/a.VariantProc-default-0");
     assert!(results[1].is_ok());
-    assert!(results[2].as_ref().unwrap_err().reason.contains("cannot be parsed at 'nonsense'"));
+    assert!(
+        results[2]
+            .as_ref()
+            .unwrap_err()
+            .reason
+            .contains("cannot be parsed at 'nonsense'")
+    );
     fs::remove_file(root.path().join("test/mjsunit/b.js")).unwrap();
     let other = open(&root, &["mjsunit/a"]);
-    assert!(other.case(found.entries().nth(1).unwrap().id).is_err(), "an id of another run is no test");
+    assert!(
+        other.case(found.entries().nth(1).unwrap().id).is_err(),
+        "an id of another run is no test"
+    );
 }
 
 #[test]
@@ -40,9 +55,18 @@ fn what_is_misspelt_is_named_with_what_may_have_been_meant() {
         ("test/message/message.status", NO_RULES),
     ]);
     for (typed, says) in [
-        ("mjsunt", "unknown suite 'mjsunt'; did you mean 'mjsunit'?\n    suites here: message mjsunit"),
-        ("test/mjsuint/dir/foo.js", "unknown suite 'mjsuint'; did you mean 'mjsunit'?\n"),
-        ("zzz", "unknown suite 'zzz'; to select the tests of any suite by that name: '*zzz*'\n"),
+        (
+            "mjsunt",
+            "unknown suite 'mjsunt'; did you mean 'mjsunit'?\n    suites here: message mjsunit",
+        ),
+        (
+            "test/mjsuint/dir/foo.js",
+            "unknown suite 'mjsuint'; did you mean 'mjsunit'?\n",
+        ),
+        (
+            "zzz",
+            "unknown suite 'zzz'; to select the tests of any suite by that name: '*zzz*'\n",
+        ),
     ] {
         let error = refused(&root, &[typed]);
         assert!(error.to_string().starts_with(says), "{error}");
@@ -57,8 +81,11 @@ fn what_is_misspelt_is_named_with_what_may_have_been_meant() {
         "test/mjsunit/dir/fo.js",
     ];
     let found = open(&root, &typed);
-    let unmatched: Vec<_> =
-        found.unmatched().into_iter().map(|u| (u.selector, u.nearest.unwrap_or_default())).collect();
+    let unmatched: Vec<_> = found
+        .unmatched()
+        .into_iter()
+        .map(|u| (u.selector, u.nearest.unwrap_or_default()))
+        .collect();
     let expected = [
         ("mjsunit/dir/fo.js", "mjsunit/dir/foo"),
         ("mjsunit/dir/fo", "mjsunit/dir/foo"),
@@ -66,15 +93,22 @@ fn what_is_misspelt_is_named_with_what_may_have_been_meant() {
         ("message", ""),
         ("test/mjsunit/dir/fo.js", "mjsunit/dir/foo"),
     ];
-    assert_eq!(unmatched, expected.map(|(a, b)| (a.to_string(), b.to_string())));
+    assert_eq!(
+        unmatched,
+        expected.map(|(a, b)| (a.to_string(), b.to_string()))
+    );
     assert_eq!(running(&found), ["mjsunit/dir/foo default"]);
 }
 
 #[test]
 fn a_broken_tree_is_refused_with_the_place() {
-    let root = tree(&[("test/mjsunit/mjsunit.status", "[\n  [ALWAYS, {'a': PAS}],\n]")]);
+    let root = tree(&[(
+        "test/mjsunit/mjsunit.status",
+        "[\n  [ALWAYS, {'a': PAS}],\n]",
+    )]);
     let error = refused(&root, &["mjsunit"]);
-    let expected = "test/mjsunit/mjsunit.status:2:18: unknown outcome 'PAS'; did you mean 'PASS'?\n";
+    let expected =
+        "test/mjsunit/mjsunit.status:2:18: unknown outcome 'PAS'; did you mean 'PASS'?\n";
     assert!(error.to_string().starts_with(expected), "{error}");
     assert_eq!(error.exit_code(), 5);
 
@@ -91,7 +125,12 @@ fn a_broken_tree_is_refused_with_the_place() {
         ("out/v8_build_config.json", "{\"v8_target_cpu\": \"x64\"}"),
     ]);
     let error = refused(&root, &[]);
-    assert!(error.to_string().ends_with("v8_build_config.json: lacks the key 'is_asan'"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .ends_with("v8_build_config.json: lacks the key 'is_asan'"),
+        "{error}"
+    );
     assert_eq!(error.exit_code(), 5);
 }
 
@@ -104,9 +143,15 @@ fn options_that_make_no_sense_are_refused() {
         Tree::open(options).unwrap_err()
     };
     let error = with(&|o| o.extra_flags = vec!["--a 'b".into()]);
-    assert_eq!(error.to_string(), "invalid value '--a 'b' for --extra-flags: a quotation mark is not closed");
+    assert_eq!(
+        error.to_string(),
+        "invalid value '--a 'b' for --extra-flags: a quotation mark is not closed"
+    );
     assert_eq!(error.exit_code(), 2);
-    assert_eq!(with(&|o| o.variants = Some("nothing".into())).exit_code(), 5);
+    assert_eq!(
+        with(&|o| o.variants = Some("nothing".into())).exit_code(),
+        5
+    );
     assert_eq!(with(&|o| o.outdir = "elsewhere".into()).exit_code(), 5);
 }
 
@@ -122,26 +167,45 @@ fn shells_are_checked_before_anything_runs() {
         ("test/inspector/a.js", ""),
         ("bin/qjs", ""),
     ]);
-    let with = |tests: &[&str], shell: Shell| Tree::open(Options { shell, ..options(&root, tests) }).unwrap();
-    let missing = with(&["mjsunit", "webkit"], Shell::FromTree).check_engines().unwrap_err();
+    let with = |tests: &[&str], shell: Shell| {
+        Tree::open(Options {
+            shell,
+            ..options(&root, tests)
+        })
+        .unwrap()
+    };
+    let missing = with(&["mjsunit", "webkit"], Shell::FromTree)
+        .check_engines()
+        .unwrap_err();
     assert!(
-        missing
-            .to_string()
-            .ends_with("out/build/d8 does not exist (ninja -C out/build d8); needed by mjsunit, webkit"),
+        missing.to_string().ends_with(
+            "out/build/d8 does not exist (ninja -C out/build d8); needed by mjsunit, webkit"
+        ),
         "{missing}"
     );
     assert!(with(&["mjsunit"], Shell::Builtin).check_engines().is_ok());
     assert!(
-        with(&["inspector"], Shell::Builtin).check_engines().is_err(),
+        with(&["inspector"], Shell::Builtin)
+            .check_engines()
+            .is_err(),
         "nothing stands in for inspector-test"
     );
     let qjs = with(&["mjsunit"], Shell::Path("bin/qjs".into()));
-    assert!(qjs.check_engines().unwrap_err().to_string().contains("is not executable"));
+    assert!(
+        qjs.check_engines()
+            .unwrap_err()
+            .to_string()
+            .contains("is not executable")
+    );
     assert_eq!(qjs.description().engine, "bin/qjs");
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt;
-        fs::set_permissions(root.path().join("bin/qjs"), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(
+            root.path().join("bin/qjs"),
+            fs::Permissions::from_mode(0o755),
+        )
+        .unwrap();
         assert!(qjs.check_engines().is_ok());
     }
 }
@@ -159,9 +223,11 @@ fn rules_that_match_no_test_are_named() {
         ("test/mjsunit/a.js", ""),
         ("test/mjsunit/d/z.js", ""),
     ]);
-    let found =
-        Tree::open(Options { variants: Some("stress,jitless".into()), ..options(&root, &["mjsunit/a"]) })
-            .unwrap();
+    let found = Tree::open(Options {
+        variants: Some("stress,jitless".into()),
+        ..options(&root, &["mjsunit/a"])
+    })
+    .unwrap();
     assert_eq!(
         found.unused_rules(),
         [
@@ -174,10 +240,19 @@ fn rules_that_match_no_test_are_named() {
 
 #[test]
 fn sources_are_shown_as_they_are() {
-    let root = tree(&[("test/mjsunit/mjsunit.status", NO_RULES), ("test/mjsunit/a.js", "print(1);\n")]);
+    let root = tree(&[
+        ("test/mjsunit/mjsunit.status", NO_RULES),
+        ("test/mjsunit/a.js", "print(1);\n"),
+    ]);
     let found = open(&root, &["mjsunit"]);
     let id = found.entries().next().unwrap().id;
     assert_eq!(found.source(id).unwrap(), b"print(1);\n");
     fs::remove_file(root.path().join("test/mjsunit/a.js")).unwrap();
-    assert!(found.source(id).unwrap_err().to_string().contains("test/mjsunit/a.js"));
+    assert!(
+        found
+            .source(id)
+            .unwrap_err()
+            .to_string()
+            .contains("test/mjsunit/a.js")
+    );
 }

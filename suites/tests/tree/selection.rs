@@ -10,7 +10,10 @@ use crate::trees::*;
 #[test]
 fn slow_tests_come_first_and_suites_in_the_order_given() {
     let root = tree(&[
-        ("test/mjsunit/mjsunit.status", "[[ALWAYS, {'c': [PASS, SLOW], 'd/*': SLOW, 'b': SKIP}]]"),
+        (
+            "test/mjsunit/mjsunit.status",
+            "[[ALWAYS, {'c': [PASS, SLOW], 'd/*': SLOW, 'b': SKIP}]]",
+        ),
         ("test/mjsunit/a.js", ""),
         ("test/mjsunit/b.js", ""),
         ("test/mjsunit/c.js", ""),
@@ -32,11 +35,17 @@ fn slow_tests_come_first_and_suites_in_the_order_given() {
     );
     let slow: Vec<bool> = found.entries().map(|entry| entry.slow).collect();
     assert_eq!(slow, [true, true, true, false, false]);
-    let skipped: Vec<Listed> = found.listing().filter(|listed| listed.skipped.is_some()).collect();
+    let skipped: Vec<Listed> = found
+        .listing()
+        .filter(|listed| listed.skipped.is_some())
+        .collect();
     assert_eq!(skipped.len(), 1);
     let skip = skipped[0].skipped.as_ref().unwrap();
     let variant = skip.variant.as_deref();
-    assert_eq!((skip.rule.as_str(), skip.condition.as_str(), variant), ("b", "ALWAYS", Some("default")));
+    assert_eq!(
+        (skip.rule.as_str(), skip.condition.as_str(), variant),
+        ("b", "ALWAYS", Some("default"))
+    );
     let case = found.case(skipped[0].id).unwrap();
     assert_eq!(case.id, "mjsunit/b.VariantProc-default-0");
 }
@@ -54,7 +63,10 @@ fn without_selection_every_suite_of_the_tree_runs() {
     assert_eq!(running(&found), ["mjsunit/b default", "webkit/a default"]);
     let description = found.description();
     assert_eq!(description.engine, "built-in shell");
-    assert_eq!((description.suites.len(), description.mode.as_str()), (2, "release"));
+    assert_eq!(
+        (description.suites.len(), description.mode.as_str()),
+        (2, "release")
+    );
     assert_eq!(found.unmatched(), []);
     assert!(found.check_engines().is_ok());
 }
@@ -79,11 +91,18 @@ fn groups_of_the_tree_are_suites() {
         "skipped, because their configuration is not supported (add a suite.toml to run them): torque",
         "skipped, because there is no build with their shell: cctest",
     ] {
-        assert!(found.warnings().iter().any(|warning| warning == expected), "{:?}", found.warnings());
+        assert!(
+            found.warnings().iter().any(|warning| warning == expected),
+            "{:?}",
+            found.warnings()
+        );
     }
     assert_eq!(open(&root, &["all"]).description().suites, ["webkit"]);
     let error = refused(&root, &["torque"]);
-    assert!(matches!(error, OpenError::UnsupportedSuite { .. }), "{error}");
+    assert!(
+        matches!(error, OpenError::UnsupportedSuite { .. }),
+        "{error}"
+    );
     assert_eq!(error.exit_code(), 2);
 }
 
@@ -100,7 +119,11 @@ fn variants_are_made_in_order_and_no_variants_means_default() {
         ("test/mjsunit/c.js", ""),
     ]);
     let with = |variants: &str| {
-        Tree::open(Options { variants: Some(variants.into()), ..options(&root, &[]) }).unwrap()
+        Tree::open(Options {
+            variants: Some(variants.into()),
+            ..options(&root, &[])
+        })
+        .unwrap()
     };
     let found = with("default,jitless,stress");
     assert_eq!(
@@ -115,14 +138,40 @@ fn variants_are_made_in_order_and_no_variants_means_default() {
         ]
     );
     let cases = cases(&found);
-    assert!(cases.contains_key("mjsunit/b.VariantProc-default-0"), "{:?}", cases.keys());
-    assert_eq!(cases["mjsunit/c.VariantProc-stress-0"].expectation.outcomes, [Outcome::Fail]);
-    assert_eq!(cases["mjsunit/c.VariantProc-jitless-1"].expectation.outcomes, [Outcome::Pass]);
-    assert_eq!(cases["mjsunit/c.VariantProc-jitless-1"].timeout.as_secs(), 120, "--jitless takes its time");
-    let skips: Vec<_> = found.listing().filter_map(|listed| listed.skipped).collect();
+    assert!(
+        cases.contains_key("mjsunit/b.VariantProc-default-0"),
+        "{:?}",
+        cases.keys()
+    );
+    assert_eq!(
+        cases["mjsunit/c.VariantProc-stress-0"].expectation.outcomes,
+        [Outcome::Fail]
+    );
+    assert_eq!(
+        cases["mjsunit/c.VariantProc-jitless-1"]
+            .expectation
+            .outcomes,
+        [Outcome::Pass]
+    );
+    assert_eq!(
+        cases["mjsunit/c.VariantProc-jitless-1"].timeout.as_secs(),
+        120,
+        "--jitless takes its time"
+    );
+    let skips: Vec<_> = found
+        .listing()
+        .filter_map(|listed| listed.skipped)
+        .collect();
     assert_eq!(skips.len(), 1);
-    assert_eq!((skips[0].rule.as_str(), skips[0].variant.as_deref()), ("a", Some("jitless")));
-    assert_eq!(running(&with("stress")), ["mjsunit/a stress", "mjsunit/c stress"], "b has no variant left");
+    assert_eq!(
+        (skips[0].rule.as_str(), skips[0].variant.as_deref()),
+        ("a", Some("jitless"))
+    );
+    assert_eq!(
+        running(&with("stress")),
+        ["mjsunit/a stress", "mjsunit/c stress"],
+        "b has no variant left"
+    );
 }
 
 #[test]
@@ -136,16 +185,34 @@ fn entries_and_listing_name_the_same_tests() {
         ("test/mjsunit/b.js", ""),
         ("test/mjsunit/c.js", ""),
     ]);
-    let found =
-        Tree::open(Options { variants: Some("stress,default".into()), ..options(&root, &[]) }).unwrap();
+    let found = Tree::open(Options {
+        variants: Some("stress,default".into()),
+        ..options(&root, &[])
+    })
+    .unwrap();
     let entries: Vec<_> = found.entries().collect();
-    let listed: Vec<_> = found.listing().filter(|l| l.skipped.is_none()).map(|l| l.id).collect();
-    assert_eq!(entries.iter().map(|entry| entry.id).collect::<Vec<_>>(), listed);
-    assert_eq!(entries.iter().map(|entry| entry.heavy).collect::<Vec<_>>(), [false, true, false]);
+    let listed: Vec<_> = found
+        .listing()
+        .filter(|l| l.skipped.is_none())
+        .map(|l| l.id)
+        .collect();
+    assert_eq!(
+        entries.iter().map(|entry| entry.id).collect::<Vec<_>>(),
+        listed
+    );
+    assert_eq!(
+        entries.iter().map(|entry| entry.heavy).collect::<Vec<_>>(),
+        [false, true, false]
+    );
     for entry in &entries {
         // The history stores results under a test's id, and looks them up by the key.
         let case = found.case(entry.id).unwrap();
-        assert_eq!(flotilla_messages::history_key(&case.id), entry.history_key, "{}", case.id);
+        assert_eq!(
+            flotilla_messages::history_key(&case.id),
+            entry.history_key,
+            "{}",
+            case.id
+        );
     }
     let mut keys: Vec<u64> = entries.iter().map(|entry| entry.history_key).collect();
     keys.dedup();
@@ -155,7 +222,10 @@ fn entries_and_listing_name_the_same_tests() {
 #[test]
 fn filters_leave_tests_out_and_say_so() {
     let root = tree(&[
-        ("test/mjsunit/mjsunit.status", "[[ALWAYS, {'a': SLOW, 'b': [PASS, FAIL], 'c': SKIP}]]"),
+        (
+            "test/mjsunit/mjsunit.status",
+            "[[ALWAYS, {'a': SLOW, 'b': [PASS, FAIL], 'c': SKIP}]]",
+        ),
         ("test/mjsunit/a.js", ""),
         ("test/mjsunit/b.js", ""),
         ("test/mjsunit/c.js", ""),
@@ -166,33 +236,60 @@ fn filters_leave_tests_out_and_say_so() {
         change(&mut options);
         Tree::open(options).unwrap()
     };
-    assert_eq!(running(&with(&|o| o.slow_tests = Filter::Skip)), ["mjsunit/b default", "mjsunit/d default"]);
-    assert_eq!(running(&with(&|o| o.slow_tests = Filter::Run)), ["mjsunit/a default"]);
-    assert_eq!(running(&with(&|o| o.pass_fail_tests = Filter::Run)), ["mjsunit/b default"]);
+    assert_eq!(
+        running(&with(&|o| o.slow_tests = Filter::Skip)),
+        ["mjsunit/b default", "mjsunit/d default"]
+    );
+    assert_eq!(
+        running(&with(&|o| o.slow_tests = Filter::Run)),
+        ["mjsunit/a default"]
+    );
+    assert_eq!(
+        running(&with(&|o| o.pass_fail_tests = Filter::Run)),
+        ["mjsunit/b default"]
+    );
     assert_eq!(running(&with(&|o| o.run_skipped = true)).len(), 4);
-    let rules: Vec<String> =
-        with(&|o| o.slow_tests = Filter::Skip).listing().filter_map(|l| l.skipped).map(|s| s.rule).collect();
+    let rules: Vec<String> = with(&|o| o.slow_tests = Filter::Skip)
+        .listing()
+        .filter_map(|l| l.skipped)
+        .map(|s| s.rule)
+        .collect();
     assert_eq!(rules, ["--slow-tests=skip", "c"]);
 }
 
 #[test]
 fn the_root_is_found_from_below() {
-    let root = tree(&[("test/mjsunit/mjsunit.status", NO_RULES), ("test/mjsunit/a/b/c.js", "")]);
-    assert_eq!(find_root(&root.path().join("test/mjsunit/a/b")).as_deref(), Some(root.path()));
+    let root = tree(&[
+        ("test/mjsunit/mjsunit.status", NO_RULES),
+        ("test/mjsunit/a/b/c.js", ""),
+    ]);
+    assert_eq!(
+        find_root(&root.path().join("test/mjsunit/a/b")).as_deref(),
+        Some(root.path())
+    );
     assert_eq!(find_root(root.path()).as_deref(), Some(root.path()));
     assert_eq!(find_root(Path::new("/nonexistent")), None);
 }
 
 #[test]
 fn cases_can_be_made_by_several_threads() {
-    let names: Vec<String> = (0..200).map(|n| format!("test/mjsunit/t{n:03}.js")).collect();
+    let names: Vec<String> = (0..200)
+        .map(|n| format!("test/mjsunit/t{n:03}.js"))
+        .collect();
     let sources: Vec<String> = (0..200).map(|n| format!("// Flags: --n={n}\n")).collect();
     let mut files = vec![("test/mjsunit/mjsunit.status", NO_RULES)];
-    files.extend(names.iter().map(String::as_str).zip(sources.iter().map(String::as_str)));
+    files.extend(
+        names
+            .iter()
+            .map(String::as_str)
+            .zip(sources.iter().map(String::as_str)),
+    );
     let root = tree(&files);
-    let found =
-        Tree::open(Options { variants: Some("stress,default".into()), ..options(&root, &["mjsunit"]) })
-            .unwrap();
+    let found = Tree::open(Options {
+        variants: Some("stress,default".into()),
+        ..options(&root, &["mjsunit"])
+    })
+    .unwrap();
     let ids: Vec<_> = found.entries().map(|entry| entry.id).collect();
     assert_eq!(ids.len(), 400);
     std::thread::scope(|scope| {

@@ -56,11 +56,16 @@ pub fn refused(root: &TempDir, tests: &[&str]) -> OpenError {
 /// Returns `name variant` for each test that runs, in order.
 pub fn running(tree: &Tree) -> Vec<String> {
     let cases = tree.entries().map(|entry| tree.case(entry.id).unwrap());
-    cases.map(|case| format!("{} {}", case.name.path(), case.name.variant_and_detail())).collect()
+    cases
+        .map(|case| format!("{} {}", case.name.path(), case.name.variant_and_detail()))
+        .collect()
 }
 
 pub fn cases(tree: &Tree) -> BTreeMap<String, TestCase> {
-    tree.listing().map(|listed| tree.case(listed.id).unwrap()).map(|case| (case.id.clone(), case)).collect()
+    tree.listing()
+        .map(|listed| tree.case(listed.id).unwrap())
+        .map(|case| (case.id.clone(), case))
+        .collect()
 }
 
 /// Returns the only case of a tree, with the words of its command.
@@ -83,7 +88,12 @@ pub const CONFIG_11_5: &str = r#"{"arch": "x64", "asan": false, "cfi": false, "c
 /// `on` set. A tree after V8 13.8 has no runner.
 pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) -> TempDir {
     let header = format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
-    let mut config = if (major, minor) < (11, 5) { CONFIG } else { CONFIG_11_5 }.to_owned();
+    let mut config = if (major, minor) < (11, 5) {
+        CONFIG
+    } else {
+        CONFIG_11_5
+    }
+    .to_owned();
     for key in on {
         let off = format!("\"{key}\": false");
         assert!(config.contains(&off), "{key}");

@@ -20,7 +20,12 @@ fn flags(files: &[(&str, &str)], variants: &str) -> Vec<String> {
     let found = Tree::open(options).unwrap();
     let case = found.case(found.entries().next().unwrap().id).unwrap();
     let argv = case.relative_argv();
-    argv[argv.iter().position(|word| word == "test/mjsunit/m.js").unwrap() + 1..].to_vec()
+    argv[argv
+        .iter()
+        .position(|word| word == "test/mjsunit/m.js")
+        .unwrap()
+        + 1..]
+        .to_vec()
 }
 
 #[test]
@@ -34,19 +39,37 @@ fn the_runner_of_the_tree_says_the_order_of_its_command_lines() {
         "suite_flags",
         "random_seed_flags",
     ];
-    let calls: Vec<String> = parts.iter().map(|part| format!("self._get_{part}()")).collect();
-    let test_case = format!("class T:\n  def _get_cmd_params(self):\n    return ({})\n", calls.join(" +\n"));
+    let calls: Vec<String> = parts
+        .iter()
+        .map(|part| format!("self._get_{part}()"))
+        .collect();
+    let test_case = format!(
+        "class T:\n  def _get_cmd_params(self):\n    return ({})\n",
+        calls.join(" +\n")
+    );
     let header = header(8, 6);
     let files = [
         ("include/v8-version.h", header.as_str()),
         ("tools/testrunner/objects/testcase.py", &test_case),
         ("tools/testrunner/standard_runner.py", "A = 1\n"),
-        ("tools/testrunner/local/variants.py", "ALL_VARIANT_FLAGS = {'default': [[]], 'v': [['--v']]}\n"),
+        (
+            "tools/testrunner/local/variants.py",
+            "ALL_VARIANT_FLAGS = {'default': [[]], 'v': [['--v']]}\n",
+        ),
         ("test/mjsunit/mjsunit.status", "[]"),
         ("test/mjsunit/m.js", "// Flags: --source\n"),
     ];
     // A runner without a table of flags adds no flags.
-    assert_eq!(flags(&files, "v"), ["--v", "--nohard-abort", "--x", "--source", "--random-seed=7"]);
+    assert_eq!(
+        flags(&files, "v"),
+        [
+            "--v",
+            "--nohard-abort",
+            "--x",
+            "--source",
+            "--random-seed=7"
+        ]
+    );
 }
 
 #[test]
@@ -72,7 +95,10 @@ fn keys_of_newer_builds_are_status_variables() {
         ("test/mjsunit/n.js", ""),
     ]);
     let found = Tree::open(options(&root, &["mjsunit"])).unwrap();
-    let names: Vec<String> = found.entries().map(|entry| found.case(entry.id).unwrap().name.name).collect();
+    let names: Vec<String> = found
+        .entries()
+        .map(|entry| found.case(entry.id).unwrap().name.name)
+        .collect();
     assert_eq!(names, ["n"]);
 }
 
@@ -123,9 +149,16 @@ fn test262_of_classic_trees_has_its_own_order() {
         ..options(&root, &["test262"])
     });
     let found = found.unwrap();
-    let cases: Vec<_> = found.entries().map(|entry| found.case(entry.id).unwrap()).collect();
+    let cases: Vec<_> = found
+        .entries()
+        .map(|entry| found.case(entry.id).unwrap())
+        .collect();
     let argv = cases[0].relative_argv();
-    let flags = argv.iter().position(|word| word == "--random-seed=7").unwrap() + 1;
+    let flags = argv
+        .iter()
+        .position(|word| word == "--random-seed=7")
+        .unwrap()
+        + 1;
     let expected = [
         "--use-strict",
         "--nohard-abort",

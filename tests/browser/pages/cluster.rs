@@ -13,7 +13,14 @@ use crate::support::Fixture;
 /// Logs in through the file that `peerd web` opens. For the cookie, that is another site.
 fn log_in(browser: &mut Browser, machine: &Machine) {
     machine.done(&["web", "--no-open"]);
-    browser.open_file(&fs::read_dir(machine.path("data/logins")).unwrap().next().unwrap().unwrap().path());
+    browser.open_file(
+        &fs::read_dir(machine.path("data/logins"))
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .path(),
+    );
     shows(browser, "h1", "seen from alpha");
 }
 
@@ -37,13 +44,17 @@ fn serve(listener: TcpListener, answer: &'static str) -> Receiver<String> {
 }
 
 fn shows(browser: &mut Browser, selector: &str, text: &str) {
-    browser.wait_for(&format!("document.querySelector({selector:?}).textContent.includes({text:?})"));
+    browser.wait_for(&format!(
+        "document.querySelector({selector:?}).textContent.includes({text:?})"
+    ));
 }
 
 #[test]
 #[ignore = "needs Chromium"]
 fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let lan = Lan::new();
     let own = Machine::with_page("alpha");
     let peer = Machine::with_page("beta");
@@ -61,9 +72,22 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
     let tree = Fixture::with(&[("a", "exit 1"), ("b", "exec sleep 600")]);
     let run = own.run_on(&peer, &tree.root());
     shows(&mut browser, "#runs", "1 unexpected 1 of 2 tests");
-    shows(&mut browser, "#machines", "mjsunit for alpha 1 running, 1 done");
-    assert_eq!(browser.eval("document.activeElement.className"), "graph", "updates keep the focus");
-    for (width, scheme) in [(1280, "light"), (1280, "dark"), (400, "light"), (400, "dark")] {
+    shows(
+        &mut browser,
+        "#machines",
+        "mjsunit for alpha 1 running, 1 done",
+    );
+    assert_eq!(
+        browser.eval("document.activeElement.className"),
+        "graph",
+        "updates keep the focus"
+    );
+    for (width, scheme) in [
+        (1280, "light"),
+        (1280, "dark"),
+        (400, "light"),
+        (400, "dark"),
+    ] {
         browser.viewport(width, 800);
         browser.dark(scheme == "dark");
         assert!(!browser.scrolls_sideways(), "at {width} px");
@@ -80,7 +104,12 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
     assert_eq!(browser.errors(), [""; 0]);
     let origin = format!("http://{}/", own.ports().unwrap().web.unwrap());
     let requests = browser.requests();
-    assert!(requests.iter().all(|url| url.starts_with(&origin) || url.starts_with("file:")), "{requests:?}");
+    assert!(
+        requests
+            .iter()
+            .all(|url| url.starts_with(&origin) || url.starts_with("file:")),
+        "{requests:?}"
+    );
     own.done(&["stop"]);
     shows(&mut browser, "#live", "Out of date");
 }
@@ -88,7 +117,9 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
 #[test]
 #[ignore = "needs Chromium"]
 fn the_page_is_readable_without_javascript() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let own = Machine::with_page("alpha");
     own.start(&[]);
     browser.javascript(false);
@@ -100,16 +131,23 @@ fn the_page_is_readable_without_javascript() {
 #[test]
 #[ignore = "needs Chromium"]
 fn the_cookie_goes_to_no_other_port() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let own = Machine::with_page("alpha");
     own.start(&[]);
     log_in(&mut browser, &own);
     let thief = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = thief.local_addr().unwrap();
     let heard = serve(thief, "");
-    browser.eval(&format!("setTimeout(() => location.assign('http://{address}/'))"));
+    browser.eval(&format!(
+        "setTimeout(() => location.assign('http://{address}/'))"
+    ));
     let request = heard.recv_timeout(Duration::from_secs(60)).unwrap();
-    assert!(!request.contains("Cookie") && !request.contains("Referer"), "{request}");
+    assert!(
+        !request.contains("Cookie") && !request.contains("Referer"),
+        "{request}"
+    );
 }
 
 /// Regression: the page inserted the HTML of whoever took the port, which could lead it to a service worker.
@@ -118,7 +156,9 @@ fn the_cookie_goes_to_no_other_port() {
 fn an_open_tab_ignores_whoever_takes_the_port() {
     const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n\
                           data: <p id=clock>forged</p>\n\ndata: <p id=clock>forged</p>\n\n";
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     for paused in [false, true] {
         let own = Machine::with_page("alpha");
         own.start(&[]);

@@ -11,7 +11,9 @@ const PAGE: &str = r#"<!doctype html>
 #[test]
 #[ignore = "needs Chromium"]
 fn the_harness_sees_errors_requests_and_input() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let dir = tempfile::tempdir().unwrap();
     let page = dir.path().join("page.html");
     std::fs::write(&page, PAGE).unwrap();
@@ -26,13 +28,21 @@ fn the_harness_sees_errors_requests_and_input() {
     for error in ["logged", "thrown", "Content Security Policy"] {
         assert!(errors.contains(error), "{error}: {errors}");
     }
-    assert!(browser.requests().contains(&"http://elsewhere.invalid/a.png".to_owned()));
+    assert!(
+        browser
+            .requests()
+            .contains(&"http://elsewhere.invalid/a.png".to_owned())
+    );
 
     browser.viewport(400, 300);
     browser.dark(true);
     browser.wait_for("innerWidth == 400 && matchMedia('(prefers-color-scheme: dark)').matches");
     assert!(!browser.scrolls_sideways());
-    assert!(std::fs::read(browser.screenshot("faulty")).unwrap().starts_with(b"\x89PNG"));
+    assert!(
+        std::fs::read(browser.screenshot("faulty"))
+            .unwrap()
+            .starts_with(b"\x89PNG")
+    );
 
     browser.javascript(false);
     browser.open_file(&page);

@@ -19,9 +19,16 @@ const SNAPSHOT: &str = include_str!(
 
 /// Answers one request for a file below `root`.
 fn serve(root: &Path, mut stream: &TcpStream) -> Option<()> {
-    let head: Vec<String> =
-        BufReader::new(stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-    let path = head.first()?.split([' ', '?']).nth(1).filter(|path| !path.contains(".."))?;
+    let head: Vec<String> = BufReader::new(stream)
+        .lines()
+        .map_while(Result::ok)
+        .take_while(|line| !line.is_empty())
+        .collect();
+    let path = head
+        .first()?
+        .split([' ', '?'])
+        .nth(1)
+        .filter(|path| !path.contains(".."))?;
     let kind = match path.rsplit('.').next()? {
         "html" => "text/html",
         "css" => "text/css",
@@ -38,18 +45,25 @@ fn serve(root: &Path, mut stream: &TcpStream) -> Option<()> {
 fn load(browser: &mut Browser, page: &str, trace: &str) {
     browser.open(page);
     browser.wait_for("document.querySelector('input[type=file]') && app");
-    browser.eval(&format!("void app.openTraceFromFile(new File([{}], 'trace.json'))", json!(trace)));
+    browser.eval(&format!(
+        "void app.openTraceFromFile(new File([{}], 'trace.json'))",
+        json!(trace)
+    ));
     browser.wait_for("app.trace.engine");
     let faults = "select group_concat(name) from stats where severity != 'info' and value > 0";
     assert_eq!(query(browser, faults), "null");
-    assert_eq!(query(browser, "select count(*) from slice"), trace.matches(r#""ts":"#).count().to_string());
+    assert_eq!(
+        query(browser, "select count(*) from slice"),
+        trace.matches(r#""ts":"#).count().to_string()
+    );
 }
 
 /// Returns the one value of a query, as text.
 fn query(browser: &mut Browser, sql: &str) -> Value {
     let sql = json!(format!("select ({sql}) as value"));
-    browser
-        .eval(&format!("app.trace.engine.query({sql}).then((rows) => String(rows.iter({{}}).get('value')))"))
+    browser.eval(&format!(
+        "app.trace.engine.query({sql}).then((rows) => String(rows.iter({{}}).get('value')))"
+    ))
 }
 
 #[test]
@@ -58,8 +72,12 @@ fn trace_processor_reads_machines_as_processes_and_slots_as_threads() {
     let Some(root) = std::env::var_os("FLOTILLA_PERFETTO_UI").map(PathBuf::from) else {
         return skipped("a build of Perfetto's page in FLOTILLA_PERFETTO_UI");
     };
-    let Some(mut browser) = Browser::start() else { return };
-    browser.tools.call("Network.setBlockedURLs", json!({"urls": ["https://*"]}));
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    browser
+        .tools
+        .call("Network.setBlockedURLs", json!({"urls": ["https://*"]}));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let page = format!("http://{}/index.html", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -72,9 +90,17 @@ fn trace_processor_reads_machines_as_processes_and_slots_as_threads() {
     let tree = Fixture::with(&[("a", "true"), ("b", "true"), ("\"<\\\x1b", "false")]);
     tree.run(&["-j2", "--stress=20"]);
     runner(&tree, "runs trace trace.json", 0);
-    load(&mut browser, &page, &fs::read_to_string(tree.path("trace.json")).unwrap());
+    load(
+        &mut browser,
+        &page,
+        &fs::read_to_string(tree.path("trace.json")).unwrap(),
+    );
 
-    load(&mut browser, &page, SNAPSHOT.rsplit("---\n").next().unwrap());
+    load(
+        &mut browser,
+        &page,
+        SNAPSHOT.rsplit("---\n").next().unwrap(),
+    );
     let of_bob = "select group_concat(what, ', ') from (
                       select thread.name || ': ' || category as what
                       from slice join thread_track on track_id = thread_track.id

@@ -26,7 +26,9 @@ fn painted(browser: &mut Browser) {
 
 fn go_to(browser: &mut Browser, view: &str) {
     browser.click(&format!("nav a[href='#{view}']"));
-    browser.wait_for(&format!("document.querySelector('main').dataset.view == '{view}'"));
+    browser.wait_for(&format!(
+        "document.querySelector('main').dataset.view == '{view}'"
+    ));
     painted(browser);
 }
 
@@ -40,7 +42,8 @@ fn assert_shows(browser: &mut Browser, selector: &str, parts: &[&str]) {
 
 /// Takes pictures of every view. None may be too wide, cause an error or request anything.
 fn look_at_all_views(browser: &mut Browser, name: &str) {
-    let views = browser.eval("[...document.querySelectorAll('nav a')].map((tab) => tab.hash.slice(1))");
+    let views =
+        browser.eval("[...document.querySelectorAll('nav a')].map((tab) => tab.hash.slice(1))");
     for (width, dark) in [(1280, false), (400, true)] {
         browser.viewport(width, 800);
         browser.dark(dark);
@@ -52,44 +55,94 @@ fn look_at_all_views(browser: &mut Browser, name: &str) {
     }
     assert_eq!(browser.errors(), [""; 0]);
     let requests = browser.requests();
-    assert!(requests.iter().all(|url| url.ends_with("/report.html")), "{requests:?}");
+    assert!(
+        requests.iter().all(|url| url.ends_with("/report.html")),
+        "{requests:?}"
+    );
 }
 
 #[test]
 #[ignore = "needs Chromium"]
 fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
-    let Some(mut browser) = Browser::start() else { return };
-    let tree = Fixture::with(&[("passes", "true"), ("breaks", "true"), ("wavers", "true"), ("goes", "true")]);
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let tree = Fixture::with(&[
+        ("passes", "true"),
+        ("breaks", "true"),
+        ("wavers", "true"),
+        ("goes", "true"),
+    ]);
     tree.file("test/message/differs.js", "echo actual");
     tree.file("test/message/differs.out", "wanted\n");
     tree.file("test/message/message.status", "[\n]\n");
     let args = ["--rerun-failures-count=1", "mjsunit", "message"];
     tree.run(&args);
     tree.test("breaks", "echo to stdout; echo to stderr >&2; false");
-    tree.test("wavers", "[ -e seen ] || { touch seen; echo not today; false; }");
+    tree.test(
+        "wavers",
+        "[ -e seen ] || { touch seen; echo not today; false; }",
+    );
     fs::remove_file(tree.path("test/mjsunit/goes.js")).unwrap();
     tree.run(&args);
     let browser = &mut browser;
     open_report(browser, &tree, "");
-    assert_shows(browser, ".top", &["2 tests failed", "1 flaky", "1 passed", "run 2"]);
-    assert_shows(browser, ".details", &["message/differs", "-wanted", "+actual"]);
+    assert_shows(
+        browser,
+        ".top",
+        &["2 tests failed", "1 flaky", "1 passed", "run 2"],
+    );
+    assert_shows(
+        browser,
+        ".details",
+        &["message/differs", "-wanted", "+actual"],
+    );
     for key in ["/", "Tab", "ArrowDown"] {
         browser.press(key);
     }
-    assert_shows(browser, ".details", &["got FAIL", "to stdout", "to stderr", "out/d8", "breaks.js"]);
+    assert_shows(
+        browser,
+        ".details",
+        &["got FAIL", "to stdout", "to stderr", "out/d8", "breaks.js"],
+    );
 
     browser.wait_for("location.hash == '#failures?test=1'");
     let address = browser.eval("location.href");
     go_to(browser, "flaky");
-    assert_shows(browser, ".details", &["mjsunit/wavers", "not today", "Attempt 2: PASS"]);
+    assert_shows(
+        browser,
+        ".details",
+        &["mjsunit/wavers", "not today", "Attempt 2: PASS"],
+    );
     browser.open(address.as_str().unwrap());
-    assert_shows(browser, "[data-view=failures] .details", &["mjsunit/breaks"]);
+    assert_shows(
+        browser,
+        "[data-view=failures] .details",
+        &["mjsunit/breaks"],
+    );
     browser.click(".details table a");
-    assert_shows(browser, "[data-view=timeline] .details", &["mjsunit/breaks"]);
+    assert_shows(
+        browser,
+        "[data-view=timeline] .details",
+        &["mjsunit/breaks"],
+    );
     go_to(browser, "changes");
-    assert_shows(browser, "main", &["run 1", "1 newly failing, 1 no longer run", "was PASS", "goes"]);
+    assert_shows(
+        browser,
+        "main",
+        &[
+            "run 1",
+            "1 newly failing, 1 no longer run",
+            "was PASS",
+            "goes",
+        ],
+    );
     go_to(browser, "slowest");
-    assert_shows(browser, ".columns > :last-child", &["mjsunit/\t3", "message/\t1"]);
+    assert_shows(
+        browser,
+        ".columns > :last-child",
+        &["mjsunit/\t3", "message/\t1"],
+    );
     look_at_all_views(browser, "failed");
 
     browser.javascript(false);
@@ -100,7 +153,9 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
 #[test]
 #[ignore = "needs Chromium"]
 fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let peer = Machine::new();
     let own = Machine::new();
     let tree = test262::checkout();
@@ -109,13 +164,25 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     peer.start(&["--set", "work.jobs=1"]);
     let address = peer.ports().unwrap().work.to_string();
     let mut run = tree.command(&["--local-jobs=0", "--peer", &address]);
-    run.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH").output().unwrap();
+    run.env("FLOTILLA_HOME", own.path(""))
+        .env_remove("LD_LIBRARY_PATH")
+        .output()
+        .unwrap();
     let browser = &mut browser;
     open_report(browser, &tree, "");
     go_to(browser, "test262");
     let passed = test262::verdicts().filter(|(_, passes)| *passes).count();
     let total = format!("{passed} of {}", test262::verdicts().count());
-    assert_shows(browser, "main", &[&total, "built-ins/Array", "ES2015", "cross-realm\t1\t–\t100.0 %"]);
+    assert_shows(
+        browser,
+        "main",
+        &[
+            &total,
+            "built-ins/Array",
+            "ES2015",
+            "cross-realm\t1\t–\t100.0 %",
+        ],
+    );
 
     go_to(browser, "timeline");
     assert_shows(browser, "main", &[&address, "in 1 slot", "joined"]);
@@ -146,17 +213,30 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
 #[test]
 #[ignore = "needs Chromium"]
 fn names_and_outputs_cannot_become_markup() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let markup = "</script><!--<script>alert(1)</script><img src=//elsewhere.invalid/a>&amp;";
     let script = format!(r"printf '{markup}\033[31mred\033[0m\033]0;title\007\377%0900d' 0; false");
     let tree = Fixture::with(&[("<img src=a onerror=alert(1)>\x1b[1m\u{202e}\"'", &script)]);
     tree.run(&[]);
     let browser = &mut browser;
     open_report(browser, &tree, "");
-    assert_shows(browser, ".details h2", &[r"<img src=a onerror=alert(1)>\x1b[1m\u{202e}"]);
-    assert_shows(browser, ".details pre", &[markup, r"red\x1b]0;title\x07\xff"]);
+    assert_shows(
+        browser,
+        ".details h2",
+        &[r"<img src=a onerror=alert(1)>\x1b[1m\u{202e}"],
+    );
+    assert_shows(
+        browser,
+        ".details pre",
+        &[markup, r"red\x1b]0;title\x07\xff"],
+    );
     assert_eq!(browser.text(".ansi-1"), "red");
-    assert_eq!(browser.eval("[document.images.length, document.scripts.length]"), json!([0, 2]));
+    assert_eq!(
+        browser.eval("[document.images.length, document.scripts.length]"),
+        json!([0, 2])
+    );
     look_at_all_views(browser, "hostile");
     let forbidden = "fetch('data:,').then(() => false, () => true)";
     assert_eq!(browser.eval(forbidden), true, "the policy is in force");
@@ -168,15 +248,21 @@ const MANY: u64 = 80_000;
 fn multiply(tree: &Fixture, script: &str, log: &str) {
     tree.test("one", script);
     let real = tree.run(&["--events", "-"]).stdout();
-    let line =
-        |kind| serde_json::from_str::<Value>(real.lines().find(|line| line.contains(kind)).unwrap()).unwrap();
+    let line = |kind| {
+        serde_json::from_str::<Value>(real.lines().find(|line| line.contains(kind)).unwrap())
+            .unwrap()
+    };
     let [first, mut result, mut last] = ["run_started", "test_finished", "run_finished"].map(line);
     let mut log = BufWriter::new(File::create(tree.path(log)).unwrap());
     writeln!(log, "{first}").unwrap();
     for test in 0..MANY {
-        let name = format!("language/expressions/class-{}/async-private-gen-meth-static-{test}", test / 50);
+        let name = format!(
+            "language/expressions/class-{}/async-private-gen-meth-static-{test}",
+            test / 50
+        );
         if result["as_expected"] == false {
-            result["reason"] = format!("Expected a TypeError in {name}, but nothing was thrown").into();
+            result["reason"] =
+                format!("Expected a TypeError in {name}, but nothing was thrown").into();
         }
         result["key"] = format!("{test:x}").into();
         result["test"]["name"] = name.into();
@@ -199,20 +285,31 @@ fn multiply(tree: &Fixture, script: &str, log: &str) {
 #[test]
 #[ignore = "needs Chromium"]
 fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
-    let Some(mut browser) = Browser::start() else { return };
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
     let browser = &mut browser;
     let tree = Fixture::new();
     multiply(&tree, "true", "passing");
     multiply(&tree, "seq 100; false", "failing");
-    for (name, args) in [("passing", "passing"), ("failing", "failing --against passing")] {
+    for (name, args) in [
+        ("passing", "passing"),
+        ("failing", "failing --against passing"),
+    ] {
         browser.open("about:blank");
         browser.viewport(1280, 800);
         // The limit is on the time that the page computes, which does not depend on the machine's load.
-        browser.tools.call("Performance.enable", json!({"timeDomain": "threadTicks"}));
+        browser
+            .tools
+            .call("Performance.enable", json!({"timeDomain": "threadTicks"}));
         let waited = open_report(browser, &tree, args);
         let metrics = browser.tools.call("Performance.getMetrics", json!({}));
         browser.tools.call("Performance.disable", json!({}));
-        let tasks = metrics["metrics"].as_array().unwrap().iter().find(|one| one["name"] == "TaskDuration");
+        let tasks = metrics["metrics"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|one| one["name"] == "TaskDuration");
         let computed = tasks.unwrap()["value"].as_f64().unwrap();
         let size = fs::metadata(tree.path("report.html")).unwrap().len();
         println!("{name}: {size} bytes, painted after {waited:.2?}, {computed:.2} s of CPU");
@@ -224,7 +321,12 @@ fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
             browser.press(key);
         }
         assert_shows(browser, "[aria-posinset='80000']", &["static-49999"]);
-        assert!(browser.eval("document.querySelectorAll('*').length").as_u64() < Some(1000));
+        assert!(
+            browser
+                .eval("document.querySelectorAll('*').length")
+                .as_u64()
+                < Some(1000)
+        );
         browser.press("/");
         browser.type_text("static-71234");
         assert_shows(browser, ".details", &["static-71234", "peer-2"]);

@@ -15,7 +15,12 @@ pub fn subcommand(tree: &Fixture, words: &[&str]) -> Ran {
 pub fn says(tree: &Fixture, args: &[&str], parts: &[&str]) -> String {
     let ran = subcommand(tree, &[&["why"], args].concat());
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    let text = ran.stdout().split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    let text = ran
+        .stdout()
+        .split(' ')
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ");
     for part in parts {
         assert!(text.contains(part), "{part:?} is not in\n{}", ran.all());
     }
@@ -29,11 +34,19 @@ pub fn json(tree: &Fixture, args: &[&str]) -> Value {
 
 /// Returns a part of the time of a test in the last run, in seconds.
 pub fn seconds(tree: &Fixture, test: &str, part: &str) -> f64 {
-    json(tree, &[test])["results"][0]["time"][part].as_f64().unwrap()
+    json(tree, &[test])["results"][0]["time"][part]
+        .as_f64()
+        .unwrap()
 }
 
 /// Runs the default variant, and asserts the exit code.
 #[track_caller]
 pub fn run(tree: &Fixture, args: &[&str], code: i32) {
-    ended(command(tree, "--variants=default").args(args).spawn().unwrap(), code);
+    ended(
+        command(tree, "--variants=default")
+            .args(args)
+            .spawn()
+            .unwrap(),
+        code,
+    );
 }

@@ -30,7 +30,11 @@ impl Pair {
         peer.done(&["approve", &own.pem()]);
         own.done(&["approve", &peer.pem()]);
         peer.start(args);
-        Self { name: peer.ports().unwrap().work.to_string(), own, peer }
+        Self {
+            name: peer.ports().unwrap().work.to_string(),
+            own,
+            peer,
+        }
     }
 
     fn start(&self, tree: &Fixture, args: &[&str]) -> Child {
@@ -46,8 +50,9 @@ impl Pair {
     fn was_not_used(&self, tree: &Fixture, reason: &str) {
         for question in ["mjsunit/a", "--peers"] {
             let text = says(tree, &[question], &[]);
-            let is_it =
-                |line: &str| line.starts_with(&format!(" not used {}: ", self.name)) && line.contains(reason);
+            let is_it = |line: &str| {
+                line.starts_with(&format!(" not used {}: ", self.name)) && line.contains(reason)
+            };
             assert!(text.lines().any(is_it), "{text}");
         }
     }
@@ -55,8 +60,14 @@ impl Pair {
 
 fn start(own: &Machine, tree: &Fixture, args: &[&str]) -> Child {
     let mut command = tree.command(&[&["--variants=default", "--no-sorting"], args].concat());
-    command.env("FLOTILLA_HOME", own.path("")).env_remove("LD_LIBRARY_PATH");
-    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    command
+        .env("FLOTILLA_HOME", own.path(""))
+        .env_remove("LD_LIBRARY_PATH");
+    command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap()
 }
 
 /// Lets the tests of a run end, and asserts its exit code.
@@ -67,14 +78,21 @@ fn end(tree: &Fixture, run: Child, code: i32) {
 
 /// Asks about a run that goes on, until the answer has this part.
 fn until_said(tree: &Fixture, question: &str, part: &str) {
-    until(part, || subcommand(tree, &["why", question]).stdout().contains(part));
+    until(part, || {
+        subcommand(tree, &["why", question]).stdout().contains(part)
+    });
 }
 
 #[test]
 fn ran_here_though_peers_were_there() {
     let pair = Pair::new(&["--set", "work.jobs=8"]);
     // This machine gets all tests, and is held until the peer has taken over the last one and failed it.
-    let tree = Fixture::with(&[("a", HELD), ("b", HELD), ("c", HELD), ("d", "[ -n \"$FIXTURE\" ]")]);
+    let tree = Fixture::with(&[
+        ("a", HELD),
+        ("b", HELD),
+        ("c", HELD),
+        ("d", "[ -n \"$FIXTURE\" ]"),
+    ]);
     pair.peer.done(&["drain", "on"]);
     let run = pair.start(&tree, &["-j1"]);
     until_said(&tree, "mjsunit/d", "no peer was ready then");
@@ -84,21 +102,53 @@ fn ran_here_though_peers_were_there() {
     end(&tree, run, 0);
     let name = &pair.name;
     let confirmed = format!("this machine: to confirm the outcome from {name}");
-    says(&tree, &["mjsunit/d"], &["PASS on this machine", &confirmed, &format!("but not on {name}")]);
-    says(&tree, &["mjsunit/a"], &["PASS on this machine", "no peer was ready then"]);
-    says(&tree, &["--peers"], &["1 of its results had to be confirmed"]);
-    says(&tree, &["--peers"], &[&format!("differs {name}: as expected here, but not there: mjsunit/d")]);
+    says(
+        &tree,
+        &["mjsunit/d"],
+        &[
+            "PASS on this machine",
+            &confirmed,
+            &format!("but not on {name}"),
+        ],
+    );
+    says(
+        &tree,
+        &["mjsunit/a"],
+        &["PASS on this machine", "no peer was ready then"],
+    );
+    says(
+        &tree,
+        &["--peers"],
+        &["1 of its results had to be confirmed"],
+    );
+    says(
+        &tree,
+        &["--peers"],
+        &[&format!(
+            "differs {name}: as expected here, but not there: mjsunit/d"
+        )],
+    );
 }
 
 #[test]
 fn not_used_because_it_is_not_trusted() {
     let own = Machine::new();
     let stranger = Machine::new();
-    let port =
-        format!("discovery.port={}", UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
+    let port = format!(
+        "discovery.port={}",
+        UdpSocket::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port()
+    );
     for machine in [&own, &stranger] {
-        let settings =
-            ["discovery.enabled=true", "discovery.interfaces=[\"lo\"]", "discovery.name=bob", &port];
+        let settings = [
+            "discovery.enabled=true",
+            "discovery.interfaces=[\"lo\"]",
+            "discovery.name=bob",
+            &port,
+        ];
         machine.start(&settings.map(|setting| ["--set", setting]).concat());
     }
     let key = stranger.name();
@@ -109,7 +159,10 @@ fn not_used_because_it_is_not_trusted() {
         says(
             &tree,
             &[question],
-            &[&format!("not used bob ({}): not trusted yet: run `peerd pair`", &key[..16])],
+            &[&format!(
+                "not used bob ({}): not trusted yet: run `peerd pair`",
+                &key[..16]
+            )],
         );
     }
 }
@@ -135,12 +188,19 @@ fn not_used_because_its_disk_is_full() {
     tree.file("test/mjsunit/large", vec![1; 2 << 20]);
     let disk = pair.peer.path("work");
     fs::create_dir_all(&disk).unwrap();
-    let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"]).arg(&disk).output();
+    let mount = Command::new("mount")
+        .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
+        .arg(&disk)
+        .output();
     if !mount.is_ok_and(|output| output.status.success()) {
         return skipped("root, to mount a small disk");
     }
     let ended = pair.start(&tree, &["--local-jobs=0"]).wait_with_output();
-    Command::new("umount").arg("-l").arg(&disk).status().unwrap();
+    Command::new("umount")
+        .arg("-l")
+        .arg(&disk)
+        .status()
+        .unwrap();
     assert_eq!(ended.unwrap().status.code(), Some(5));
     pair.was_not_used(&tree, "disk");
 }
@@ -173,7 +233,11 @@ fn slow_because_it_was_sent() {
     let pair = Pair::new(&[]);
     let tree = Fixture::with(&[("a", "")]);
     pair.run_there(&tree, 0);
-    let text = says(&tree, &["mjsunit/a"], &[&format!("PASS on {}", pair.name), ", sent "]);
+    let text = says(
+        &tree,
+        &["mjsunit/a"],
+        &[&format!("PASS on {}", pair.name), ", sent "],
+    );
     let peer = &json(&tree, &["--peers"])["machines"]["peers"][&pair.name];
     assert!(
         peer["tests"] == 1 && peer["not_used"].is_null() && peer["bytes_sent"].as_u64() > Some(0),
@@ -187,9 +251,22 @@ fn slow_because_it_was_sent() {
 #[test]
 fn slow_because_of_the_peer() {
     let pair = Pair::new(&[]);
-    let tree = Fixture::with(&[("a", "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)")]);
+    let tree = Fixture::with(&[(
+        "a",
+        "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)",
+    )]);
     super::asking::run(&tree, &[], 0);
-    tree.file("test/mjsunit/delay", (2.0 * seconds(&tree, "mjsunit/a", "run") + 0.1).to_string());
+    tree.file(
+        "test/mjsunit/delay",
+        (2.0 * seconds(&tree, "mjsunit/a", "run") + 0.1).to_string(),
+    );
     pair.run_there(&tree, 0);
-    says(&tree, &["mjsunit/a"], &[&format!("times as long on {} as on other machines", pair.name)]);
+    says(
+        &tree,
+        &["mjsunit/a"],
+        &[&format!(
+            "times as long on {} as on other machines",
+            pair.name
+        )],
+    );
 }

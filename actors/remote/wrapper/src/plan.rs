@@ -64,11 +64,18 @@ impl Plan {
             let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             words.push(format!("step={}", millis(step.timeout)));
             words.extend(step.argv.iter().map(|word| format!("arg={word}")));
-            words.extend(step.env.iter().map(|(name, value)| format!("env={name}={value}")));
+            words.extend(
+                step.env
+                    .iter()
+                    .map(|(name, value)| format!("env={name}={value}")),
+            );
             words.extend(step.grace.map(|grace| format!("grace={}", millis(grace))));
             words.extend(step.abort.then(|| "abort=".into()));
             words.extend(step.umask.map(|mask| format!("umask={mask}")));
-            words.extend(step.address_space.map(|bytes| format!("address-space={bytes}")));
+            words.extend(
+                step.address_space
+                    .map(|bytes| format!("address-space={bytes}")),
+            );
             words.extend(match &step.streams {
                 StepStreams::Pipes => None,
                 StepStreams::Files => Some("files=".into()),
@@ -87,10 +94,14 @@ impl Plan {
             match (key, plan.steps.last_mut()) {
                 ("directory", _) => plan.directory = value.into(),
                 ("link", _) => plan.links.push(value.into()),
-                ("step", _) => plan.steps.push(Step { timeout: time()?, ..Step::default() }),
+                ("step", _) => plan.steps.push(Step {
+                    timeout: time()?,
+                    ..Step::default()
+                }),
                 ("arg", Some(step)) => step.argv.push(value.into()),
                 ("env", Some(step)) => {
-                    step.env.push(value.split_once('=').map(|(a, b)| (a.into(), b.into()))?);
+                    step.env
+                        .push(value.split_once('=').map(|(a, b)| (a.into(), b.into()))?);
                 }
                 ("grace", Some(step)) => step.grace = Some(time()?),
                 ("abort", Some(step)) => step.abort = true,
@@ -121,8 +132,18 @@ mod tests {
             umask: Some(0o22),
             address_space: Some(5 << 30),
         };
-        let steps = vec![Step { streams: StepStreams::Files, ..Step::default() }, step];
-        let plan = Plan { directory: "d".into(), links: vec!["l".into()], steps };
+        let steps = vec![
+            Step {
+                streams: StepStreams::Files,
+                ..Step::default()
+            },
+            step,
+        ];
+        let plan = Plan {
+            directory: "d".into(),
+            links: vec!["l".into()],
+            steps,
+        };
         assert_eq!(Plan::read(plan.words()), Some(plan));
         assert_eq!(Plan::read(["arg=before a step".into()]), None);
     }

@@ -42,8 +42,16 @@ pub struct Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { step, ending, timed_out, duration, written: [stdout, stderr], root, tmp, left_behind } =
-            self;
+        let Self {
+            step,
+            ending,
+            timed_out,
+            duration,
+            written: [stdout, stderr],
+            root,
+            tmp,
+            left_behind,
+        } = self;
         let line = |text: &str| text.replace('\n', " ");
         writeln!(f, "step {step}")?;
         match ending {
@@ -57,7 +65,9 @@ impl fmt::Display for Report {
             duration.as_nanos()
         )?;
         writeln!(f, "root {}\ntmp {}", line(root), line(tmp))?;
-        left_behind.iter().try_for_each(|(pid, name)| writeln!(f, "left {pid} {}", line(name)))
+        left_behind
+            .iter()
+            .try_for_each(|(pid, name)| writeln!(f, "left {pid} {}", line(name)))
     }
 }
 
@@ -65,7 +75,8 @@ impl Report {
     /// Reads what `Display` has written; `None` if a line is missing or invalid.
     pub fn read(text: &str) -> Option<Self> {
         let all = |key: &'static str| {
-            text.split('\n').filter_map(move |it| it.strip_prefix(key)?.strip_prefix(' '))
+            text.split('\n')
+                .filter_map(move |it| it.strip_prefix(key)?.strip_prefix(' '))
         };
         let one = |key| all(key).next();
         let absolute = |key| one(key).filter(|path| path.starts_with('/'));
@@ -75,8 +86,10 @@ impl Report {
             (None, None, Some(reason)) => Ending::Unstarted(reason.into()),
             _ => return None,
         };
-        let left =
-            |line: &str| line.split_once(' ').and_then(|(pid, name)| Some((pid.parse().ok()?, name.into())));
+        let left = |line: &str| {
+            line.split_once(' ')
+                .and_then(|(pid, name)| Some((pid.parse().ok()?, name.into())))
+        };
         Some(Self {
             step: one("step")?.parse().ok()?,
             ending,

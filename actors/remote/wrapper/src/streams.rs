@@ -62,11 +62,18 @@ impl Captures {
             StepStreams::Pipes => [pipe()?, pipe()?],
             StepStreams::Files => [nameless_file(tmp)?, nameless_file(tmp)?],
             StepStreams::Terminal(input) => {
-                let input = if input.is_empty() { Vec::new() } else { fs::read(input)? };
+                let input = if input.is_empty() {
+                    Vec::new()
+                } else {
+                    fs::read(input)?
+                };
                 let (ours, theirs) = terminal()?;
                 let mut keyboard = ours.try_clone()?;
                 Builder::new().spawn(move || keyboard.write_all(&input))?;
-                command.stdin(theirs.try_clone()?).stdout(theirs.try_clone()?).stderr(theirs);
+                command
+                    .stdin(theirs.try_clone()?)
+                    .stdout(theirs.try_clone()?)
+                    .stderr(theirs);
                 return Ok(Self([read(ours)?, Capture::Nothing]));
             }
         };
@@ -78,8 +85,9 @@ impl Captures {
     pub fn free_space(&self) {
         for capture in &self.0 {
             if let Capture::File(file) = capture
-                && let Ok(middle @ 1..) =
-                    file.metadata().map(|it| it.len().saturating_sub(STREAM_LIMIT as u64))
+                && let Ok(middle @ 1..) = file
+                    .metadata()
+                    .map(|it| it.len().saturating_sub(STREAM_LIMIT as u64))
             {
                 let _ = fallocate(
                     file,
@@ -95,7 +103,9 @@ impl Captures {
         let [out, err] = self.0.map(|capture| match capture {
             Capture::Pipe(kept, ended) => {
                 let _ = ended.recv_timeout(DRAIN);
-                Ok(std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner)))
+                Ok(std::mem::take(
+                    &mut *kept.lock().unwrap_or_else(PoisonError::into_inner),
+                ))
             }
             Capture::File(file) => ends_of(&file),
             Capture::Nothing => Ok(Kept::default()),
@@ -111,7 +121,11 @@ fn ends_of(file: &File) -> io::Result<Kept> {
     file.read_exact_at(&mut head, 0)?;
     let start = total - tail.len() as u64;
     file.read_exact_at(&mut tail, start)?;
-    Ok(Kept { head, tail: tail.into(), total })
+    Ok(Kept {
+        head,
+        tail: tail.into(),
+        total,
+    })
 }
 
 fn read(mut source: impl Read + Send + 'static) -> io::Result<Capture> {
@@ -122,7 +136,10 @@ fn read(mut source: impl Read + Send + 'static) -> io::Result<Capture> {
         let mut buffer = vec![0; 64 << 10];
         // A terminal ends with an error.
         while let Ok(count @ 1..) = source.read(&mut buffer) {
-            shared.lock().unwrap_or_else(PoisonError::into_inner).add(&buffer[..count]);
+            shared
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .add(&buffer[..count]);
         }
         drop(ending);
     })?;
@@ -136,7 +153,11 @@ fn pipe() -> io::Result<(Capture, Stdio)> {
 
 fn nameless_file(tmp: &Path) -> io::Result<(Capture, Stdio)> {
     let path = tmp.join("output");
-    let file = File::options().read(true).write(true).create_new(true).open(&path)?;
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(&path)?;
     fs::remove_file(path)?;
     Ok((Capture::File(file.try_clone()?), file.into()))
 }
@@ -146,7 +167,11 @@ fn terminal() -> io::Result<(File, File)> {
     let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)?;
     grantpt(&ours).and_then(|()| unlockpt(&ours))?;
     let name = ptsname(&ours, Vec::new())?;
-    let theirs = rustix::fs::open(name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty())?;
+    let theirs = rustix::fs::open(
+        name,
+        OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC,
+        Mode::empty(),
+    )?;
     let mut modes = tcgetattr(&theirs)?;
     modes.output_modes.remove(OutputModes::ONLCR);
     modes.local_modes.remove(LocalModes::ECHOCTL);

@@ -54,7 +54,12 @@ mod tests {
     #[test]
     fn a_pack_is_split_if_half_of_it_is_stale_and_nothing_is_pinned() {
         let mut ledger = BlobLedger::new(u64::MAX);
-        ledger.insert(Unit::Pack(digest(0)), 1, (1..=3).map(|number| (digest(number), 100)), 0);
+        ledger.insert(
+            Unit::Pack(digest(0)),
+            1,
+            (1..=3).map(|number| (digest(number), 100)),
+            0,
+        );
         ledger.touch(&digest(1), DAY - 1);
         assert_eq!(plan(&ledger).count(), 0, "all were used on one day");
         ledger.touch(&digest(1), DAY);
@@ -70,7 +75,12 @@ mod tests {
     fn only_small_packs_of_one_day_are_merged() {
         let mut ledger = BlobLedger::new(u64::MAX);
         let mut add = |number, size, used| {
-            ledger.insert(Unit::Pack(digest(number)), 1, [(digest(number), size)], used);
+            ledger.insert(
+                Unit::Pack(digest(number)),
+                1,
+                [(digest(number), size)],
+                used,
+            );
             plan(&ledger).collect::<Vec<_>>()
         };
         assert!((0..15).all(|number| add(number, 1, 0).is_empty()));

@@ -93,20 +93,30 @@ impl BlobError {
             Self::Io { .. } | Self::DiskFull { .. } | Self::NoRoom { .. } | Self::Locked(_) => {
                 Fault::Infrastructure
             }
-            Self::NotItsDigest { .. } | Self::Order { .. } | Self::Total { .. } | Self::TooManyBegun(_) => {
-                Fault::Sender
-            }
+            Self::NotItsDigest { .. }
+            | Self::Order { .. }
+            | Self::Total { .. }
+            | Self::TooManyBegun(_) => Fault::Sender,
         }
     }
 
     /// Converts an error of the system; for `map_err`.
-    pub(super) fn io(doing: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+    pub(super) fn io(
+        doing: &'static str,
+        path: impl Into<PathBuf>,
+    ) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| match source.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                Self::DiskFull { doing, path, source }
-            }
-            _ => Self::Io { doing, path, source },
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::DiskFull {
+                doing,
+                path,
+                source,
+            },
+            _ => Self::Io {
+                doing,
+                path,
+                source,
+            },
         }
     }
 }

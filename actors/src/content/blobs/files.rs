@@ -31,13 +31,23 @@ pub(super) struct Incoming {
 impl Incoming {
     pub fn create(path: PathBuf) -> Result<Self, BlobError> {
         // Nobody may write to a blob, not even its owner by mistake.
-        let opened = OpenOptions::new().write(true).create_new(true).mode(0o400).open(&path);
+        let opened = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o400)
+            .open(&path);
         let file = opened.map_err(BlobError::io("write", &path))?;
-        Ok(Self { file, path, kept: false })
+        Ok(Self {
+            file,
+            path,
+            kept: false,
+        })
     }
 
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), BlobError> {
-        self.file.write_all(bytes).map_err(BlobError::io("write", &self.path))
+        self.file
+            .write_all(bytes)
+            .map_err(BlobError::io("write", &self.path))
     }
 
     pub fn keep(mut self, path: &Path) -> Result<(), BlobError> {
@@ -94,7 +104,13 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
             Err(error) if is_damage(&error) => None,
             list => list.map_err(io)?,
         };
-        Ok(Indexed { size: meta.size(), used: mtime(&meta), path, name, list })
+        Ok(Indexed {
+            size: meta.size(),
+            used: mtime(&meta),
+            path,
+            name,
+            list,
+        })
     };
     pack_names(dir)?.into_par_iter().map(index).collect()
 }
@@ -104,7 +120,10 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, BlobError
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
         let path = entry.map_err(BlobError::io("read", dir))?.path();
-        match path.file_name().and_then(|name| name.to_str()?.parse::<Digest>().ok()) {
+        match path
+            .file_name()
+            .and_then(|name| name.to_str()?.parse::<Digest>().ok())
+        {
             Some(name) => found.push((path, name)),
             None => log::warn!("ignoring {}, which is not a pack", path.display()),
         }
@@ -113,7 +132,9 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, BlobError
 }
 
 fn mtime(meta: &fs::Metadata) -> i64 {
-    meta.mtime().saturating_mul(SECOND).saturating_add(meta.mtime_nsec())
+    meta.mtime()
+        .saturating_mul(SECOND)
+        .saturating_add(meta.mtime_nsec())
 }
 
 /// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
@@ -128,7 +149,9 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Bl
     for entry in entries {
         let entry = entry.map_err(BlobError::io("read", &dir))?;
         let name = entry.file_name();
-        let digest = name.to_str().and_then(|rest| format!("{first}{rest}").parse().ok());
+        let digest = name
+            .to_str()
+            .and_then(|rest| format!("{first}{rest}").parse().ok());
         let meta = match entry.metadata() {
             // The process that has the store open has just evicted it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -155,9 +178,18 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
 
 /// Saves the time of the last use of a unit.
 pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
-    let time = Timespec { tv_sec: used.div_euclid(SECOND), tv_nsec: used.rem_euclid(SECOND) as _ };
-    let omit = Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT as _ };
-    let times = Timestamps { last_access: omit, last_modification: time };
+    let time = Timespec {
+        tv_sec: used.div_euclid(SECOND),
+        tv_nsec: used.rem_euclid(SECOND) as _,
+    };
+    let omit = Timespec {
+        tv_sec: 0,
+        tv_nsec: UTIME_OMIT as _,
+    };
+    let times = Timestamps {
+        last_access: omit,
+        last_modification: time,
+    };
     // A failure only makes the choice of what to evict worse.
     let _ = rustix::fs::utimensat(CWD, path(dir, unit), &times, AtFlags::SYMLINK_NOFOLLOW);
 }

@@ -126,10 +126,22 @@ impl BlobLedger {
         if new.is_empty() {
             return false;
         }
-        let pinned = new.iter().filter(|digest| self.pinned.contains_key(digest)).count();
+        let pinned = new
+            .iter()
+            .filter(|digest| self.pinned.contains_key(digest))
+            .count();
         // A pack holds far fewer blobs than that.
         let pinned = u32::try_from(pinned).unwrap_or(u32::MAX);
-        self.held.insert(unit, HeldUnit { size, used, touched: false, blobs: new.into(), pinned });
+        self.held.insert(
+            unit,
+            HeldUnit {
+                size,
+                used,
+                touched: false,
+                blobs: new.into(),
+                pinned,
+            },
+        );
         self.taken += room(size);
         if pinned == 0 {
             self.evictable.insert((used, unit));
@@ -140,7 +152,9 @@ impl BlobLedger {
 
     /// Removes a unit that no longer exists, with all its blobs.
     pub fn remove(&mut self, unit: Unit) {
-        let Some(held) = self.held.remove(&unit) else { return };
+        let Some(held) = self.held.remove(&unit) else {
+            return;
+        };
         for digest in &held.blobs {
             self.homes.remove(digest);
         }
@@ -157,7 +171,9 @@ impl BlobLedger {
 
     /// Records that a blob is used now. Returns whether it is held.
     pub fn touch(&mut self, digest: &Digest, now: i64) -> bool {
-        let Some(place) = self.homes.get_mut(digest) else { return false };
+        let Some(place) = self.homes.get_mut(digest) else {
+            return false;
+        };
         place.used = place.used.max(now);
         let unit = place.unit;
         if let Some(held) = self.held.get_mut(&unit)
@@ -204,7 +220,9 @@ impl BlobLedger {
     pub fn shed(&mut self) -> Vec<Unit> {
         let mut evicted = Vec::new();
         while self.used() > self.limit {
-            let Some((_, unit)) = self.evictable.first().copied() else { break };
+            let Some((_, unit)) = self.evictable.first().copied() else {
+                break;
+            };
             self.remove(unit);
             evicted.push(unit);
         }
@@ -218,7 +236,11 @@ impl BlobLedger {
 
     /// Returns the blobs of a unit, in the order in which they are stored.
     pub fn blobs(&self, unit: Unit) -> impl Iterator<Item = (Digest, BlobPlace)> {
-        let digests = self.held.get(&unit).into_iter().flat_map(|held| &held.blobs);
+        let digests = self
+            .held
+            .get(&unit)
+            .into_iter()
+            .flat_map(|held| &held.blobs);
         digests.filter_map(|digest| Some((*digest, self.home(digest)?)))
     }
 
@@ -233,8 +255,12 @@ impl BlobLedger {
             if *count > 1 {
                 continue;
             }
-            let Some(BlobPlace { unit, .. }) = self.homes.get(digest).copied() else { continue };
-            let Some(held) = self.held.get_mut(&unit) else { continue };
+            let Some(BlobPlace { unit, .. }) = self.homes.get(digest).copied() else {
+                continue;
+            };
+            let Some(held) = self.held.get_mut(&unit) else {
+                continue;
+            };
             held.pinned += 1;
             if self.evictable.remove(&(held.used, unit)) {
                 self.evictable_room -= room(held.size);
@@ -247,14 +273,20 @@ impl BlobLedger {
     /// Removes a pin; does nothing if it was removed before.
     pub fn unpin(&mut self, id: PinId) {
         for digest in self.pins.remove(&id).unwrap_or_default() {
-            let Some(count) = self.pinned.get_mut(&digest) else { continue };
+            let Some(count) = self.pinned.get_mut(&digest) else {
+                continue;
+            };
             *count -= 1;
             if *count > 0 {
                 continue;
             }
             self.pinned.remove(&digest);
-            let Some(BlobPlace { unit, .. }) = self.homes.get(&digest).copied() else { continue };
-            let Some(held) = self.held.get_mut(&unit) else { continue };
+            let Some(BlobPlace { unit, .. }) = self.homes.get(&digest).copied() else {
+                continue;
+            };
+            let Some(held) = self.held.get_mut(&unit) else {
+                continue;
+            };
             held.pinned -= 1;
             if held.pinned == 0 {
                 self.evictable.insert((held.used, unit));
@@ -266,7 +298,9 @@ impl BlobLedger {
 
 /// Returns the room that a file of this size takes, in bytes on disk.
 fn room(size: u64) -> u64 {
-    size.max(1).checked_next_multiple_of(BLOCK).unwrap_or(u64::MAX)
+    size.max(1)
+        .checked_next_multiple_of(BLOCK)
+        .unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -311,10 +345,18 @@ mod tests {
         let pin = ledger.pin([digest(1), digest(2)]);
         let again = ledger.pin([digest(1)]);
         add(&mut ledger, 2, 2);
-        assert_eq!(ledger.promise(1), Err(Pinned(2 * BLOCK)), "the second came after it was pinned");
+        assert_eq!(
+            ledger.promise(1),
+            Err(Pinned(2 * BLOCK)),
+            "the second came after it was pinned"
+        );
         ledger.unpin(pin);
         ledger.unpin(pin);
-        assert_eq!(ledger.promise(1), Ok(vec![blob(2)]), "the first is pinned by another still");
+        assert_eq!(
+            ledger.promise(1),
+            Ok(vec![blob(2)]),
+            "the first is pinned by another still"
+        );
         assert_eq!(ledger.promise(1), Err(Pinned(2 * BLOCK)));
         ledger.unpin(again);
         assert_eq!(ledger.promise(1), Ok(vec![blob(1)]));
@@ -326,9 +368,19 @@ mod tests {
         let pack = Unit::Pack(digest(99));
         let pin = ledger.pin([digest(3)]);
         assert!(ledger.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1));
-        assert!(!ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9), "nothing new in it");
+        assert!(
+            !ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9),
+            "nothing new in it"
+        );
         assert_eq!((ledger.len(), ledger.used()), (3, BLOCK));
-        assert_eq!(ledger.home(&digest(2)), Some(BlobPlace { unit: pack, size: 7, used: 1 }));
+        assert_eq!(
+            ledger.home(&digest(2)),
+            Some(BlobPlace {
+                unit: pack,
+                size: 7,
+                used: 1
+            })
+        );
         assert_eq!(ledger.promise(2 * BLOCK), Err(Pinned(BLOCK)));
         ledger.unpin(pin);
         assert_eq!(ledger.promise(2 * BLOCK), Ok(vec![pack]));
@@ -380,7 +432,11 @@ mod tests {
     }
 
     fn unit(number: u8) -> Unit {
-        if number.is_multiple_of(2) { Unit::Pack(digest(number)) } else { blob(number) }
+        if number.is_multiple_of(2) {
+            Unit::Pack(digest(number))
+        } else {
+            blob(number)
+        }
     }
 
     proptest! {

@@ -28,7 +28,10 @@
 //! | `verify` | [`verify_store`] |
 //! | `error` | [`BlobError`], and whose [`Fault`] it is |
 
-#![allow(clippy::disallowed_methods, reason = "the store is private, and names its files by digests")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the store is private, and names its files by digests"
+)]
 
 mod compaction;
 mod error;

@@ -40,7 +40,10 @@ pub struct Body {
 impl Body {
     /// Creates the body from the blobs that are complete in a pack. The pack must have been verified.
     fn new(unpacked: Unpacked) -> Self {
-        let whole = unpacked.parts().enumerate().filter(|(_, part)| part.is_whole());
+        let whole = unpacked
+            .parts()
+            .enumerate()
+            .filter(|(_, part)| part.is_whole());
         let places = whole.map(|(place, part)| (part.digest, place)).collect();
         Self { unpacked, places }
     }
@@ -74,7 +77,9 @@ pub(super) fn file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
 pub(super) fn list(file: &mut File) -> io::Result<Option<BlobList>> {
     let mut bytes = Vec::with_capacity(FIRST_READ as usize);
     file.by_ref().take(FIRST_READ).read_to_end(&mut bytes)?;
-    let Some((_, count)) = front(&mut &bytes[..]) else { return Ok(None) };
+    let Some((_, count)) = front(&mut &bytes[..]) else {
+        return Ok(None);
+    };
     let length = FRONT + count * ENTRY + Digest::SIZE;
     if let Some(more) = length.checked_sub(bytes.len()) {
         file.take(more as u64).read_to_end(&mut bytes)?;
@@ -86,15 +91,27 @@ pub(super) fn list(file: &mut File) -> io::Result<Option<BlobList>> {
 pub(super) fn load(file: &mut File, name: &Digest) -> io::Result<Option<Body>> {
     let mut bytes = Vec::new();
     file.take(LARGEST_FILE).read_to_end(&mut bytes)?;
-    let Some((list, data)) = entries(&bytes) else { return Ok(None) };
-    let Some((unpacked, _)) = front(&mut &bytes[..]) else { return Ok(None) };
+    let Some((list, data)) = entries(&bytes) else {
+        return Ok(None);
+    };
+    let Some((unpacked, _)) = front(&mut &bytes[..]) else {
+        return Ok(None);
+    };
     if Digest::of(data) != *name {
         return Ok(None);
     }
     // The written data could be unpacked, and the list was made from it.
-    let Ok(unpacked) = (Pack { unpacked, data: data.to_vec() }).unpack() else { return Ok(None) };
+    let Ok(unpacked) = (Pack {
+        unpacked,
+        data: data.to_vec(),
+    })
+    .unpack() else {
+        return Ok(None);
+    };
     let body = Body::new(unpacked);
-    let whole = list.iter().all(|(digest, size)| body.get(digest).is_some_and(|b| b.len() as u64 == *size));
+    let whole = list
+        .iter()
+        .all(|(digest, size)| body.get(digest).is_some_and(|b| b.len() as u64 == *size));
     Ok(whole.then_some(body))
 }
 
@@ -138,7 +155,14 @@ mod tests {
         for bytes in blobs {
             let digest = Digest::of(bytes);
             let total = bytes.len() as u64;
-            packer.add(PackPart { digest, total, offset: 0, bytes }).unwrap();
+            packer
+                .add(PackPart {
+                    digest,
+                    total,
+                    offset: 0,
+                    bytes,
+                })
+                .unwrap();
         }
         let pack = packer.finish().unwrap();
         let unpacked = pack.unpack().unwrap();
@@ -153,13 +177,20 @@ mod tests {
         let (name, bytes) = file(&pack, &unpacked);
         let open = || File::open(&path).unwrap();
         fs::write(&path, &bytes).unwrap();
-        let expected: Vec<_> = unpacked.parts().map(|part| (part.digest, part.bytes.len() as u64)).collect();
+        let expected: Vec<_> = unpacked
+            .parts()
+            .map(|part| (part.digest, part.bytes.len() as u64))
+            .collect();
         assert_eq!(list(&mut open()).unwrap(), Some(expected));
         let body = load(&mut open(), &name).unwrap().unwrap();
         assert_eq!(body.get(&Digest::of(b"three")), Some(&b"three"[..]));
         assert_eq!(body.get(&Digest::of(b"")), Some(&b""[..]));
         assert_eq!(body.get(&Digest::of(b"two")), None);
-        assert!(load(&mut open(), &Digest::of(b"another name")).unwrap().is_none());
+        assert!(
+            load(&mut open(), &Digest::of(b"another name"))
+                .unwrap()
+                .is_none()
+        );
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x10;
@@ -179,10 +210,20 @@ mod tests {
         let (_, bytes) = file(&pack, &unpacked);
         assert!(bytes.len() as u64 > FIRST_READ);
         fs::write(&path, &bytes).unwrap();
-        assert_eq!(list(&mut File::open(&path).unwrap()).unwrap().unwrap().len(), 2000);
+        assert_eq!(
+            list(&mut File::open(&path).unwrap())
+                .unwrap()
+                .unwrap()
+                .len(),
+            2000
+        );
         fs::write(&path, &bytes[..2000 * ENTRY]).unwrap();
         assert_eq!(list(&mut File::open(&path).unwrap()).unwrap(), None);
         fs::write(&path, [&MAGIC[..], &[0xff; 64]].concat()).unwrap();
-        assert_eq!(list(&mut File::open(&path).unwrap()).unwrap(), None, "a claimed count reads nothing");
+        assert_eq!(
+            list(&mut File::open(&path).unwrap()).unwrap(),
+            None,
+            "a claimed count reads nothing"
+        );
     }
 }

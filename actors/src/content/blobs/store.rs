@@ -124,7 +124,12 @@ impl BlobStore {
         let dir = dir.into();
         make_directory(&dir).map_err(BlobError::io("create the directory", &dir))?;
         let lock_path = dir.join("lock");
-        let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&lock_path);
+        let opened = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .mode(0o600)
+            .open(&lock_path);
         let lock = opened.map_err(BlobError::io("open", &lock_path))?;
         match lock.try_lock() {
             Ok(()) => {}
@@ -141,13 +146,23 @@ impl BlobStore {
         }
         make_directory(&incoming).map_err(BlobError::io("create the directory", &incoming))?;
         let mut ledger = BlobLedger::new(limit);
-        let found: Vec<_> =
-            (0..=u8::MAX).into_par_iter().map(|first| index(&dir, first)).collect::<Result<_, _>>()?;
+        let found: Vec<_> = (0..=u8::MAX)
+            .into_par_iter()
+            .map(|first| index(&dir, first))
+            .collect::<Result<_, _>>()?;
         for (digest, size, used) in found.into_iter().flatten() {
             ledger.insert(Unit::Blob(digest), size, [(digest, size)], used);
         }
-        make_directory(&dir.join(PACKS)).map_err(BlobError::io("create the directory", &dir.join(PACKS)))?;
-        for Indexed { path, name, size, used, list } in packs(&dir.join(PACKS))? {
+        make_directory(&dir.join(PACKS))
+            .map_err(BlobError::io("create the directory", &dir.join(PACKS)))?;
+        for Indexed {
+            path,
+            name,
+            size,
+            used,
+            list,
+        } in packs(&dir.join(PACKS))?
+        {
             let unit = Unit::Pack(name);
             let of_use = list.is_some_and(|list| ledger.insert(unit, size, list, used));
             if !of_use {
@@ -157,7 +172,15 @@ impl BlobStore {
         }
         let begun = BTreeMap::new();
         let open_packs = VecDeque::new();
-        let mut store = Self { dir, ledger, begun, open_packs, next_incoming: 0, compacted: None, lock };
+        let mut store = Self {
+            dir,
+            ledger,
+            begun,
+            open_packs,
+            next_incoming: 0,
+            compacted: None,
+            lock,
+        };
         let evicted = store.ledger.shed();
         store.evict(&evicted)?;
         Ok(store)
@@ -166,7 +189,10 @@ impl BlobStore {
     /// Returns those of the digests that are not in the store, in the given order. The others count as used now.
     pub fn missing(&mut self, digests: impl IntoIterator<Item = Digest>) -> Vec<Digest> {
         let now = unix_nanos();
-        digests.into_iter().filter(|digest| !self.ledger.touch(digest, now)).collect()
+        digests
+            .into_iter()
+            .filter(|digest| !self.ledger.touch(digest, now))
+            .collect()
     }
 
     /// Stores every part of a pack; `unpacked` is the pack's content. Blobs already in the store are skipped.
@@ -178,26 +204,38 @@ impl BlobStore {
     /// The first [`BlobError`] of any part. Nothing of the pack is kept then, except pieces that were in order.
     /// [`BlobError::fault`] returns whose fault it is.
     pub fn put(&mut self, owner: Owner, pack: &Pack, unpacked: &Unpacked) -> Result<(), BlobError> {
-        let (here, new): (Vec<_>, Vec<_>) =
-            unpacked.parts().partition(|part| self.ledger.home(&part.digest).is_some());
+        let (here, new): (Vec<_>, Vec<_>) = unpacked
+            .parts()
+            .partition(|part| self.ledger.home(&part.digest).is_some());
         // Another owner was faster. Whole blobs are verified even so: the caller lays them out.
-        here.iter().for_each(|part| self.abandon_one(owner, part.digest));
+        here.iter()
+            .for_each(|part| self.abandon_one(owner, part.digest));
         let (whole, pieces): (Vec<_>, Vec<_>) = new.into_iter().partition(PackPart::is_whole);
         if unpacked.states_digests() {
             let again = here.par_iter().filter(|part| part.is_whole());
-            whole.par_iter().chain(again).try_for_each(|part| match Digest::of(part.bytes) {
-                actual if actual == part.digest => Ok(()),
-                actual => Err(BlobError::NotItsDigest { claimed: part.digest, actual }),
-            })?;
+            whole
+                .par_iter()
+                .chain(again)
+                .try_for_each(|part| match Digest::of(part.bytes) {
+                    actual if actual == part.digest => Ok(()),
+                    actual => Err(BlobError::NotItsDigest {
+                        claimed: part.digest,
+                        actual,
+                    }),
+                })?;
         }
         if whole.is_empty() {
         } else if whole.len() == unpacked.parts().len() {
             self.keep_pack(pack, unpacked)?;
         } else {
             // The pack also has pieces of large blobs, or blobs already in the store. They are not worth keeping.
-            whole.into_iter().try_for_each(|part| self.keep_blob(part))?;
+            whole
+                .into_iter()
+                .try_for_each(|part| self.keep_blob(part))?;
         }
-        pieces.into_iter().try_for_each(|part| self.put_piece(owner, part))
+        pieces
+            .into_iter()
+            .try_for_each(|part| self.put_piece(owner, part))
     }
 
     /// Writes a pack. All its parts must be complete, new and verified.
@@ -206,7 +244,8 @@ impl BlobStore {
         let unit = Unit::Pack(name);
         self.keep(unit, &bytes)?;
         let blobs = unpacked.parts().map(|part| (part.digest, part.total));
-        self.ledger.insert(unit, bytes.len() as u64, blobs, unix_nanos());
+        self.ledger
+            .insert(unit, bytes.len() as u64, blobs, unix_nanos());
         Ok(())
     }
 
@@ -214,7 +253,8 @@ impl BlobStore {
     fn keep_blob(&mut self, part: PackPart<'_>) -> Result<(), BlobError> {
         let unit = Unit::Blob(part.digest);
         self.keep(unit, part.bytes)?;
-        self.ledger.insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
+        self.ledger
+            .insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
         Ok(())
     }
 
@@ -232,9 +272,16 @@ impl BlobStore {
 
     /// Discards the incomplete blobs of this owner, for example when its connection ends.
     pub fn abandon(&mut self, owner: Owner) {
-        let of_owner = (owner, Digest([0; Digest::SIZE]))..=(owner, Digest([u8::MAX; Digest::SIZE]));
-        let begun: Vec<_> = self.begun.range(of_owner).map(|((_, digest), _)| *digest).collect();
-        begun.into_iter().for_each(|digest| self.abandon_one(owner, digest));
+        let of_owner =
+            (owner, Digest([0; Digest::SIZE]))..=(owner, Digest([u8::MAX; Digest::SIZE]));
+        let begun: Vec<_> = self
+            .begun
+            .range(of_owner)
+            .map(|((_, digest), _)| *digest)
+            .collect();
+        begun
+            .into_iter()
+            .for_each(|digest| self.abandon_one(owner, digest));
     }
 
     /// Returns the content of a blob, verified; `None` if the blob is not in the store or turns out to be damaged.
@@ -251,7 +298,9 @@ impl BlobStore {
             Some(Located::File { path, size }) => (path, size),
         };
         let mut bytes = Vec::new();
-        match File::open(&path).and_then(|file| file.take(size.saturating_add(1)).read_to_end(&mut bytes)) {
+        match File::open(&path)
+            .and_then(|file| file.take(size.saturating_add(1)).read_to_end(&mut bytes))
+        {
             Ok(_) => {}
             Err(error) if is_damage(&error) => {
                 self.damaged(digest);
@@ -301,9 +350,21 @@ impl BlobStore {
     ///
     /// # Errors
     /// An error of the system.
-    pub fn piece(&mut self, digest: &Digest, offset: u64, most: usize) -> Result<Option<Piece>, BlobError> {
-        let Some(Located::File { path, size: total, .. }) = self.locate(digest) else { return Ok(None) };
-        let Some(left) = total.checked_sub(offset) else { return Ok(None) };
+    pub fn piece(
+        &mut self,
+        digest: &Digest,
+        offset: u64,
+        most: usize,
+    ) -> Result<Option<Piece>, BlobError> {
+        let Some(Located::File {
+            path, size: total, ..
+        }) = self.locate(digest)
+        else {
+            return Ok(None);
+        };
+        let Some(left) = total.checked_sub(offset) else {
+            return Ok(None);
+        };
         let mut bytes = vec![0; most.min(usize::try_from(left).unwrap_or(most))];
         match File::open(&path).and_then(|file| file.read_exact_at(&mut bytes, offset)) {
             Ok(()) => Ok(Some(Piece { bytes, total })),
@@ -325,8 +386,14 @@ impl BlobStore {
         let BlobPlace { unit, size, .. } = self.ledger.home(digest)?;
         self.ledger.touch(digest, unix_nanos());
         Some(match unit {
-            Unit::Pack(name) => Located::Packed { pack: PackName(name), size },
-            Unit::Blob(_) => Located::File { path: path(&self.dir, unit), size },
+            Unit::Pack(name) => Located::Packed {
+                pack: PackName(name),
+                size,
+            },
+            Unit::Blob(_) => Located::File {
+                path: path(&self.dir, unit),
+                size,
+            },
         })
     }
 
@@ -336,10 +403,13 @@ impl BlobStore {
     /// # Errors
     /// An error of the system.
     pub fn check(&mut self, digest: &Digest) -> Result<bool, BlobError> {
-        let Some(BlobPlace { unit, size, .. }) = self.ledger.home(digest) else { return Ok(false) };
+        let Some(BlobPlace { unit, size, .. }) = self.ledger.home(digest) else {
+            return Ok(false);
+        };
         let path = path(&self.dir, unit);
         // The size of a large blob is that of its file at the start, which may have been repaired since.
-        let has_size = || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
+        let has_size =
+            || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
         match is_intact(&self.dir, unit) {
             Ok(true) if has_size() => return Ok(true),
             Err(error) if !is_damage(&error) => return Err(BlobError::io("read", path)(error)),
@@ -359,7 +429,10 @@ impl BlobStore {
     /// Removes a unit that is damaged or gone.
     fn discard(&mut self, unit: Unit) {
         let path = path(&self.dir, unit);
-        log::warn!("{} is damaged or missing; its blobs will be requested again", path.display());
+        log::warn!(
+            "{} is damaged or missing; its blobs will be requested again",
+            path.display()
+        );
         self.ledger.remove(unit);
         self.forget(unit);
         if let Err(error) = fs::remove_file(&path)
@@ -371,7 +444,8 @@ impl BlobStore {
 
     /// Drops the unpacked content of a pack.
     fn forget(&mut self, unit: Unit) {
-        self.open_packs.retain(|(name, _)| Unit::Pack(name.0) != unit);
+        self.open_packs
+            .retain(|(name, _)| Unit::Pack(name.0) != unit);
     }
 
     /// Keeps these blobs from being evicted until [`unpin`](Self::unpin), including those that are not in the store
@@ -392,7 +466,11 @@ impl BlobStore {
 
     /// Returns the size of the store.
     pub fn usage(&self) -> Usage {
-        Usage { blobs: self.ledger.len(), used: self.ledger.used(), limit: self.ledger.limit() }
+        Usage {
+            blobs: self.ledger.len(),
+            used: self.ledger.used(),
+            limit: self.ledger.limit(),
+        }
     }
 
     /// Saves the times of last use for the next start. Once a minute is enough; dropping the store does it as well.
@@ -411,13 +489,28 @@ impl BlobStore {
     }
 
     fn try_put_piece(&mut self, owner: Owner, part: PackPart<'_>) -> Result<(), BlobError> {
-        let PackPart { digest, total, offset, bytes } = part;
+        let PackPart {
+            digest,
+            total,
+            offset,
+            bytes,
+        } = part;
         let key = (owner, digest);
         if !self.begun.contains_key(&key) {
             if offset != 0 {
-                return Err(BlobError::Order { digest, offset, expected: 0 });
+                return Err(BlobError::Order {
+                    digest,
+                    offset,
+                    expected: 0,
+                });
             }
-            if self.begun.keys().filter(|(other, _)| *other == owner).count() >= MAX_BEGUN {
+            if self
+                .begun
+                .keys()
+                .filter(|(other, _)| *other == owner)
+                .count()
+                >= MAX_BEGUN
+            {
                 return Err(BlobError::TooManyBegun(MAX_BEGUN));
             }
             self.promise(total)?;
@@ -428,14 +521,32 @@ impl BlobStore {
                     return Err(error);
                 }
             };
-            self.begun.insert(key, PartialBlob { incoming, total, offset: 0, hasher: Hasher::new() });
+            self.begun.insert(
+                key,
+                PartialBlob {
+                    incoming,
+                    total,
+                    offset: 0,
+                    hasher: Hasher::new(),
+                },
+            );
         }
-        let Some(begun) = self.begun.get_mut(&key) else { return Ok(()) };
+        let Some(begun) = self.begun.get_mut(&key) else {
+            return Ok(());
+        };
         if begun.total != total {
-            return Err(BlobError::Total { digest, total, expected: begun.total });
+            return Err(BlobError::Total {
+                digest,
+                total,
+                expected: begun.total,
+            });
         }
         if begun.offset != offset {
-            return Err(BlobError::Order { digest, offset, expected: begun.offset });
+            return Err(BlobError::Order {
+                digest,
+                offset,
+                expected: begun.offset,
+            });
         }
         begun.incoming.write(bytes)?;
         begun.hasher.update(bytes);
@@ -445,13 +556,19 @@ impl BlobStore {
         }
         let actual = begun.hasher.digest();
         if actual != digest {
-            return Err(BlobError::NotItsDigest { claimed: digest, actual });
+            return Err(BlobError::NotItsDigest {
+                claimed: digest,
+                actual,
+            });
         }
-        let Some(begun) = self.begun.remove(&key) else { return Ok(()) };
+        let Some(begun) = self.begun.remove(&key) else {
+            return Ok(());
+        };
         self.ledger.release(total);
         let unit = Unit::Blob(digest);
         begun.incoming.keep(&path(&self.dir, unit))?;
-        self.ledger.insert(unit, total, [(digest, total)], unix_nanos());
+        self.ledger
+            .insert(unit, total, [(digest, total)], unix_nanos());
         Ok(())
     }
 
@@ -464,8 +581,14 @@ impl BlobStore {
     /// Makes room for a file and promises it.
     fn promise(&mut self, size: u64) -> Result<(), BlobError> {
         let limit = self.ledger.limit();
-        let evicted =
-            self.ledger.promise(size).map_err(|Pinned(pinned)| BlobError::NoRoom { size, limit, pinned })?;
+        let evicted = self
+            .ledger
+            .promise(size)
+            .map_err(|Pinned(pinned)| BlobError::NoRoom {
+                size,
+                limit,
+                pinned,
+            })?;
         let result = self.evict(&evicted);
         if result.is_err() {
             self.ledger.release(size);

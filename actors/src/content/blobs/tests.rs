@@ -16,7 +16,12 @@ fn whole(bytes: &[u8]) -> PackPart<'_> {
 }
 
 fn claimed(digest: Digest, bytes: &[u8]) -> PackPart<'_> {
-    PackPart { digest, total: bytes.len() as u64, offset: 0, bytes }
+    PackPart {
+        digest,
+        total: bytes.len() as u64,
+        offset: 0,
+        bytes,
+    }
 }
 
 fn pack(parts: &[PackPart<'_>]) -> Pack {
@@ -38,19 +43,28 @@ fn put(store: &mut BlobStore, bytes: &[u8]) -> Digest {
 
 /// Stores the bytes in a separate file.
 fn put_large(store: &mut BlobStore, bytes: &[u8]) -> Digest {
-    halves(bytes).iter().for_each(|half| take(store, ME, &[*half]).unwrap());
+    halves(bytes)
+        .iter()
+        .for_each(|half| take(store, ME, &[*half]).unwrap());
     Digest::of(bytes)
 }
 
 /// Returns the files of all packs.
 fn packs(dir: &Path) -> Vec<PathBuf> {
-    fs::read_dir(dir.join("packs")).unwrap().map(|entry| entry.unwrap().path()).collect()
+    fs::read_dir(dir.join("packs"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect()
 }
 
 /// Splits a blob into two pieces.
 fn halves(bytes: &[u8]) -> [PackPart<'_>; 2] {
     let (front, back) = bytes.split_at(bytes.len() / 2);
-    let piece = |offset: usize, bytes| PackPart { offset: offset as u64, bytes, ..whole(bytes) };
+    let piece = |offset: usize, bytes| PackPart {
+        offset: offset as u64,
+        bytes,
+        ..whole(bytes)
+    };
     [piece(0, front), piece(front.len(), back)].map(|part| PackPart {
         digest: Digest::of(bytes),
         total: bytes.len() as u64,
@@ -88,7 +102,14 @@ fn blobs_survive_a_restart_and_only_missing_ones_are_requested() {
     assert_eq!(store.read(&one).unwrap().as_deref(), Some(&b"one"[..]));
     assert_eq!(store.read(&empty).unwrap().as_deref(), Some(&b""[..]));
     assert_eq!(store.read(&three).unwrap(), None);
-    assert_eq!(store.usage(), Usage { blobs: 3, used: 4096, limit: LIMIT });
+    assert_eq!(
+        store.usage(),
+        Usage {
+            blobs: 3,
+            used: 4096,
+            limit: LIMIT
+        }
+    );
     assert_eq!(packs(dir.path()).len(), 1);
 }
 
@@ -103,9 +124,15 @@ fn a_blob_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     assert_eq!(store.missing([lie, Digest::of(b"good")]).len(), 2);
     assert!(packs(dir.path()).is_empty());
     // For a blob in pieces, it is detected at the last piece.
-    let [front, back] = halves(b"malware in pieces").map(|part| PackPart { digest: lie, ..part });
+    let [front, back] = halves(b"malware in pieces").map(|part| PackPart {
+        digest: lie,
+        ..part
+    });
     take(&mut store, ME, &[front]).unwrap();
-    assert!(matches!(take(&mut store, ME, &[back]), Err(BlobError::NotItsDigest { .. })));
+    assert!(matches!(
+        take(&mut store, ME, &[back]),
+        Err(BlobError::NotItsDigest { .. })
+    ));
     assert_eq!(store.missing([lie]), [lie]);
     assert!(!file(dir.path(), &lie).exists());
     assert_eq!(incoming(dir.path()), 0);
@@ -120,9 +147,16 @@ fn a_blob_comes_in_pieces_from_several_at_once() {
     let [front, back] = halves(&bytes);
     take(&mut store, ME, &[front]).unwrap();
     take(&mut store, Owner(2), &[front]).unwrap();
-    assert_eq!(store.missing([Digest::of(&bytes)]).len(), 1, "it is not whole");
+    assert_eq!(
+        store.missing([Digest::of(&bytes)]).len(),
+        1,
+        "it is not whole"
+    );
     take(&mut store, ME, &[back]).unwrap();
-    assert_eq!(store.read(&Digest::of(&bytes)).unwrap(), Some(bytes.clone()));
+    assert_eq!(
+        store.read(&Digest::of(&bytes)).unwrap(),
+        Some(bytes.clone())
+    );
     // The second owner is too late, and its pieces take no more room.
     take(&mut store, Owner(2), &[back]).unwrap();
     assert_eq!(incoming(dir.path()), 0);
@@ -135,15 +169,32 @@ fn pieces_out_of_order_are_refused_and_forgotten() {
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     let [front, back] = halves(b"0123456789");
     let mut fails = |parts: &[PackPart<'_>]| {
-        let result = parts.iter().map(|part| take(&mut store, ME, &[*part])).last().unwrap();
+        let result = parts
+            .iter()
+            .map(|part| take(&mut store, ME, &[*part]))
+            .last()
+            .unwrap();
         let error = result.unwrap_err();
         assert_eq!(error.fault(), Fault::Sender);
-        assert_eq!((store.usage().used, incoming(dir.path())), (0, 0), "{error}");
+        assert_eq!(
+            (store.usage().used, incoming(dir.path())),
+            (0, 0),
+            "{error}"
+        );
         error
     };
-    assert!(matches!(fails(&[back]), BlobError::Order { expected: 0, .. }));
-    assert!(matches!(fails(&[front, front]), BlobError::Order { expected: 5, .. }));
-    assert!(matches!(fails(&[front, PackPart { total: 11, ..back }]), BlobError::Total { .. }));
+    assert!(matches!(
+        fails(&[back]),
+        BlobError::Order { expected: 0, .. }
+    ));
+    assert!(matches!(
+        fails(&[front, front]),
+        BlobError::Order { expected: 5, .. }
+    ));
+    assert!(matches!(
+        fails(&[front, PackPart { total: 11, ..back }]),
+        BlobError::Total { .. }
+    ));
 }
 
 #[test]
@@ -153,7 +204,10 @@ fn what_a_lost_connection_began_is_given_up() {
     let blobs: Vec<Vec<u8>> = (0..5_u8).map(|number| vec![number; 10]).collect();
     for (number, blob) in blobs.iter().enumerate() {
         let result = take(&mut store, ME, &halves(blob)[..1]);
-        assert_eq!(matches!(result, Err(BlobError::TooManyBegun(_))), number == 4);
+        assert_eq!(
+            matches!(result, Err(BlobError::TooManyBegun(_))),
+            number == 4
+        );
     }
     take(&mut store, Owner(2), &halves(b"another's")[..1]).unwrap();
     store.abandon(ME);
@@ -189,7 +243,17 @@ fn what_a_run_needs_is_not_evicted() {
     let pin = store.pin([one, Digest::of(b"2")]);
     put(&mut store, b"2");
     let error = take(&mut store, ME, &[whole(b"3")]).unwrap_err();
-    assert!(matches!(error, BlobError::NoRoom { pinned: 8192, limit: 8192, .. }), "{error}");
+    assert!(
+        matches!(
+            error,
+            BlobError::NoRoom {
+                pinned: 8192,
+                limit: 8192,
+                ..
+            }
+        ),
+        "{error}"
+    );
     assert_eq!(error.fault(), Fault::Infrastructure);
     store.unpin(pin);
     put(&mut store, b"3");
@@ -200,7 +264,8 @@ fn what_a_run_needs_is_not_evicted() {
 fn a_blob_damaged_on_disk_is_detected_on_first_use_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    let [torn, empty, gone] = [&b"torn"[..], b"empty", b"gone"].map(|bytes| put_large(&mut store, bytes));
+    let [torn, empty, gone] =
+        [&b"torn"[..], b"empty", b"gone"].map(|bytes| put_large(&mut store, bytes));
     drop(store);
     for (digest, bytes) in [(torn, &b"to\0\0"[..]), (empty, b"")] {
         let path = file(dir.path(), &digest);
@@ -225,7 +290,9 @@ fn a_damaged_pack_is_detected_when_read_and_its_blobs_are_requested_again() {
     let digests = blobs.map(Digest::of);
     let damage = |store: &mut BlobStore, bytes: &dyn Fn(Vec<u8>) -> Vec<u8>| {
         take(store, ME, &blobs.map(whole)).unwrap();
-        let [path] = &packs(dir.path())[..] else { panic!("one pack") };
+        let [path] = &packs(dir.path())[..] else {
+            panic!("one pack")
+        };
         let before = fs::read(path).unwrap();
         fs::remove_file(path).unwrap();
         fs::write(path, bytes(before)).unwrap();
@@ -265,7 +332,10 @@ fn small_blobs_beside_a_piece_have_files_of_their_own() {
     // The same layout as in a store of an earlier version.
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     for bytes in all {
-        assert_eq!(store.read(&Digest::of(bytes)).unwrap().as_deref(), Some(bytes));
+        assert_eq!(
+            store.read(&Digest::of(bytes)).unwrap().as_deref(),
+            Some(bytes)
+        );
     }
 }
 
@@ -273,7 +343,10 @@ fn small_blobs_beside_a_piece_have_files_of_their_own() {
 fn two_processes_do_not_share_a_store() {
     let dir = tempfile::tempdir().unwrap();
     let store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    assert!(matches!(BlobStore::open(dir.path(), LIMIT), Err(BlobError::Locked(_))));
+    assert!(matches!(
+        BlobStore::open(dir.path(), LIMIT),
+        Err(BlobError::Locked(_))
+    ));
     drop(store);
     assert!(BlobStore::open(dir.path(), LIMIT).is_ok());
 }
@@ -293,7 +366,9 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 fn ten_days_later(store: BlobStore, dir: &Path) -> BlobStore {
     drop(store);
     let then = SystemTime::now() - 10 * DAY;
-    packs(dir).iter().for_each(|path| fs::File::open(path).unwrap().set_modified(then).unwrap());
+    packs(dir)
+        .iter()
+        .for_each(|path| fs::File::open(path).unwrap().set_modified(then).unwrap());
     BlobStore::open(dir, LIMIT).unwrap()
 }
 
@@ -308,7 +383,10 @@ fn old_blobs_expire_unless_they_are_pinned() {
     store.expire(11 * DAY).unwrap();
     assert_eq!(store.usage().blobs, 3);
     store.expire(9 * DAY).unwrap();
-    assert_eq!((store.missing(all), packs(dir.path()).len()), (vec![old], 2));
+    assert_eq!(
+        (store.missing(all), packs(dir.path()).len()),
+        (vec![old], 2)
+    );
 }
 
 #[test]
@@ -339,10 +417,21 @@ fn small_packs_are_merged_without_the_damaged_one() {
     fs::remove_file(damaged).unwrap();
     fs::write(damaged, "torn").unwrap();
     store.compact().unwrap();
-    assert_eq!(store.usage(), Usage { blobs: 15, used: 4096, limit: LIMIT });
+    assert_eq!(
+        store.usage(),
+        Usage {
+            blobs: 15,
+            used: 4096,
+            limit: LIMIT
+        }
+    );
     assert_eq!((packs(dir.path()).len(), incoming(dir.path())), (1, 0));
-    let read =
-        |digest: &&Digest| store.read(digest).unwrap().is_some_and(|bytes| Digest::of(&bytes) == **digest);
+    let read = |digest: &&Digest| {
+        store
+            .read(digest)
+            .unwrap()
+            .is_some_and(|bytes| Digest::of(&bytes) == **digest)
+    };
     assert_eq!(digests.iter().filter(read).count(), 15);
 }
 
@@ -353,9 +442,13 @@ impl SmallDisk {
     /// Mounts it; `None` if that is not allowed.
     fn new() -> Option<Self> {
         let dir = tempfile::tempdir().unwrap();
-        let mount =
-            Command::new("mount").args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"]).arg(dir.path()).output();
-        mount.is_ok_and(|output| output.status.success()).then_some(Self(dir))
+        let mount = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"])
+            .arg(dir.path())
+            .output();
+        mount
+            .is_ok_and(|output| output.status.success())
+            .then_some(Self(dir))
     }
 }
 
@@ -380,7 +473,8 @@ fn a_full_disk_is_this_machines_fault_and_no_corrupt_blob() {
     assert!(matches!(error, BlobError::DiskFull { .. }), "{error}");
     assert_eq!(error.fault(), Fault::Infrastructure);
     let [front, back] = halves(&large);
-    let results = [front, back].map(|part| take(&mut store, ME, &[part]).map_err(|error| error.fault()));
+    let results =
+        [front, back].map(|part| take(&mut store, ME, &[part]).map_err(|error| error.fault()));
     assert!(results.contains(&Err(Fault::Infrastructure)));
     assert_eq!(store.missing([Digest::of(&large)]).len(), 1);
     assert_eq!((store.usage().used, incoming(dir)), (0, 0));

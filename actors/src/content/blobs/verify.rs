@@ -20,10 +20,18 @@ use crate::content::damage::{Findings, is_damage};
 pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
     let mut units = Vec::new();
     for first in 0..=u8::MAX {
-        units.extend(index(dir, first)?.into_iter().map(|(digest, ..)| Unit::Blob(digest)));
+        units.extend(
+            index(dir, first)?
+                .into_iter()
+                .map(|(digest, ..)| Unit::Blob(digest)),
+        );
     }
     if dir.join(PACKS).exists() {
-        units.extend(pack_names(&dir.join(PACKS))?.into_iter().map(|(_, name)| Unit::Pack(name)));
+        units.extend(
+            pack_names(&dir.join(PACKS))?
+                .into_iter()
+                .map(|(_, name)| Unit::Pack(name)),
+        );
     }
     units.sort_unstable();
     let is_gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
@@ -39,5 +47,8 @@ pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
             }),
         }
     });
-    Ok(Findings { files: units.len(), damaged: damaged.collect::<Result<_, _>>()? })
+    Ok(Findings {
+        files: units.len(),
+        damaged: damaged.collect::<Result<_, _>>()?,
+    })
 }

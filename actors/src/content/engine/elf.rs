@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::packet::Version;
 use object::Endianness;
 use object::elf::{
-    DT_NEEDED, DT_RPATH, DT_RUNPATH, ELFMAG, FileHeader32, FileHeader64, GNU_PROPERTY_X86_ISA_1_NEEDED,
-    VER_FLG_BASE, VER_FLG_WEAK,
+    DT_NEEDED, DT_RPATH, DT_RUNPATH, ELFMAG, FileHeader32, FileHeader64,
+    GNU_PROPERTY_X86_ISA_1_NEEDED, VER_FLG_BASE, VER_FLG_WEAK,
 };
 use object::read::elf::{FileHeader, ProgramHeader};
 use object::read::{ReadCache, ReadRef};
@@ -85,21 +85,29 @@ pub enum ElfError {
 /// # Errors
 /// [`ElfError`] if the file cannot be read or is damaged.
 pub(super) fn read(path: &Path) -> Result<Option<Object>, ElfError> {
-    let io = |source| ElfError::Io { path: path.to_owned(), source };
+    let io = |source| ElfError::Io {
+        path: path.to_owned(),
+        source,
+    };
     let mut file = BufReader::new(flotilla_roots::open(path).map_err(io)?);
     let mut start = [0; 5];
     match file.read_exact(&mut start) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         other => other.map_err(io)?,
     }
-    let Some(&[class]) = start.strip_prefix(&ELFMAG) else { return Ok(None) };
+    let Some(&[class]) = start.strip_prefix(&ELFMAG) else {
+        return Ok(None);
+    };
     file.rewind().map_err(io)?;
     let cache = ReadCache::new(file);
     let object = match class {
         1 => parse::<FileHeader32<Endianness>, _>(&cache, class),
         _ => parse::<FileHeader64<Endianness>, _>(&cache, class),
     };
-    object.map(Some).map_err(|source| ElfError::Format { path: path.to_owned(), source })
+    object.map(Some).map_err(|source| ElfError::Format {
+        path: path.to_owned(),
+        source,
+    })
 }
 
 fn parse<'data, Elf, R>(data: R, class: u8) -> object::Result<Object>
@@ -112,7 +120,10 @@ where
     let endian = header.endian()?;
     let sections = header.sections(endian, data)?;
     let mut object = Object {
-        kind: Kind { class, machine: header.e_machine(endian).0 },
+        kind: Kind {
+            class,
+            machine: header.e_machine(endian).0,
+        },
         needed: Vec::new(),
         rpath: Vec::new(),
         runpath: Vec::new(),
@@ -143,7 +154,10 @@ where
                 let name = name?;
                 if !name.vna_flags.get(endian).contains(VER_FLG_WEAK) {
                     let name = text(name.name(endian, strings)?);
-                    object.versions.push(Version { library: library.clone(), name });
+                    object.versions.push(Version {
+                        library: library.clone(),
+                        name,
+                    });
                 }
             }
         }
@@ -161,7 +175,9 @@ where
         }
     }
     for segment in header.program_headers(endian, data)? {
-        let Some(mut notes) = segment.notes(endian, data)? else { continue };
+        let Some(mut notes) = segment.notes(endian, data)? else {
+            continue;
+        };
         while let Some(note) = notes.next()? {
             for property in note.gnu_properties(endian).into_iter().flatten() {
                 let property = property?;

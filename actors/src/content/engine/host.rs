@@ -24,16 +24,32 @@ pub struct Host {
 impl Host {
     /// Inspects this machine. Reads the tables of a few libraries, which takes some milliseconds.
     pub fn detect() -> Self {
-        let own = std::env::current_exe().ok().and_then(|path| elf::read(&path).ok().flatten());
-        let Some(kind) = own.map(|own| own.kind) else { return Self { level: level(), ..Self::default() } };
+        let own = std::env::current_exe()
+            .ok()
+            .and_then(|path| elf::read(&path).ok().flatten());
+        let Some(kind) = own.map(|own| own.kind) else {
+            return Self {
+                level: level(),
+                ..Self::default()
+            };
+        };
         let search = Search::here(Vec::new());
         let defined = |name: &str| Some((name.to_owned(), search.of_system(name, kind)?.defined));
-        Self { libraries: LIBRARIES.into_iter().filter_map(defined).collect(), level: level() }
+        Self {
+            libraries: LIBRARIES.into_iter().filter_map(defined).collect(),
+            level: level(),
+        }
     }
 
     /// Creates a host whose libraries define these versions and whose processor has this level.
-    pub fn with(libraries: impl IntoIterator<Item = (String, BTreeSet<String>)>, level: u8) -> Self {
-        Self { libraries: libraries.into_iter().collect(), level }
+    pub fn with(
+        libraries: impl IntoIterator<Item = (String, BTreeSet<String>)>,
+        level: u8,
+    ) -> Self {
+        Self {
+            libraries: libraries.into_iter().collect(),
+            level,
+        }
     }
 
     /// Returns the first thing that these programs need and this machine lacks, for display; `None` if nothing is known
@@ -46,7 +62,10 @@ impl Host {
                 "the engine needs an x86-64-v{needs} processor, this machine has x86-64-v{has}"
             ));
         }
-        native.versions.iter().find_map(|version| self.lacks_version(version))
+        native
+            .versions
+            .iter()
+            .find_map(|version| self.lacks_version(version))
     }
 
     fn lacks_version(&self, Version { library, name }: &Version) -> Option<String> {
@@ -59,17 +78,28 @@ impl Host {
             let (family, numbers) = numbered(other)?;
             (family == wanted.as_ref()?.0).then_some(numbers)
         };
-        let highest = defined.iter().max_by_key(family).filter(|highest| family(highest).is_some());
+        let highest = defined
+            .iter()
+            .max_by_key(family)
+            .filter(|highest| family(highest).is_some());
         match highest {
             // A library for another word size starts with another version, so a missing older version is not a lack.
-            Some(highest) if wanted.as_ref().map(|(_, numbers)| numbers) <= family(&highest).as_ref() => None,
+            Some(highest)
+                if wanted.as_ref().map(|(_, numbers)| numbers) <= family(&highest).as_ref() =>
+            {
+                None
+            }
             Some(highest) => {
                 let name = untrusted_text(name, NAME);
-                Some(format!("the engine needs {name}, this machine has {highest} ({library})"))
+                Some(format!(
+                    "the engine needs {name}, this machine has {highest} ({library})"
+                ))
             }
             None => {
                 let name = untrusted_text(name, NAME);
-                Some(format!("the engine needs {name}, which this machine's {library} lacks"))
+                Some(format!(
+                    "the engine needs {name}, which this machine's {library} lacks"
+                ))
             }
         }
     }

@@ -1,6 +1,9 @@
 //! Finds libraries as the dynamic loader does (ld.so(8)), without its cache and without variants by processor.
 
-#![allow(clippy::disallowed_methods, reason = "it reads the configuration of the system's loader")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "it reads the configuration of the system's loader"
+)]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,8 +12,16 @@ use super::elf::{self, Kind, Object};
 
 /// Directories of the system's libraries. Other machines can be expected to have these libraries, or to report a
 /// missing one.
-const SYSTEM: [&str; 8] =
-    ["/lib", "/lib32", "/lib64", "/libx32", "/usr/lib", "/usr/lib32", "/usr/lib64", "/usr/libx32"];
+const SYSTEM: [&str; 8] = [
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/libx32",
+    "/usr/lib",
+    "/usr/lib32",
+    "/usr/lib64",
+    "/usr/libx32",
+];
 /// The loader's list of directories.
 const LIST: &str = "/etc/ld.so.conf";
 /// The maximum depth of lists that include lists.
@@ -44,8 +55,13 @@ impl Search {
         for dir in ["/lib", "/usr/lib"] {
             system.push(Path::new(dir).join(&triplet));
         }
-        system.extend(["/lib64", "/usr/lib64", "/lib", "/usr/lib", "/usr/local/lib"].map(PathBuf::from));
-        Self { environment, system }
+        system.extend(
+            ["/lib64", "/usr/lib64", "/lib", "/usr/lib", "/usr/local/lib"].map(PathBuf::from),
+        );
+        Self {
+            environment,
+            system,
+        }
     }
 
     /// Finds the library with this name that the program or library `of` at `path` loads; `None` if no library of its
@@ -58,32 +74,51 @@ impl Search {
         inherited: &[PathBuf],
     ) -> Option<Library> {
         let origin = path.parent().unwrap_or(Path::new("/"));
-        let own = |words: &[String]| words.iter().map(|word| expand(word, origin)).collect::<Vec<_>>();
+        let own = |words: &[String]| {
+            words
+                .iter()
+                .map(|word| expand(word, origin))
+                .collect::<Vec<_>>()
+        };
         let relative = |word: &String| word.contains("ORIGIN");
         let places = own(&of.rpath)
             .into_iter()
             .zip(of.rpath.iter().map(relative))
             .chain(inherited.iter().map(|dir| (dir.clone(), false)))
             .chain(self.environment.iter().map(|dir| (dir.clone(), false)))
-            .chain(own(&of.runpath).into_iter().zip(of.runpath.iter().map(relative)))
+            .chain(
+                own(&of.runpath)
+                    .into_iter()
+                    .zip(of.runpath.iter().map(relative)),
+            )
             .chain(self.system.iter().map(|dir| (dir.clone(), false)));
         places.into_iter().find_map(|(dir, beside)| {
             let path = dir.join(name);
             let object = of_kind(&path, of.kind)?;
-            Some(Library { path, object, beside })
+            Some(Library {
+                path,
+                object,
+                beside,
+            })
         })
     }
 
     /// Returns the system's library with this name.
     pub(super) fn of_system(&self, name: &str, kind: Kind) -> Option<Object> {
-        self.system.iter().find_map(|dir| of_kind(&dir.join(name), kind))
+        self.system
+            .iter()
+            .find_map(|dir| of_kind(&dir.join(name), kind))
     }
 }
 
 /// Returns the directories that a program or library passes on to what it loads.
 pub(super) fn passed_on_dirs(path: &Path, object: &Object) -> Vec<PathBuf> {
     let origin = path.parent().unwrap_or(Path::new("/"));
-    object.rpath.iter().map(|word| expand(word, origin)).collect()
+    object
+        .rpath
+        .iter()
+        .map(|word| expand(word, origin))
+        .collect()
 }
 
 /// Whether a library is in one of the system's directories.
@@ -93,13 +128,20 @@ pub(super) fn is_in_system_dir(path: &Path) -> bool {
 
 fn of_kind(path: &Path, kind: Kind) -> Option<Object> {
     // The loader, too, skips files that it cannot read.
-    let object = if path.is_file() { elf::read(path).ok().flatten() } else { None };
+    let object = if path.is_file() {
+        elf::read(path).ok().flatten()
+    } else {
+        None
+    };
     object.filter(|object| object.kind == kind)
 }
 
 fn expand(word: &str, origin: &Path) -> PathBuf {
     let origin = origin.to_string_lossy();
-    PathBuf::from(word.replace("${ORIGIN}", &origin).replace("$ORIGIN", &origin))
+    PathBuf::from(
+        word.replace("${ORIGIN}", &origin)
+            .replace("$ORIGIN", &origin),
+    )
 }
 
 /// Appends the directories of a list, and of the lists that it includes (`include /etc/ld.so.conf.d/*.conf`).
@@ -107,7 +149,10 @@ fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
     let text = fs::read_to_string(list).unwrap_or_default();
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default().trim();
-        if let Some(pattern) = line.strip_prefix("include").filter(|rest| rest.starts_with([' ', '\t'])) {
+        if let Some(pattern) = line
+            .strip_prefix("include")
+            .filter(|rest| rest.starts_with([' ', '\t']))
+        {
             if depth > 0 {
                 for list in included(Path::new(pattern.trim())) {
                     listed(&list, depth - 1, found);
@@ -122,8 +167,14 @@ fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
 /// Returns the files that match a pattern, sorted. A pattern may have one star, in its last component.
 fn included(pattern: &Path) -> Vec<PathBuf> {
     let pattern = Path::new("/etc").join(pattern);
-    let name = pattern.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let Some((before, after)) = name.split_once('*') else { return vec![pattern] };
+    let name = pattern
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned();
+    let Some((before, after)) = name.split_once('*') else {
+        return vec![pattern];
+    };
     let dir = pattern.parent().unwrap_or(Path::new("/"));
     let mut found: Vec<_> = fs::read_dir(dir)
         .into_iter()
@@ -132,7 +183,9 @@ fn included(pattern: &Path) -> Vec<PathBuf> {
         .map(|entry| entry.path())
         .filter(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            name.len() >= before.len() + after.len() && name.starts_with(before) && name.ends_with(after)
+            name.len() >= before.len() + after.len()
+                && name.starts_with(before)
+                && name.ends_with(after)
         })
         .collect();
     found.sort();

@@ -71,15 +71,19 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
         match elf::read(engine)? {
             // A program that is started through a link finds libraries next to itself, not next to the link.
             Some(object) => {
-                found.foreign_arch =
-                    found.foreign_arch.or(object.kind.arch().filter(|arch| !runs_here(arch)));
+                found.foreign_arch = found
+                    .foreign_arch
+                    .or(object.kind.arch().filter(|arch| !runs_here(arch)));
                 let path = engine.canonicalize().unwrap_or_else(|_| engine.clone());
                 open.push((path, object, Vec::new()));
             }
             None => found.not_elf = found.not_elf.or_else(|| Some(engine.clone())),
         }
     }
-    let dirs: BTreeSet<_> = engines.iter().filter_map(|engine| engine.parent().map(Path::to_owned)).collect();
+    let dirs: BTreeSet<_> = engines
+        .iter()
+        .filter_map(|engine| engine.parent().map(Path::to_owned))
+        .collect();
     while let Some((path, object, inherited)) = open.pop() {
         found.level = found.level.max(object.level);
         versions.extend(object.versions.iter().cloned());
@@ -88,15 +92,24 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
             if name.contains('/') || sent.contains(name) {
                 continue;
             }
-            let Some(library) = search.find(name, &path, &object, &inherited) else { continue };
+            let Some(library) = search.find(name, &path, &object, &inherited) else {
+                continue;
+            };
             if search::is_in_system_dir(&library.path) {
                 continue;
             }
             if C_LIBRARY.iter().any(|part| name.starts_with(part)) {
-                return Err(SurveyError::OwnCLibrary { engine: path, library: library.path });
+                return Err(SurveyError::OwnCLibrary {
+                    engine: path,
+                    library: library.path,
+                });
             }
             sent.insert(name.clone());
-            let Library { path: place, object: library, beside } = library;
+            let Library {
+                path: place,
+                object: library,
+                beside,
+            } = library;
             if !(beside && is_in(&place, &dirs)) {
                 found.libraries.insert(name.clone(), place.clone());
             }
@@ -132,8 +145,9 @@ fn highest(versions: BTreeSet<Version>) -> Vec<Version> {
     let mut highest: BTreeMap<(String, String), Version> = BTreeMap::new();
     for version in versions {
         let family = numbered(&version.name).map_or(version.name.as_str(), |(family, _)| family);
-        let best =
-            highest.entry((version.library.clone(), family.to_owned())).or_insert_with(|| version.clone());
+        let best = highest
+            .entry((version.library.clone(), family.to_owned()))
+            .or_insert_with(|| version.clone());
         let numbers = |version: &Version| numbered(&version.name).map(|(_, numbers)| numbers);
         if numbers(best) < numbers(&version) {
             *best = version;

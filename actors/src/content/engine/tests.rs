@@ -20,7 +20,9 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        Self { dir: tempfile::tempdir().unwrap() }
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+        }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -34,20 +36,47 @@ impl Bench {
         fs::write(&source, text).unwrap();
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         let mut command = Command::new("cc");
-        command.current_dir(self.dir.path()).arg("-o").arg(&path).arg(&source).args(args);
+        command
+            .current_dir(self.dir.path())
+            .arg("-o")
+            .arg(&path)
+            .arg(&source)
+            .args(args);
         let output = command.output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         path
     }
 
     /// Builds an engine with these arguments. It loads `outer/libouter.so`, which loads `inner/libinner.so`.
     fn engine(&self, args: &[&str]) -> PathBuf {
-        self.compile("inner/libinner.so", "int inner(void) { return 1; }", &["-shared", "-fPIC"]);
-        let outer = ["-shared", "-fPIC", "-Linner", "-linner", "-Wl,-rpath,$ORIGIN/../inner"];
-        self.compile("outer/libouter.so", "int inner(void); int outer(void) { return inner(); }", &outer);
+        self.compile(
+            "inner/libinner.so",
+            "int inner(void) { return 1; }",
+            &["-shared", "-fPIC"],
+        );
+        let outer = [
+            "-shared",
+            "-fPIC",
+            "-Linner",
+            "-linner",
+            "-Wl,-rpath,$ORIGIN/../inner",
+        ];
+        self.compile(
+            "outer/libouter.so",
+            "int inner(void); int outer(void) { return inner(); }",
+            &outer,
+        );
         let mut all = vec!["-Louter", "-louter", "-Wl,-rpath-link,inner"];
         all.extend(args);
-        self.compile("bin/engine", "int outer(void); int main(void) { return outer() - 1; }", &all)
+        self.compile(
+            "bin/engine",
+            "int outer(void); int main(void) { return outer() - 1; }",
+            &all,
+        )
     }
 }
 
@@ -57,7 +86,11 @@ fn names(survey: &Survey) -> Vec<&str> {
 
 /// Whether the engine runs with `libraries` as the only directory in LD_LIBRARY_PATH.
 fn runs(engine: &Path, libraries: &Path) -> bool {
-    Command::new(engine).env("LD_LIBRARY_PATH", libraries).status().unwrap().success()
+    Command::new(engine)
+        .env("LD_LIBRARY_PATH", libraries)
+        .status()
+        .unwrap()
+        .success()
 }
 
 #[test]
@@ -66,7 +99,13 @@ fn libraries_outside_of_the_system_are_found_as_the_loader_finds_them() {
     let engine = bench.engine(&["-Wl,-rpath,$ORIGIN/../outer"]);
     let found = survey(std::slice::from_ref(&engine), &[]).unwrap();
     assert_eq!(names(&found), ["libinner.so", "libouter.so"]);
-    assert!(found.versions.iter().any(|version| version.library == "libc.so.6"), "{found:?}");
+    assert!(
+        found
+            .versions
+            .iter()
+            .any(|version| version.library == "libc.so.6"),
+        "{found:?}"
+    );
     assert_eq!(found.not_elf, None);
     // The libraries that were found are those that the loader needs: with them, the engine runs where its rpath leads
     // nowhere.
@@ -86,7 +125,10 @@ fn libraries_outside_of_the_system_are_found_as_the_loader_finds_them() {
 fn the_environment_leads_to_libraries_too() {
     let bench = Bench::new();
     let engine = bench.engine(&[]);
-    assert_eq!(names(&survey(std::slice::from_ref(&engine), &[]).unwrap()), [""; 0]);
+    assert_eq!(
+        names(&survey(std::slice::from_ref(&engine), &[]).unwrap()),
+        [""; 0]
+    );
     let found = survey(&[engine], &[bench.path("outer")]).unwrap();
     assert_eq!(names(&found), ["libinner.so", "libouter.so"]);
 }
@@ -94,22 +136,37 @@ fn the_environment_leads_to_libraries_too() {
 #[test]
 fn a_library_next_to_the_engine_stays_there_if_the_engine_looks_there() {
     let bench = Bench::new();
-    bench.compile("bin/libown.so", "int own(void) { return 0; }", &["-shared", "-fPIC"]);
+    bench.compile(
+        "bin/libown.so",
+        "int own(void) { return 0; }",
+        &["-shared", "-fPIC"],
+    );
     let text = "int own(void); int main(void) { return own(); }";
     let beside = ["-Lbin", "-lown", "-Wl,-rpath,$ORIGIN"];
     let engine = bench.compile("bin/engine", text, &beside);
     assert_eq!(names(&survey(&[engine], &[]).unwrap()), [""; 0]);
     // Other machines would not find a library there that is found here only because of the environment.
     let engine = bench.compile("bin/engine", text, &["-Lbin", "-lown"]);
-    assert_eq!(names(&survey(&[engine], &[bench.path("bin")]).unwrap()), ["libown.so"]);
+    assert_eq!(
+        names(&survey(&[engine], &[bench.path("bin")]).unwrap()),
+        ["libown.so"]
+    );
 }
 
 #[test]
 fn an_engine_behind_a_link_finds_the_files_next_to_its_target() {
     let bench = Bench::new();
-    bench.compile("bin/libown.so", "int own(void) { return 0; }", &["-shared", "-fPIC"]);
+    bench.compile(
+        "bin/libown.so",
+        "int own(void) { return 0; }",
+        &["-shared", "-fPIC"],
+    );
     let text = "int own(void); int main(void) { return own(); }";
-    let engine = bench.compile("bin/engine", text, &["-Lbin", "-lown", "-Wl,-rpath,$ORIGIN"]);
+    let engine = bench.compile(
+        "bin/engine",
+        text,
+        &["-Lbin", "-lown", "-Wl,-rpath,$ORIGIN"],
+    );
     let link = bench.path("links/engine");
     fs::create_dir(bench.path("links")).unwrap();
     std::os::unix::fs::symlink(&engine, &link).unwrap();
@@ -124,9 +181,20 @@ fn files_that_are_not_elf_programs_are_reported() {
     let script = bench.path("engine");
     fs::write(&script, "#!/bin/sh\n").unwrap();
     let found = survey(std::slice::from_ref(&script), &[]).unwrap();
-    assert_eq!(found, Survey { not_elf: Some(script.clone()), ..Survey::default() });
+    assert_eq!(
+        found,
+        Survey {
+            not_elf: Some(script.clone()),
+            ..Survey::default()
+        }
+    );
     fs::write(&script, "\x7fELF and nothing more").unwrap();
-    assert!(survey(&[script], &[]).unwrap_err().to_string().contains("engine"));
+    assert!(
+        survey(&[script], &[])
+            .unwrap_err()
+            .to_string()
+            .contains("engine")
+    );
     assert!(survey(&[bench.path("nothing")], &[]).is_err());
 }
 
@@ -134,19 +202,48 @@ fn files_that_are_not_elf_programs_are_reported() {
 fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
     let own = std::env::current_exe().unwrap();
     let found = survey(&[own], &[]).unwrap();
-    let libc = found.versions.iter().find(|version| version.library == "libc.so.6");
+    let libc = found
+        .versions
+        .iter()
+        .find(|version| version.library == "libc.so.6");
     let Some(libc) = libc else {
         return skipped("a program that is linked to glibc");
     };
-    assert!(numbered(&libc.name).is_some_and(|(family, _)| family == "GLIBC"), "{libc:?}");
+    assert!(
+        numbered(&libc.name).is_some_and(|(family, _)| family == "GLIBC"),
+        "{libc:?}"
+    );
     let host = Host::detect();
-    let native = Native { versions: found.versions.clone(), level: found.level, ..Native::here() };
+    let native = Native {
+        versions: found.versions.clone(),
+        level: found.level,
+        ..Native::here()
+    };
     assert_eq!(host.lacks(&native), None);
-    let later = Version { library: "libc.so.6".into(), name: "GLIBC_2.999".into() };
-    let lack = host.lacks(&Native { versions: vec![later], ..Native::here() }).unwrap();
-    assert!(lack.starts_with("the engine needs GLIBC_2.999, this machine has GLIBC_2."), "{lack}");
-    let unnumbered = Version { library: "libc.so.6".into(), name: "GLIBC_ABI_NEVER".into() };
-    let lack = host.lacks(&Native { versions: vec![unnumbered], ..Native::here() }).unwrap();
+    let later = Version {
+        library: "libc.so.6".into(),
+        name: "GLIBC_2.999".into(),
+    };
+    let lack = host
+        .lacks(&Native {
+            versions: vec![later],
+            ..Native::here()
+        })
+        .unwrap();
+    assert!(
+        lack.starts_with("the engine needs GLIBC_2.999, this machine has GLIBC_2."),
+        "{lack}"
+    );
+    let unnumbered = Version {
+        library: "libc.so.6".into(),
+        name: "GLIBC_ABI_NEVER".into(),
+    };
+    let lack = host
+        .lacks(&Native {
+            versions: vec![unnumbered],
+            ..Native::here()
+        })
+        .unwrap();
     assert!(lack.contains("GLIBC_ABI_NEVER"), "{lack}");
 }
 
@@ -156,12 +253,28 @@ fn only_the_highest_version_of_a_family_is_required() {
     let all = elf::read(&own).unwrap().unwrap().versions;
     let found = survey(&[own], &[]).unwrap().versions;
     let of_libc = |versions: &[Version]| {
-        versions.iter().filter(|version| version.library == "libc.so.6").cloned().collect::<Vec<_>>()
+        versions
+            .iter()
+            .filter(|version| version.library == "libc.so.6")
+            .cloned()
+            .collect::<Vec<_>>()
     };
     let family = |version: &&Version| numbered(&version.name).is_some();
-    let asked: Vec<_> = of_libc(&found).into_iter().filter(|version| family(&version)).collect();
-    let highest = of_libc(&all).into_iter().filter_map(|version| Some(numbered(&version.name)?.1)).max();
-    assert_eq!(asked.iter().map(|version| numbered(&version.name).unwrap().1).max(), highest);
+    let asked: Vec<_> = of_libc(&found)
+        .into_iter()
+        .filter(|version| family(&version))
+        .collect();
+    let highest = of_libc(&all)
+        .into_iter()
+        .filter_map(|version| Some(numbered(&version.name)?.1))
+        .max();
+    assert_eq!(
+        asked
+            .iter()
+            .map(|version| numbered(&version.name).unwrap().1)
+            .max(),
+        highest
+    );
     assert!(asked.len() <= 1 && of_libc(&all).len() > 1, "{asked:?}");
 }
 

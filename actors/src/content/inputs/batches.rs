@@ -25,7 +25,12 @@ impl FileBatch {
     /// There is not enough memory.
     pub fn pack(&self, packer: &mut Packer) -> Result<Pack, PackError> {
         for (digest, bytes) in &*self.0 {
-            packer.add(PackPart { digest: *digest, total: bytes.len() as u64, offset: 0, bytes })?;
+            packer.add(PackPart {
+                digest: *digest,
+                total: bytes.len() as u64,
+                offset: 0,
+                bytes,
+            })?;
         }
         packer.finish()
     }
@@ -48,7 +53,10 @@ struct OpenBatch {
 
 impl<'a> Batcher<'a> {
     pub(super) fn new(take: &'a (dyn Fn(FileBatch) + Sync)) -> Self {
-        Self { take, open: Mutex::default() }
+        Self {
+            take,
+            open: Mutex::default(),
+        }
     }
 
     /// Adds files, each of which must fit in a pack.
@@ -79,7 +87,9 @@ mod tests {
         let batches = Mutex::new(Vec::new());
         let take = |batch| batches.lock().unwrap().push(batch);
         // Sixteen would fill a pack but for their headers.
-        let files: Vec<_> = (0..40).map(|byte| Bytes::from(vec![byte; LARGEST_PACK / 16])).collect();
+        let files: Vec<_> = (0..40)
+            .map(|byte| Bytes::from(vec![byte; LARGEST_PACK / 16]))
+            .collect();
         let directory = Bytes::from(Directory::new(Vec::new()).unwrap().encode());
         let all = [&directory].into_iter().chain(&files[..20]).chain(&files);
         Batcher::new(&take).add(all.map(|bytes| (Digest::of(bytes), bytes)));

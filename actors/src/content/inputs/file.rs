@@ -45,7 +45,10 @@ impl Stat {
     }
 
     /// Returns `None` if it is no regular file.
-    #[allow(clippy::unnecessary_cast, reason = "the types of these fields differ between architectures")]
+    #[allow(
+        clippy::unnecessary_cast,
+        reason = "the types of these fields differ between architectures"
+    )]
     fn of_regular(stat: &rustix::fs::Stat) -> Option<Self> {
         (FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile).then(|| Self {
             dev: stat.st_dev as u64,
@@ -70,18 +73,29 @@ pub(super) struct Location<'a> {
 
 impl<'a> Location<'a> {
     pub(super) fn of(path: &'a Path) -> Self {
-        Self { directory: CWD, name: path, path }
+        Self {
+            directory: CWD,
+            name: path,
+            path,
+        }
     }
 
     /// Returns the metadata if it is a regular file. A link is not followed.
     pub(super) fn stat(self) -> io::Result<Option<Stat>> {
-        Ok(Stat::of_regular(&rustix::fs::statat(self.directory, self.name, AtFlags::SYMLINK_NOFOLLOW)?))
+        Ok(Stat::of_regular(&rustix::fs::statat(
+            self.directory,
+            self.name,
+            AtFlags::SYMLINK_NOFOLLOW,
+        )?))
     }
 
     fn open(self) -> io::Result<File> {
-        let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-        Ok(rustix::io::retry_on_intr(|| rustix::fs::openat(self.directory, self.name, flags, Mode::empty()))?
-            .into())
+        let flags =
+            OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
+        Ok(rustix::io::retry_on_intr(|| {
+            rustix::fs::openat(self.directory, self.name, flags, Mode::empty())
+        })?
+        .into())
     }
 }
 
@@ -132,7 +146,9 @@ fn digest_watched(
     let path = location.path;
     let mut attempt = || -> io::Result<Option<Content>> {
         let mut file = location.open()?;
-        let Some(before) = Stat::of_regular(&rustix::fs::fstat(&file)?) else { return Ok(None) };
+        let Some(before) = Stat::of_regular(&rustix::fs::fstat(&file)?) else {
+            return Ok(None);
+        };
         let mut hasher = Hasher::new();
         let mut size = 0;
         let mut last = 0;
@@ -157,11 +173,13 @@ fn digest_watched(
         let after = Stat::of_regular(&rustix::fs::fstat(&file)?);
         // Some file systems return less than was asked for: the buffer then has only the last piece.
         let is_in_buffer = size <= SMALL && last as u64 == size;
-        Ok((size == before.size && Some(before) == after).then(|| Content {
-            digest: hasher.digest(),
-            stat: before,
-            is_in_buffer,
-        }))
+        Ok(
+            (size == before.size && Some(before) == after).then(|| Content {
+                digest: hasher.digest(),
+                stat: before,
+                is_in_buffer,
+            }),
+        )
     };
     for _ in 0..ATTEMPTS {
         if let Some(read) = attempt().map_err(ScanError::io(path))? {
@@ -182,7 +200,14 @@ mod tests {
     fn a_file_that_changes_while_it_is_read_is_read_again_and_given_up_in_the_end() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
-        let append = || File::options().append(true).open(&path).unwrap().write_all(b"x").unwrap();
+        let append = || {
+            File::options()
+                .append(true)
+                .open(&path)
+                .unwrap()
+                .write_all(b"x")
+                .unwrap()
+        };
         for changes in 0..5 {
             fs::write(&path, vec![b'x'; 3 * BUFFER]).unwrap();
             let mut left = changes;
@@ -222,7 +247,11 @@ mod tests {
             fs::write(&path, vec![b'x'; size]).unwrap();
             let read = digest_at_once(Location::of(&path), &mut vec![0; BUFFER], |_| settled);
             let expected = is_kept.map(|is_kept| (Digest::of(&vec![b'x'; size]), is_kept));
-            assert_eq!(read.map(|read| (read.digest, read.is_in_buffer)), expected, "{size}");
+            assert_eq!(
+                read.map(|read| (read.digest, read.is_in_buffer)),
+                expected,
+                "{size}"
+            );
         }
     }
 
@@ -232,23 +261,32 @@ mod tests {
         let path = dir.path().join("file");
         let change = |shrink: bool| {
             let file = File::options().write(true).open(&path).unwrap();
-            if shrink { file.set_len(1).unwrap() } else { (&file).write_all(b"y").unwrap() }
+            if shrink {
+                file.set_len(1).unwrap()
+            } else {
+                (&file).write_all(b"y").unwrap()
+            }
         };
         for shrink in [true, false] {
             fs::write(&path, vec![b'x'; 2 * BUFFER]).unwrap();
             let mut changed = false;
-            let Content { digest, .. } = digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
-                if !changed {
-                    changed = true;
-                    // Repeat until the metadata differs: the steps of file times are milliseconds long.
-                    let before = fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap();
-                    while fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap() == before {
-                        change(shrink);
+            let Content { digest, .. } =
+                digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
+                    if !changed {
+                        changed = true;
+                        // Repeat until the metadata differs: the steps of file times are milliseconds long.
+                        let before = fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap();
+                        while fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap() == before {
+                            change(shrink);
+                        }
                     }
-                }
-            })
-            .unwrap();
-            assert_eq!(digest, Digest::of(&fs::read(&path).unwrap()), "as it was at last");
+                })
+                .unwrap();
+            assert_eq!(
+                digest,
+                Digest::of(&fs::read(&path).unwrap()),
+                "as it was at last"
+            );
         }
     }
 }

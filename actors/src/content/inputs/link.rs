@@ -22,19 +22,34 @@ pub(super) fn target(root: &Path, place: &Path, path: &Path) -> Result<Target, S
         return Ok(target);
     }
     let inside = fs::canonicalize(path).ok().and_then(|real| {
-        let inside = relative(place.parent().unwrap_or(Path::new("")), real.strip_prefix(root).ok()?);
+        let inside = relative(
+            place.parent().unwrap_or(Path::new("")),
+            real.strip_prefix(root).ok()?,
+        );
         Target::new(&inside).ok()
     });
-    inside.ok_or_else(|| ScanError::Leaves { path: path.to_owned(), target: text, root: root.to_owned() })
+    inside.ok_or_else(|| ScanError::Leaves {
+        path: path.to_owned(),
+        target: text,
+        root: root.to_owned(),
+    })
 }
 
 /// Returns the path from the directory `from` to `to`. Both are below the same root.
 fn relative(from: &Path, to: &Path) -> Vec<u8> {
-    let shared = from.components().zip(to.components()).take_while(|(a, b)| a == b).count();
+    let shared = from
+        .components()
+        .zip(to.components())
+        .take_while(|(a, b)| a == b)
+        .count();
     let up = from.components().skip(shared).map(|_| OsStr::new(".."));
     let down = to.components().skip(shared).map(Component::as_os_str);
     let path = up.chain(down).collect::<Vec<_>>().join(OsStr::new("/"));
-    if path.is_empty() { b".".to_vec() } else { path.into_vec() }
+    if path.is_empty() {
+        b".".to_vec()
+    } else {
+        path.into_vec()
+    }
 }
 
 #[cfg(test)]
@@ -43,7 +58,9 @@ mod tests {
 
     #[test]
     fn the_shortest_way_is_found() {
-        let way = |from: &str, to: &str| String::from_utf8(relative(Path::new(from), Path::new(to))).unwrap();
+        let way = |from: &str, to: &str| {
+            String::from_utf8(relative(Path::new(from), Path::new(to))).unwrap()
+        };
         assert_eq!(way("a/b", "a/c/d"), "../c/d");
         assert_eq!(way("", "a"), "a");
         assert_eq!(way("a", ""), "..");

@@ -64,7 +64,13 @@ impl<'a> Packs<'a> {
         order.sort_unstable();
         order.dedup();
         let order: Vec<_> = order.into_iter().map(|(_, digest)| digest).collect();
-        Ok(Self { tree, ahead: order.into_iter(), begun: None, packer: Packer::new()?, piece: Vec::new() })
+        Ok(Self {
+            tree,
+            ahead: order.into_iter(),
+            begun: None,
+            packer: Packer::new()?,
+            piece: Vec::new(),
+        })
     }
 
     /// Returns the packer, to change how the next packs are made.
@@ -88,7 +94,9 @@ impl<'a> Packs<'a> {
                 },
             };
             let room = self.packer.room();
-            if let Some(room) = room.filter(|room| self.packer.is_empty() || *room as u64 >= begun.left()) {
+            if let Some(room) =
+                room.filter(|room| self.packer.is_empty() || *room as u64 >= begun.left())
+            {
                 let first = begun.offset == 0;
                 begun.add_to(&mut self.packer, room, &mut self.piece)?;
                 match begun.left() {
@@ -104,22 +112,48 @@ impl<'a> Packs<'a> {
     }
 
     fn open(&self, digest: Digest) -> Result<Begun<'a>, SendError> {
-        let kept = |bytes: &'a [u8]| (PackContent::Bytes(bytes), PathBuf::new(), bytes.len() as u64, None);
-        let (content, path, total, hasher) = if let Some(bytes) = self.tree.directories.get(&digest) {
+        let kept = |bytes: &'a [u8]| {
+            (
+                PackContent::Bytes(bytes),
+                PathBuf::new(),
+                bytes.len() as u64,
+                None,
+            )
+        };
+        let (content, path, total, hasher) = if let Some(bytes) = self.tree.directories.get(&digest)
+        {
             kept(bytes)
         } else {
-            let source = self.tree.files.get(&digest).ok_or(SendError::NotInTree(digest))?;
+            let source = self
+                .tree
+                .files
+                .get(&digest)
+                .ok_or(SendError::NotInTree(digest))?;
             match &source.content {
                 Some(bytes) => kept(bytes),
                 None => {
                     let path = source.path.clone();
-                    let file =
-                        file::open(&path).map_err(|source| SendError::Io { path: path.clone(), source })?;
-                    (PackContent::File(file), path, source.size, Some(Hasher::new()))
+                    let file = file::open(&path).map_err(|source| SendError::Io {
+                        path: path.clone(),
+                        source,
+                    })?;
+                    (
+                        PackContent::File(file),
+                        path,
+                        source.size,
+                        Some(Hasher::new()),
+                    )
                 }
             }
         };
-        Ok(Begun { digest, total, offset: 0, path, content, hasher })
+        Ok(Begun {
+            digest,
+            total,
+            offset: 0,
+            path,
+            content,
+            hasher,
+        })
     }
 }
 
@@ -145,15 +179,24 @@ impl Begun<'_> {
     }
 
     /// Adds as much of the blob as fits into `room` bytes. A file is read into `piece`.
-    fn add_to(&mut self, packer: &mut Packer, room: usize, piece: &mut Vec<u8>) -> Result<(), SendError> {
+    fn add_to(
+        &mut self,
+        packer: &mut Packer,
+        room: usize,
+        piece: &mut Vec<u8>,
+    ) -> Result<(), SendError> {
         let count = room.min(usize::try_from(self.left()).unwrap_or(room));
         let bytes = match &mut self.content {
             PackContent::File(file) => {
                 piece.resize(count.max(piece.len()), 0);
-                file.read_exact(&mut piece[..count]).map_err(|source| match source.kind() {
-                    io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
-                    _ => SendError::Io { path: self.path.clone(), source },
-                })?;
+                file.read_exact(&mut piece[..count])
+                    .map_err(|source| match source.kind() {
+                        io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
+                        _ => SendError::Io {
+                            path: self.path.clone(),
+                            source,
+                        },
+                    })?;
                 &piece[..count]
             }
             PackContent::Bytes(blob) => {
@@ -162,7 +205,12 @@ impl Begun<'_> {
                 bytes
             }
         };
-        let part = PackPart { digest: self.digest, total: self.total, offset: self.offset, bytes };
+        let part = PackPart {
+            digest: self.digest,
+            total: self.total,
+            offset: self.offset,
+            bytes,
+        };
         self.offset += count as u64;
         if let Some(hasher) = &mut self.hasher {
             hasher.update(bytes);

@@ -62,25 +62,51 @@ pub fn scan_in_batches(
     take: &(dyn Fn(FileBatch) + Sync),
 ) -> Result<Tree, ScanError> {
     let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&*selection.root))?;
-    let base = Base { root: root.clone(), place: PathBuf::new(), is_placed: false };
+    let base = Base {
+        root: root.clone(),
+        place: PathBuf::new(),
+        is_placed: false,
+    };
     let mut starts = Vec::new();
     for place in outermost(&selection.chosen)? {
-        starts.push(Start { path: root.join(&place), place, base: base.clone() });
+        starts.push(Start {
+            path: root.join(&place),
+            place,
+            base: base.clone(),
+        });
     }
-    let mut unsent = UnsentInputs { reasons: BTreeMap::new(), placed: Vec::new() };
+    let mut unsent = UnsentInputs {
+        reasons: BTreeMap::new(),
+        placed: Vec::new(),
+    };
     for Placed { source, place } in &selection.placed {
         let place = confined(place)?;
         let path = fs::canonicalize(source).map_err(ScanError::io(source))?;
-        let base = Base { root: path.clone(), place: place.clone(), is_placed: true };
+        let base = Base {
+            root: path.clone(),
+            place: place.clone(),
+            is_placed: true,
+        };
         unsent.placed.push(place.clone());
         starts.push(Start { path, place, base });
     }
-    let withheld = selection.withheld.iter().flat_map(fs::metadata).map(|meta| Stat::of(&meta)).collect();
+    let withheld = selection
+        .withheld
+        .iter()
+        .flat_map(fs::metadata)
+        .map(|meta| Stat::of(&meta))
+        .collect();
 
     let mut leaves = Vec::new();
     let mut found = Vec::new();
     let mut links = Vec::new();
-    for directory in walk(&selection.root, &starts, cache, withheld, &Batcher::new(take))? {
+    for directory in walk(
+        &selection.root,
+        &starts,
+        cache,
+        withheld,
+        &Batcher::new(take),
+    )? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
@@ -88,22 +114,43 @@ pub fn scan_in_batches(
     }
     let directories = || {
         let mut builder = Builder::default();
-        leaves.into_iter().try_for_each(|(place, leaves)| builder.insert(&place, leaves))?;
+        leaves
+            .into_iter()
+            .try_for_each(|(place, leaves)| builder.insert(&place, leaves))?;
         builder.finish()
     };
     let all = || found.iter().flatten();
     let mut remember = || {
-        let kept = all().filter(|found| found.is_cacheable).map(|found| &found.file);
+        let kept = all()
+            .filter(|found| found.is_cacheable)
+            .map(|found| &found.file);
         let day = today();
-        cache.absorb(kept.map(|file| StatRecord { stat: file.stat, digest: file.digest, day }).collect());
+        cache.absorb(
+            kept.map(|file| StatRecord {
+                stat: file.stat,
+                digest: file.digest,
+                day,
+            })
+            .collect(),
+        );
     };
-    let ((files, counts), (directories, ())) =
-        rayon::join(|| sources(all()), || rayon::join(directories, &mut remember));
+    let ((files, counts), (directories, ())) = rayon::join(
+        || sources(all()),
+        || rayon::join(directories, &mut remember),
+    );
     let (root, directories) = directories?;
     let mut scanned = Vec::with_capacity(all().count());
     scanned.extend(found.into_iter().flatten().map(|found| found.file));
     scanned.extend(linked(links, &scanned));
-    Ok(Tree { on_disk: selection.root.clone(), root, directories, files, counts, unsent, scanned })
+    Ok(Tree {
+        on_disk: selection.root.clone(),
+        root,
+        directories,
+        files,
+        counts,
+        unsent,
+        scanned,
+    })
 }
 
 /// Returns the first file of each blob, and the counts of all files.
@@ -115,13 +162,25 @@ fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, 
         counts.bytes += found.file.stat.size;
         counts.read += u64::from(found.read);
         // A tree may not have more files than fit into a u32.
-        numbered.push((found.file.digest, u32::try_from(counts.files).unwrap_or(u32::MAX), found));
+        numbered.push((
+            found.file.digest,
+            u32::try_from(counts.files).unwrap_or(u32::MAX),
+            found,
+        ));
     }
     // Far quicker than to insert them into the map one by one.
     numbered.sort_unstable_by_key(|(digest, order, _)| (*digest, *order));
     numbered.dedup_by_key(|(digest, ..)| *digest);
     let source = |(digest, order, FoundFile { file, content, .. }): (_, _, &FoundFile)| {
-        (digest, Source { path: file.path.clone(), size: file.stat.size, order, content: content.clone() })
+        (
+            digest,
+            Source {
+                path: file.path.clone(),
+                size: file.stat.size,
+                order,
+                content: content.clone(),
+            },
+        )
     };
     (numbered.into_iter().map(source).collect(), counts)
 }
@@ -131,17 +190,26 @@ fn linked(links: Vec<PathBuf>, files: &[ScannedFile]) -> Vec<ScannedFile> {
     if links.is_empty() {
         return Vec::new();
     }
-    let by_inode: HashMap<_, _> = files.iter().map(|file| ((file.stat.dev, file.stat.ino), file)).collect();
+    let by_inode: HashMap<_, _> = files
+        .iter()
+        .map(|file| ((file.stat.dev, file.stat.ino), file))
+        .collect();
     let follow = |path: PathBuf| {
         let Stat { dev, ino, .. } = Stat::of(&fs::metadata(&path).ok()?);
-        Some(ScannedFile { path, ..**by_inode.get(&(dev, ino))? })
+        Some(ScannedFile {
+            path,
+            ..**by_inode.get(&(dev, ino))?
+        })
     };
     links.into_iter().filter_map(follow).collect()
 }
 
 /// Returns the paths that are not inside any of the others.
 fn outermost(chosen: &[PathBuf]) -> Result<Vec<PathBuf>, ScanError> {
-    let mut chosen = chosen.iter().map(|path| confined(path)).collect::<Result<Vec<_>, _>>()?;
+    let mut chosen = chosen
+        .iter()
+        .map(|path| confined(path))
+        .collect::<Result<Vec<_>, _>>()?;
     // Paths are sorted by components, so everything in a directory comes right after it.
     chosen.sort();
     chosen.dedup_by(|path, before| path.starts_with(&*before));

@@ -50,10 +50,19 @@ impl StatCache {
     pub fn load(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
         let records = match sealed::read(&path, &MAGIC) {
-            Some(body) => body.as_chunks::<RECORD>().0.iter().filter_map(|bytes| read(bytes)).collect(),
+            Some(body) => body
+                .as_chunks::<RECORD>()
+                .0
+                .iter()
+                .filter_map(|bytes| read(bytes))
+                .collect(),
             None => Vec::new(),
         };
-        Self { path, records, changed: false }
+        Self {
+            path,
+            records,
+            changed: false,
+        }
     }
 
     /// Writes the file if the entries have changed. If two runners do so at the same time, the last one wins.
@@ -65,8 +74,10 @@ impl StatCache {
             return Ok(());
         }
         let body: Vec<_> = self.records.iter().map(write).collect();
-        sealed::write(&self.path, &MAGIC, body.as_flattened())
-            .map_err(|source| SaveError { path: self.path.clone(), source })?;
+        sealed::write(&self.path, &MAGIC, body.as_flattened()).map_err(|source| SaveError {
+            path: self.path.clone(),
+            source,
+        })?;
         self.changed = false;
         Ok(())
     }
@@ -88,7 +99,10 @@ impl StatCache {
 
     /// Returns the digest of a file, if the file has not changed since.
     pub(super) fn get(&self, stat: &Stat) -> Option<Digest> {
-        let at = self.records.binary_search_by_key(&(stat.dev, stat.ino), StatRecord::key).ok()?;
+        let at = self
+            .records
+            .binary_search_by_key(&(stat.dev, stat.ino), StatRecord::key)
+            .ok()?;
         let record = self.records.get(at)?;
         (record.stat == *stat).then_some(record.digest)
     }
@@ -125,12 +139,24 @@ pub(super) fn today() -> u32 {
 }
 
 fn write(record: &StatRecord) -> [u8; RECORD] {
-    let Stat { dev, ino, size, mtime, ctime, mode } = record.stat;
+    let Stat {
+        dev,
+        ino,
+        size,
+        mtime,
+        ctime,
+        mode,
+    } = record.stat;
     let mut bytes = [0; RECORD];
     let numbers = [dev, ino, size, mtime.cast_unsigned(), ctime.cast_unsigned()];
     let numbers = numbers.map(u64::to_be_bytes);
     let mut rest = &mut bytes[..];
-    for part in [numbers.as_flattened(), &mode.to_be_bytes(), &record.day.to_be_bytes(), &record.digest.0] {
+    for part in [
+        numbers.as_flattened(),
+        &mode.to_be_bytes(),
+        &record.day.to_be_bytes(),
+        &record.digest.0,
+    ] {
         let (start, after) = rest.split_at_mut(part.len());
         start.copy_from_slice(part);
         rest = after;
@@ -146,7 +172,18 @@ fn read(mut bytes: &[u8]) -> Option<StatRecord> {
     let mode = u32::from_be_bytes(sealed::array(body)?);
     let day = u32::from_be_bytes(sealed::array(body)?);
     let digest = Digest(sealed::array(body)?);
-    Some(StatRecord { stat: Stat { dev, ino, size, mtime, ctime, mode }, digest, day })
+    Some(StatRecord {
+        stat: Stat {
+            dev,
+            ino,
+            size,
+            mtime,
+            ctime,
+            mode,
+        },
+        digest,
+        day,
+    })
 }
 
 #[cfg(test)]
@@ -156,11 +193,22 @@ mod tests {
     const SECOND: i64 = 1_000_000_000;
 
     fn stat(ino: u64) -> Stat {
-        Stat { dev: 1, ino, size: 3, mtime: 10 * SECOND, ctime: 10 * SECOND, mode: 0o100_644 }
+        Stat {
+            dev: 1,
+            ino,
+            size: 3,
+            mtime: 10 * SECOND,
+            ctime: 10 * SECOND,
+            mode: 0o100_644,
+        }
     }
 
     fn record(ino: u64, day: u32) -> StatRecord {
-        StatRecord { stat: stat(ino), digest: Digest([ino as u8; 32]), day }
+        StatRecord {
+            stat: stat(ino),
+            digest: Digest([ino as u8; 32]),
+            day,
+        }
     }
 
     #[test]
@@ -171,9 +219,18 @@ mod tests {
         for other in [
             Stat { dev: 2, ..stat(1) },
             Stat { size: 4, ..stat(1) },
-            Stat { mtime: 1, ..stat(1) },
-            Stat { ctime: 1, ..stat(1) },
-            Stat { mode: 0o100_755, ..stat(1) },
+            Stat {
+                mtime: 1,
+                ..stat(1)
+            },
+            Stat {
+                ctime: 1,
+                ..stat(1)
+            },
+            Stat {
+                mode: 0o100_755,
+                ..stat(1)
+            },
             stat(3),
         ] {
             assert_eq!(cache.get(&other), None, "{other:?}");
@@ -185,12 +242,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("stat-cache");
         let mut cache = StatCache::load(&path);
-        cache.absorb(vec![record(7, today()), record(3, today()), record(5, today() - KEPT_DAYS - 1)]);
+        cache.absorb(vec![
+            record(7, today()),
+            record(3, today()),
+            record(5, today() - KEPT_DAYS - 1),
+        ]);
         cache.save().unwrap();
         let mut loaded = StatCache::load(&path);
         assert_eq!(loaded.records, [record(3, today()), record(7, today())]);
         // A newer entry of a file replaces an older one.
-        let newer = StatRecord { digest: Digest([9; 32]), ..record(3, today()) };
+        let newer = StatRecord {
+            digest: Digest([9; 32]),
+            ..record(3, today())
+        };
         loaded.absorb(vec![newer]);
         assert!(loaded.changed);
         assert_eq!(loaded.get(&stat(3)), Some(Digest([9; 32])));
@@ -203,6 +267,9 @@ mod tests {
         cache.save().unwrap();
         cache.absorb(vec![record(1, today())]);
         let error = cache.save().unwrap_err().to_string();
-        assert!(error.starts_with("cannot write /nowhere/cache: "), "{error}");
+        assert!(
+            error.starts_with("cannot write /nowhere/cache: "),
+            "{error}"
+        );
     }
 }

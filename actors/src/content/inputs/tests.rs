@@ -11,7 +11,9 @@ struct Files(tempfile::TempDir);
 impl Files {
     fn new(files: &[(&str, &str)]) -> Self {
         let files_in = Self(tempfile::tempdir().unwrap());
-        files.iter().for_each(|(path, text)| files_in.write(path, text));
+        files
+            .iter()
+            .for_each(|(path, text)| files_in.write(path, text));
         files_in
     }
 
@@ -27,7 +29,11 @@ impl Files {
 
     fn choose(&self, chosen: &[&str]) -> Selection {
         let chosen = chosen.iter().map(PathBuf::from).collect();
-        Selection { root: self.path("").into(), chosen, ..Selection::default() }
+        Selection {
+            root: self.path("").into(),
+            chosen,
+            ..Selection::default()
+        }
     }
 
     fn scan(&self, chosen: &[&str]) -> Result<Tree, ScanError> {
@@ -54,7 +60,10 @@ fn lines(tree: &Tree) -> Vec<String> {
                     let text = fs::read(&tree.files[digest].path).unwrap();
                     assert_eq!((Digest::of(&text), text.len() as u64), (*digest, *size));
                     let star = if mode.bits() & 0o100 != 0 { "*" } else { "" };
-                    lines.push(format!("{path}/{name}{star} {}", String::from_utf8_lossy(&text)));
+                    lines.push(format!(
+                        "{path}/{name}{star} {}",
+                        String::from_utf8_lossy(&text)
+                    ));
                 }
                 EntryKind::Symlink { target } => {
                     lines.push(format!("{path}/{name} -> {}", target.to_string_lossy()));
@@ -68,8 +77,12 @@ fn lines(tree: &Tree) -> Vec<String> {
 
 #[test]
 fn a_tree_holds_what_was_chosen() {
-    let files =
-        Files::new(&[("test/a.js", "a"), ("test/deep/er/b.js", "b"), ("tools/t.py", "t"), ("other", "no")]);
+    let files = Files::new(&[
+        ("test/a.js", "a"),
+        ("test/deep/er/b.js", "b"),
+        ("tools/t.py", "t"),
+        ("other", "no"),
+    ]);
     fs::set_permissions(files.path("tools/t.py"), fs::Permissions::from_mode(0o755)).unwrap();
     fs::create_dir(files.path("test/empty")).unwrap();
     let tree = files.scan(&["test", "./tools/t.py", "test/deep"]).unwrap();
@@ -85,7 +98,14 @@ fn a_tree_holds_what_was_chosen() {
         "tools/t.py* t",
     ];
     assert_eq!(lines(&tree), expected);
-    assert_eq!(tree.counts, Counts { files: 3, bytes: 3, read: 3 });
+    assert_eq!(
+        tree.counts,
+        Counts {
+            files: 3,
+            bytes: 3,
+            read: 3
+        }
+    );
 }
 
 #[test]
@@ -93,9 +113,15 @@ fn equal_files_make_equal_trees_wherever_they_are() {
     let list = [("test/a.js", "a"), ("test/b.js", "b")];
     let one = Files::new(&list);
     let other = Files::new(&list);
-    assert_eq!(one.scan(&["test"]).unwrap().root, other.scan(&["test"]).unwrap().root);
+    assert_eq!(
+        one.scan(&["test"]).unwrap().root,
+        other.scan(&["test"]).unwrap().root
+    );
     other.write("test/b.js", "c");
-    assert_ne!(one.scan(&["test"]).unwrap().root, other.scan(&["test"]).unwrap().root);
+    assert_ne!(
+        one.scan(&["test"]).unwrap().root,
+        other.scan(&["test"]).unwrap().root
+    );
 }
 
 #[test]
@@ -103,13 +129,24 @@ fn the_engine_gets_a_place_in_the_tree() {
     let files = Files::new(&[("test/a.js", "a")]);
     let build = Files::new(&[("real-d8", "engine"), ("data/icu", "icu")]);
     symlink(build.path("real-d8"), build.path("d8")).unwrap();
-    let placed = |source: &str, place: &str| Placed { source: build.path(source), place: place.into() };
+    let placed = |source: &str, place: &str| Placed {
+        source: build.path(source),
+        place: place.into(),
+    };
     let selection = Selection {
         placed: vec![placed("d8", "out/d8"), placed("data", "out/data")],
         ..files.choose(&["test"])
     };
     let tree = scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap();
-    let expected = ["/", "out/", "out/d8 engine", "out/data/", "out/data/icu icu", "test/", "test/a.js a"];
+    let expected = [
+        "/",
+        "out/",
+        "out/d8 engine",
+        "out/data/",
+        "out/data/icu icu",
+        "test/",
+        "test/a.js a",
+    ];
     assert_eq!(lines(&tree), expected);
 }
 
@@ -117,13 +154,28 @@ fn the_engine_gets_a_place_in_the_tree() {
 fn two_things_at_one_place_are_refused_unless_they_are_the_same() {
     let files = Files::new(&[("test/a.js", "a"), ("same", "a"), ("different", "b")]);
     let with = |source: &str, place: &str| {
-        let placed = vec![Placed { source: files.path(source), place: place.into() }];
-        scan(&Selection { placed, ..files.choose(&["test"]) }, &mut StatCache::load("/nowhere/cache"))
+        let placed = vec![Placed {
+            source: files.path(source),
+            place: place.into(),
+        }];
+        scan(
+            &Selection {
+                placed,
+                ..files.choose(&["test"])
+            },
+            &mut StatCache::load("/nowhere/cache"),
+        )
     };
     assert!(with("same", "test/a.js").is_ok());
-    assert!(matches!(with("different", "test/a.js"), Err(ScanError::Conflict(_))));
+    assert!(matches!(
+        with("different", "test/a.js"),
+        Err(ScanError::Conflict(_))
+    ));
     assert!(matches!(with("same", "test"), Err(ScanError::Conflict(_))));
-    assert!(matches!(with("same", "test/a.js/x"), Err(ScanError::Conflict(_))));
+    assert!(matches!(
+        with("same", "test/a.js/x"),
+        Err(ScanError::Conflict(_))
+    ));
     assert!(matches!(with("same", ""), Err(ScanError::Outside(_))));
     assert!(matches!(with("same", "../x"), Err(ScanError::Outside(_))));
 }
@@ -138,7 +190,10 @@ fn links_inside_the_root_are_kept_and_others_are_left_out() {
     link("user@host.123", "test/.#lock");
     link(files.path("test/deep").to_str().unwrap(), "test/absolute");
     let tree = files.scan(&["test"]).unwrap();
-    let links: Vec<_> = lines(&tree).into_iter().filter(|line| line.contains("->")).collect();
+    let links: Vec<_> = lines(&tree)
+        .into_iter()
+        .filter(|line| line.contains("->"))
+        .collect();
     let expected = [
         "test/.#lock -> user@host.123",
         "test/absolute -> deep",
@@ -147,11 +202,23 @@ fn links_inside_the_root_are_kept_and_others_are_left_out() {
         "test/winding -> a.js",
     ];
     assert_eq!(links, expected);
-    for target in ["/etc/passwd", "../../..", "../../../../etc", "deep/../../../x", "/nowhere/at/all"] {
+    for target in [
+        "/etc/passwd",
+        "../../..",
+        "../../../../etc",
+        "deep/../../../x",
+        "/nowhere/at/all",
+    ] {
         link(target, "test/deep/bad");
         let without = files.scan(&["test"]).unwrap();
         assert_eq!(without.root, tree.root);
-        assert!(without.unsent.reason("test/deep/bad".as_ref()).unwrap().contains(target));
+        assert!(
+            without
+                .unsent
+                .reason("test/deep/bad".as_ref())
+                .unwrap()
+                .contains(target)
+        );
         fs::remove_file(files.path("test/deep/bad")).unwrap();
     }
 }
@@ -160,35 +227,68 @@ fn links_inside_the_root_are_kept_and_others_are_left_out() {
 fn a_selected_link_out_of_the_root_is_not_followed() {
     let files = Files::new(&[("test/a.js", "a")]);
     symlink("/etc", files.path("etc")).unwrap();
-    let placed = vec![Placed { source: files.path("test/a.js"), place: "etc/d8".into() }];
-    let tree = scan(&Selection { placed, ..files.choose(&["etc"]) }, &mut StatCache::load("/nowhere/cache"))
-        .unwrap();
+    let placed = vec![Placed {
+        source: files.path("test/a.js"),
+        place: "etc/d8".into(),
+    }];
+    let tree = scan(
+        &Selection {
+            placed,
+            ..files.choose(&["etc"])
+        },
+        &mut StatCache::load("/nowhere/cache"),
+    )
+    .unwrap();
     assert_eq!(lines(&tree), ["/", "etc/", "etc/d8 a"]);
-    let barred =
-        ["etc/passwd", "etc/d8", "etcetera"].map(|place| tree.unsent.reason(place.as_ref()).is_some());
+    let barred = ["etc/passwd", "etc/d8", "etcetera"]
+        .map(|place| tree.unsent.reason(place.as_ref()).is_some());
     assert_eq!(barred, [true, false, false]);
     assert!(matches!(files.scan(&["../x"]), Err(ScanError::Outside(_))));
     assert!(matches!(files.scan(&["/etc"]), Err(ScanError::Outside(_))));
     let error = files.scan(&["gone"]).unwrap_err().to_string();
-    assert!(error.starts_with("cannot read ") && error.contains("/gone: No such file"), "{error}");
+    assert!(
+        error.starts_with("cannot read ") && error.contains("/gone: No such file"),
+        "{error}"
+    );
 }
 
 #[test]
 fn pipes_and_repositories_are_left_out() {
-    let files = Files::new(&[("test/a.js", "a"), ("test/.git/HEAD", "x"), ("test/x/__pycache__/y", "x")]);
-    assert_eq!(lines(&files.scan(&["test"]).unwrap()), ["/", "test/", "test/a.js a", "test/x/"]);
+    let files = Files::new(&[
+        ("test/a.js", "a"),
+        ("test/.git/HEAD", "x"),
+        ("test/x/__pycache__/y", "x"),
+    ]);
+    assert_eq!(
+        lines(&files.scan(&["test"]).unwrap()),
+        ["/", "test/", "test/a.js a", "test/x/"]
+    );
     let fifo = files.path("test/pipe");
-    rustix::fs::mknodat(rustix::fs::CWD, &fifo, rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU, 0)
-        .unwrap();
+    rustix::fs::mknodat(
+        rustix::fs::CWD,
+        &fifo,
+        rustix::fs::FileType::Fifo,
+        rustix::fs::Mode::RWXU,
+        0,
+    )
+    .unwrap();
     let tree = files.scan(&["test"]).unwrap();
     assert_eq!(lines(&tree), ["/", "test/", "test/a.js a", "test/x/"]);
-    assert!(tree.unsent.notice().unwrap().contains("test/pipe: not a file"));
+    assert!(
+        tree.unsent
+            .notice()
+            .unwrap()
+            .contains("test/pipe: not a file")
+    );
 }
 
 #[test]
 fn the_whole_root_can_be_chosen() {
     let files = Files::new(&[("a", "a"), ("b/c", "c")]);
-    assert_eq!(lines(&files.scan(&[""]).unwrap()), ["/", "/a a", "b/", "b/c c"]);
+    assert_eq!(
+        lines(&files.scan(&[""]).unwrap()),
+        ["/", "/a a", "b/", "b/c c"]
+    );
 }
 
 #[test]
@@ -213,10 +313,18 @@ fn a_large_old_file_is_read_once_where_times_are_reliable() {
     let source = which::which("bash").unwrap_or_default();
     let stat = fs::metadata(&source).map(|meta| file::Stat::of(&meta));
     if !stat.is_ok_and(|stat| stat_cache::may_keep(&source, &stat, crate::kit::unix_nanos())) {
-        return flotilla_messages::for_tests::skipped("a large bash on a file system with reliable times");
+        return flotilla_messages::for_tests::skipped(
+            "a large bash on a file system with reliable times",
+        );
     }
     let files = Files::new(&[]);
-    let selection = Selection { placed: vec![Placed { source, place: "bash".into() }], ..files.choose(&[]) };
+    let selection = Selection {
+        placed: vec![Placed {
+            source,
+            place: "bash".into(),
+        }],
+        ..files.choose(&[])
+    };
     let store = tempfile::tempdir().unwrap();
     let scans = [(); 2].map(|()| {
         let mut cache = StatCache::load(store.path().join("stat-cache"));
@@ -235,7 +343,10 @@ fn a_damaged_cache_costs_time_and_nothing_else() {
     fs::write(&path, "FLSTAT\0\x01 and nonsense").unwrap();
     let mut cache = StatCache::load(&path);
     assert!(cache.is_empty());
-    assert_eq!(scan(&files.choose(&["a"]), &mut cache).unwrap().counts.read, 1);
+    assert_eq!(
+        scan(&files.choose(&["a"]), &mut cache).unwrap().counts.read,
+        1
+    );
 }
 
 fn received(packs: Packs<'_>) -> Vec<(Digest, Vec<u8>)> {
@@ -257,16 +368,27 @@ fn received(packs: Packs<'_>) -> Vec<(Digest, Vec<u8>)> {
 #[test]
 fn packs_contain_everything_requested_and_large_files_in_chunks() {
     let files = Files::new(&[("test/a.js", "a"), ("test/b.js", ""), ("test/z.js", "z")]);
-    let large: Vec<u8> = (0..2_500_000_u32).map(|i| (i.wrapping_mul(i) >> 9) as u8).collect();
+    let large: Vec<u8> = (0..2_500_000_u32)
+        .map(|i| (i.wrapping_mul(i) >> 9) as u8)
+        .collect();
     fs::write(files.path("test/engine"), &large).unwrap();
     let tree = files.scan(&["test"]).unwrap();
-    let all: Vec<_> = tree.directories.keys().chain(tree.files.keys()).copied().collect();
+    let all: Vec<_> = tree
+        .directories
+        .keys()
+        .chain(tree.files.keys())
+        .copied()
+        .collect();
     // Requested twice, sent once.
     let packs = Packs::new(&tree, all.iter().chain(&all).copied()).unwrap();
     assert_eq!(packs.blobs_left(), 6);
     let blobs = received(packs);
     assert_eq!(blobs.len(), 6);
-    assert!(blobs.iter().all(|(digest, bytes)| Digest::of(bytes) == *digest));
+    assert!(
+        blobs
+            .iter()
+            .all(|(digest, bytes)| Digest::of(bytes) == *digest)
+    );
     assert!(blobs.iter().any(|(_, bytes)| *bytes == large));
     assert_eq!(received(Packs::new(&tree, []).unwrap()), []);
 }
@@ -278,13 +400,22 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
     let files = Files::new(&[("a", &before), ("b", "b")]);
     let tree = files.scan(&["a", "b"]).unwrap();
     let asked = || Packs::new(&tree, tree.files.keys().copied()).unwrap();
-    for text in ["AFTER!".repeat(20_000), String::new(), format!("{before} and more")] {
+    for text in [
+        "AFTER!".repeat(20_000),
+        String::new(),
+        format!("{before} and more"),
+    ] {
         files.write("a", &text);
         let sent: Vec<_> = asked().collect();
         if text.starts_with("before") {
-            assert!(matches!(sent[..], [Ok(_)]), "what was asked for is still at the front of it");
+            assert!(
+                matches!(sent[..], [Ok(_)]),
+                "what was asked for is still at the front of it"
+            );
         } else {
-            let [Err(SendError::Changed(path))] = &sent[..] else { panic!("{sent:?}") };
+            let [Err(SendError::Changed(path))] = &sent[..] else {
+                panic!("{sent:?}")
+            };
             assert_eq!(*path, files.path("a"));
         }
     }
@@ -292,22 +423,49 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
     assert!(matches!(asked().next(), Some(Err(SendError::Io { .. }))));
     // A small file is sent as it was when it was scanned.
     files.write("b", "c");
-    let small = tree.files.keys().copied().filter(|digest| *digest == Digest::of(b"b"));
-    assert_eq!(Packs::new(&tree, small).unwrap().filter(Result::is_ok).count(), 1);
+    let small = tree
+        .files
+        .keys()
+        .copied()
+        .filter(|digest| *digest == Digest::of(b"b"));
+    assert_eq!(
+        Packs::new(&tree, small)
+            .unwrap()
+            .filter(Result::is_ok)
+            .count(),
+        1
+    );
     let stranger = Digest::of(b"something else");
-    assert!(matches!(Packs::new(&tree, [stranger]), Err(SendError::NotInTree(digest)) if digest == stranger));
+    assert!(
+        matches!(Packs::new(&tree, [stranger]), Err(SendError::NotInTree(digest)) if digest == stranger)
+    );
 }
 
 #[test]
 fn files_are_sent_by_directory_and_name_however_many_threads_read_them() {
-    let names: Vec<String> =
-        ["a", "a/b", "c"].iter().flat_map(|dir| (0..600).map(move |n| format!("{dir}/{n:03}"))).collect();
-    let files =
-        Files::new(&names.iter().rev().map(|name| (name.as_str(), name.as_str())).collect::<Vec<_>>());
+    let names: Vec<String> = ["a", "a/b", "c"]
+        .iter()
+        .flat_map(|dir| (0..600).map(move |n| format!("{dir}/{n:03}")))
+        .collect();
+    let files = Files::new(
+        &names
+            .iter()
+            .rev()
+            .map(|name| (name.as_str(), name.as_str()))
+            .collect::<Vec<_>>(),
+    );
     let tree = files.scan(&["c", "a"]).unwrap();
     let mut sources: Vec<_> = tree.files.values().collect();
     sources.sort_by_key(|source| source.order);
-    let contents = sources.iter().map(|source| source.content.as_deref().unwrap());
+    let contents = sources
+        .iter()
+        .map(|source| source.content.as_deref().unwrap());
     assert!(contents.eq(names.iter().map(String::as_bytes)));
-    assert_eq!(lines(&tree).iter().filter(|line| line.starts_with("a/b/")).count(), 1 + 600);
+    assert_eq!(
+        lines(&tree)
+            .iter()
+            .filter(|line| line.starts_with("a/b/"))
+            .count(),
+        1 + 600
+    );
 }

@@ -41,18 +41,28 @@ impl Tree {
         let mut seen = BTreeSet::from([self.root]);
         while !level.is_empty() {
             let mut below = Vec::new();
-            for directory in
-                level.iter().filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok())
+            for directory in level
+                .iter()
+                .filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok())
             {
-                below.extend(directory.entries().iter().filter_map(|entry| match entry.node {
-                    EntryKind::Directory { digest } => seen.insert(digest).then_some(digest),
-                    _ => None,
-                }));
+                below.extend(
+                    directory
+                        .entries()
+                        .iter()
+                        .filter_map(|entry| match entry.node {
+                            EntryKind::Directory { digest } => {
+                                seen.insert(digest).then_some(digest)
+                            }
+                            _ => None,
+                        }),
+                );
             }
             batches.push(std::mem::replace(&mut level, below));
         }
-        let small =
-            self.files.iter().filter(|(digest, source)| source.size < LARGE_BLOB && !seen.contains(digest));
+        let small = self
+            .files
+            .iter()
+            .filter(|(digest, source)| source.size < LARGE_BLOB && !seen.contains(digest));
         batches.push(small.map(|(digest, _)| *digest).collect());
         batches
     }
@@ -60,7 +70,11 @@ impl Tree {
     /// Returns the size of a blob in bytes; 0 if the tree does not contain it.
     pub fn size(&self, digest: &Digest) -> u64 {
         let directory = || self.directories.get(digest).map(|blob| blob.len() as u64);
-        self.files.get(digest).map(|source| source.size).or_else(directory).unwrap_or(0)
+        self.files
+            .get(digest)
+            .map(|source| source.size)
+            .or_else(directory)
+            .unwrap_or(0)
     }
 }
 
@@ -99,22 +113,41 @@ enum Growing {
 
 impl Builder {
     /// Adds a directory, with these files and links in it. The same entry may be added twice.
-    pub(super) fn insert(&mut self, place: &Path, leaves: Vec<(Name, EntryKind)>) -> Result<(), ScanError> {
+    pub(super) fn insert(
+        &mut self,
+        place: &Path,
+        leaves: Vec<(Name, EntryKind)>,
+    ) -> Result<(), ScanError> {
         let mut at = self;
         for name in names(place)? {
-            match at.0.entry(name).or_insert_with(|| Growing::Directory(Self::default())) {
+            match at
+                .0
+                .entry(name)
+                .or_insert_with(|| Growing::Directory(Self::default()))
+            {
                 Growing::Directory(inner) => at = inner,
                 Growing::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
             }
         }
         if at.0.is_empty() {
-            at.0 = leaves.into_iter().map(|(name, leaf)| (name, Growing::Leaf(leaf))).collect();
+            at.0 = leaves
+                .into_iter()
+                .map(|(name, leaf)| (name, Growing::Leaf(leaf)))
+                .collect();
             return Ok(());
         }
         for (name, leaf) in leaves {
-            match at.0.entry(name.clone()).or_insert_with(|| Growing::Leaf(leaf.clone())) {
+            match at
+                .0
+                .entry(name.clone())
+                .or_insert_with(|| Growing::Leaf(leaf.clone()))
+            {
                 Growing::Leaf(there) if *there == leaf => {}
-                _ => return Err(ScanError::Conflict(place.join(OsStr::from_bytes(name.as_bytes())))),
+                _ => {
+                    return Err(ScanError::Conflict(
+                        place.join(OsStr::from_bytes(name.as_bytes())),
+                    ));
+                }
             }
         }
         Ok(())
@@ -127,20 +160,28 @@ impl Builder {
         Ok((root, blobs))
     }
 
-    fn fold(self, place: &Path, blobs: &mut BTreeMap<Digest, Vec<u8>>) -> Result<Digest, ScanError> {
+    fn fold(
+        self,
+        place: &Path,
+        blobs: &mut BTreeMap<Digest, Vec<u8>>,
+    ) -> Result<Digest, ScanError> {
         let mut entries = Vec::with_capacity(self.0.len());
         for (name, growing) in self.0 {
             let node = match growing {
                 Growing::Leaf(node) => node,
                 Growing::Directory(inner) => {
                     let place = place.join(OsStr::from_bytes(name.as_bytes()));
-                    EntryKind::Directory { digest: inner.fold(&place, blobs)? }
+                    EntryKind::Directory {
+                        digest: inner.fold(&place, blobs)?,
+                    }
                 }
             };
             entries.push(DirectoryEntry { name, node });
         }
-        let directory = Directory::new(entries)
-            .map_err(|source| ScanError::Directory { path: place.to_owned(), source })?;
+        let directory = Directory::new(entries).map_err(|source| ScanError::Directory {
+            path: place.to_owned(),
+            source,
+        })?;
         let blob = directory.encode();
         let digest = Digest::of(&blob);
         blobs.insert(digest, blob);
@@ -151,9 +192,14 @@ impl Builder {
 /// Returns the names on the path from the root to a place.
 fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
     let name = |component| match component {
-        Component::Normal(name) => Some(
-            Name::new(name.as_bytes()).map_err(|source| ScanError::Name { path: place.to_owned(), source }),
-        ),
+        Component::Normal(name) => {
+            Some(
+                Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
+                    path: place.to_owned(),
+                    source,
+                }),
+            )
+        }
         Component::CurDir => None,
         _ => Some(Err(ScanError::Outside(place.to_owned()))),
     };

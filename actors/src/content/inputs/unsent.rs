@@ -26,7 +26,9 @@ impl UnsentInputs {
 
     /// Returns why this place, or a link on the way to it, was left out.
     pub(super) fn reason(&self, place: &Path) -> Option<&str> {
-        let reason = place.ancestors().find_map(|above| self.reasons.get(above))?;
+        let reason = place
+            .ancestors()
+            .find_map(|above| self.reasons.get(above))?;
         (!self.placed.iter().any(|placed| place.starts_with(placed))).then_some(reason)
     }
 

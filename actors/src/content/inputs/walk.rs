@@ -104,7 +104,10 @@ pub(super) fn walk(
             scope.spawn(move |scope| walk.start(start, scope));
         }
     });
-    let mut found = walk.found.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut found = walk
+        .found
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner);
     found.sort_by(|(one, _), (other, _)| one.cmp(other));
     found.into_iter().map(|(_, found)| found).collect()
 }
@@ -127,11 +130,18 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn start<'s>(&'s self, Start { path, place, base }: &'s Start, scope: &Scope<'s>) {
-        let found = match (fs::symlink_metadata(path), place.parent().zip(place.file_name())) {
+        let found = match (
+            fs::symlink_metadata(path),
+            place.parent().zip(place.file_name()),
+        ) {
             (Ok(meta), _) if meta.is_dir() => return self.directory(path, place, base, scope),
             (Ok(meta), Some((parent, name))) => {
-                let mut found = FoundDirectory { place: parent.into(), ..FoundDirectory::default() };
-                self.add_alone(&mut found, name, path, meta.file_type(), base).map(|()| found)
+                let mut found = FoundDirectory {
+                    place: parent.into(),
+                    ..FoundDirectory::default()
+                };
+                self.add_alone(&mut found, name, path, meta.file_type(), base)
+                    .map(|()| found)
             }
             (Ok(_), None) => Err(ScanError::Outside(place.clone())),
             (Err(error), _) => Err(ScanError::io(path)(error)),
@@ -144,17 +154,30 @@ impl Walk<'_> {
         if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&Stat::of(&meta))) {
             return;
         }
-        let empty = || FoundDirectory { place: place.into(), ..FoundDirectory::default() };
+        let empty = || FoundDirectory {
+            place: place.into(),
+            ..FoundDirectory::default()
+        };
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(self.root, path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
-            Err(error) => return self.keep((place.into(), PathBuf::new()), Err(ScanError::io(path)(error))),
+            Err(error) => {
+                return self.keep(
+                    (place.into(), PathBuf::new()),
+                    Err(ScanError::io(path)(error)),
+                );
+            }
         };
         if others.is_empty() {
             self.keep((place.into(), PathBuf::new()), Ok(empty()));
         }
         while !others.is_empty() {
             let some = others.split_off(others.len().saturating_sub(AT_A_TIME));
-            let position = (place.to_owned(), some.first().map(|(name, _)| name.into()).unwrap_or_default());
+            let position = (
+                place.to_owned(),
+                some.first()
+                    .map(|(name, _)| name.into())
+                    .unwrap_or_default(),
+            );
             let path = path.to_owned();
             let found = empty();
             scope.spawn(move |_| self.keep(position, self.add_all(found, &path, &some, base)));
@@ -167,11 +190,16 @@ impl Walk<'_> {
     }
 
     fn is_withheld(&self, stat: &Stat) -> bool {
-        self.withheld.iter().any(|other| (other.dev, other.ino) == (stat.dev, stat.ino))
+        self.withheld
+            .iter()
+            .any(|other| (other.dev, other.ino) == (stat.dev, stat.ino))
     }
 
     fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner).push((position, found));
+        self.found
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push((position, found));
     }
 
     /// Adds these entries of the directory at `path`.
@@ -186,12 +214,18 @@ impl Walk<'_> {
         to.leaves.reserve(entries.len());
         to.files.reserve(entries.len());
         for (name, kind) in entries {
-            let location =
-                Location { directory: directory.as_fd(), name: name.as_ref(), path: &path.join(name) };
+            let location = Location {
+                directory: directory.as_fd(),
+                name: name.as_ref(),
+                path: &path.join(name),
+            };
             self.add(&mut to, name, location, *kind, base)?;
         }
-        self.batcher
-            .add(to.files.iter().filter_map(|found| Some((found.file.digest, found.content.as_ref()?))));
+        self.batcher.add(
+            to.files
+                .iter()
+                .filter_map(|found| Some((found.file.digest, found.content.as_ref()?))),
+        );
         Ok(to)
     }
 
@@ -204,14 +238,19 @@ impl Walk<'_> {
         kind: FileType,
         base: &Base,
     ) -> Result<(), ScanError> {
-        let parent = fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
+        let parent =
+            fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
         let own_name = Path::new(path.file_name().unwrap_or_default());
         if parent.starts_with(self.root) {
             let directory = self.root.open_any(&parent).map_err(ScanError::io(path))?;
             return self.add(
                 to,
                 name,
-                Location { directory: directory.as_fd(), name: own_name, path },
+                Location {
+                    directory: directory.as_fd(),
+                    name: own_name,
+                    path,
+                },
                 kind,
                 base,
             );
@@ -219,7 +258,16 @@ impl Walk<'_> {
         // A file outside may be allowed without its directory. No confined test can change the path to it.
         let real = parent.join(own_name);
         self.root.check(&real).map_err(ScanError::io(path))?;
-        self.add(to, name, Location { path, ..Location::of(&real) }, kind, base)
+        self.add(
+            to,
+            name,
+            Location {
+                path,
+                ..Location::of(&real)
+            },
+            kind,
+            base,
+        )
     }
 
     /// Adds an entry that is no directory. `name` is its name in the tree.
@@ -240,18 +288,30 @@ impl Walk<'_> {
                 return Ok(());
             }
             to.files.push(found);
-            Ok(EntryKind::File { digest, size: stat.size, mode: FileMode::of(stat.mode) })
+            Ok(EntryKind::File {
+                digest,
+                size: stat.size,
+                mode: FileMode::of(stat.mode),
+            })
         } else if kind.is_symlink() {
             let place = place();
-            let target = link::target(&base.root, place.strip_prefix(&base.place).unwrap_or(&place), path);
-            target.map(|target| EntryKind::Symlink { target }).inspect(|_| to.links.push(path.into()))
+            let target = link::target(
+                &base.root,
+                place.strip_prefix(&base.place).unwrap_or(&place),
+                path,
+            );
+            target
+                .map(|target| EntryKind::Symlink { target })
+                .inspect(|_| to.links.push(path.into()))
         } else {
             Err(ScanError::Special(path.into()))
         };
         match leaf {
             Ok(leaf) => {
-                let name =
-                    Name::new(name.as_bytes()).map_err(|source| ScanError::Name { path: place(), source })?;
+                let name = Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
+                    path: place(),
+                    source,
+                })?;
                 to.leaves.push((name, leaf));
             }
             Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if !base.is_placed => {
@@ -272,24 +332,50 @@ impl Walk<'_> {
         let buffer = &mut block[..BUFFER];
 
         let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat.ctime, began));
-        let known = if quick.is_none() { self.known(location, began) } else { None };
+        let known = if quick.is_none() {
+            self.known(location, began)
+        } else {
+            None
+        };
         let read = known.is_none();
-        let Content { digest, stat, is_in_buffer } =
-            quick.or(known).map_or_else(|| file::digest(location, buffer), Ok)?;
+        let Content {
+            digest,
+            stat,
+            is_in_buffer,
+        } = quick
+            .or(known)
+            .map_or_else(|| file::digest(location, buffer), Ok)?;
 
         let take = |left: u64| left.checked_sub(stat.size);
         let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
         let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
         blocks().push(block);
         let is_cacheable = may_keep(&path, &stat, began);
-        let file = ScannedFile { path, digest, stat, settled: is_settled(stat.ctime, began) };
-        Ok(FoundFile { file, content, read, is_cacheable })
+        let file = ScannedFile {
+            path,
+            digest,
+            stat,
+            settled: is_settled(stat.ctime, began),
+        };
+        Ok(FoundFile {
+            file,
+            content,
+            read,
+            is_cacheable,
+        })
     }
 
     /// Returns what the cache knows of a file.
     fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
-        let stat = location.stat().ok()?.filter(|stat| may_keep(location.path, stat, began))?;
-        Some(Content { digest: self.cache.get(&stat)?, stat, is_in_buffer: false })
+        let stat = location
+            .stat()
+            .ok()?
+            .filter(|stat| may_keep(location.path, stat, began))?;
+        Some(Content {
+            digest: self.cache.get(&stat)?,
+            stat,
+            is_in_buffer: false,
+        })
     }
 }
 

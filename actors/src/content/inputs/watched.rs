@@ -1,6 +1,9 @@
 //! Whether a file still has the content that a run began with.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::fs;
 use std::io::{self, Read};
@@ -52,9 +55,24 @@ struct LastLook {
 }
 
 impl From<ScannedFile> for WatchedFile {
-    fn from(ScannedFile { path, digest, stat, settled }: ScannedFile) -> Self {
-        let last = Mutex::new(LastLook { stat: settled.then_some(stat), ..LastLook::default() });
-        Self { path, first: stat, original: Some(digest).into(), last }
+    fn from(
+        ScannedFile {
+            path,
+            digest,
+            stat,
+            settled,
+        }: ScannedFile,
+    ) -> Self {
+        let last = Mutex::new(LastLook {
+            stat: settled.then_some(stat),
+            ..LastLook::default()
+        });
+        Self {
+            path,
+            first: stat,
+            original: Some(digest).into(),
+            last,
+        }
     }
 }
 
@@ -63,8 +81,16 @@ impl WatchedFile {
     /// [`Self::read_original`] soon.
     pub fn from_now(path: PathBuf) -> Option<Self> {
         let first = Stat::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
-        let last = Mutex::new(LastLook { stat: Some(first), ..LastLook::default() });
-        let file = Self { path, first, original: OnceLock::new(), last };
+        let last = Mutex::new(LastLook {
+            stat: Some(first),
+            ..LastLook::default()
+        });
+        let file = Self {
+            path,
+            first,
+            original: OnceLock::new(),
+            last,
+        };
         if first.size <= SMALL {
             file.original();
         }
@@ -86,8 +112,14 @@ impl WatchedFile {
             if !may_keep(&self.path, &self.first, unix_nanos()) {
                 return self.read_if_unwritten();
             }
-            let digest = cache.get(&self.first).or_else(|| self.read_if_unwritten())?;
-            cache.absorb(vec![StatRecord { stat: self.first, digest, day: today() }]);
+            let digest = cache
+                .get(&self.first)
+                .or_else(|| self.read_if_unwritten())?;
+            cache.absorb(vec![StatRecord {
+                stat: self.first,
+                digest,
+                day: today(),
+            }]);
             Some(digest)
         });
     }
@@ -110,7 +142,11 @@ impl WatchedFile {
             Err(_) => {}
         }
         if last.differs && !was_told {
-            tell(if found.is_ok() { "has changed" } else { "was deleted" });
+            tell(if found.is_ok() {
+                "has changed"
+            } else {
+                "was deleted"
+            });
         }
         last.differs || last.restored.is_some_and(|restored| restored > since)
     }
@@ -126,7 +162,8 @@ impl WatchedFile {
     /// It cannot be read.
     pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
-        let file = file::open(&self.path).or_else(|_| file::open(&fs::canonicalize(&self.path)?))?;
+        let file =
+            file::open(&self.path).or_else(|_| file::open(&fs::canonicalize(&self.path)?))?;
         file.take(most).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
@@ -139,8 +176,16 @@ impl WatchedFile {
             Some(Err(ScanError::Io { source, .. })) if !is_gone(&source) => return,
             Some(Err(_)) | None => true,
         };
-        let restored = if last.differs && !differs { Some(stat.ctime) } else { last.restored };
-        *last = LastLook { stat: settled.then_some(stat), differs, restored };
+        let restored = if last.differs && !differs {
+            Some(stat.ctime)
+        } else {
+            last.restored
+        };
+        *last = LastLook {
+            stat: settled.then_some(stat),
+            differs,
+            restored,
+        };
     }
 
     fn read(&self) -> Result<Content, ScanError> {
@@ -153,12 +198,16 @@ impl WatchedFile {
     /// Opens the original content if it is the program of this process. That may have lost its name since.
     fn own_program(&self) -> Option<fs::File> {
         let program = fs::File::open("/proc/self/exe").ok()?;
-        self.is_unwritten(Stat::of(&program.metadata().ok()?)).then_some(program)
+        self.is_unwritten(Stat::of(&program.metadata().ok()?))
+            .then_some(program)
     }
 
     fn is_unwritten(&self, stat: Stat) -> bool {
         // A new hard link changes the ctime alone, and so does the removal of one.
-        Stat { ctime: self.first.ctime, ..stat } == self.first
+        Stat {
+            ctime: self.first.ctime,
+            ..stat
+        } == self.first
     }
 
     fn read_if_unwritten(&self) -> Option<Digest> {
@@ -171,7 +220,10 @@ impl WatchedFile {
 }
 
 fn is_gone(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+    )
 }
 
 #[cfg(test)]
@@ -196,7 +248,10 @@ mod tests {
         fs::write(&path, content(2)).unwrap();
         assert!(changed(i64::MAX), "of the same size");
         fs::write(&path, content(1)).unwrap();
-        assert!(changed(0) && !changed(i64::MAX), "only for tests that began before it was restored");
+        assert!(
+            changed(0) && !changed(i64::MAX),
+            "only for tests that began before it was restored"
+        );
         fs::remove_file(&path).unwrap();
         assert!(changed(i64::MAX));
         assert_eq!(told, ["has changed"]);

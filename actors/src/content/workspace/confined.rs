@@ -15,8 +15,10 @@ use crate::kit::nanoseconds;
 /// The permission bits of all directories in a workspace.
 pub(super) const DIRECTORY_MODE: RawMode = 0o755;
 
-const OPEN_DIRECTORY: OFlags =
-    OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const OPEN_DIRECTORY: OFlags = OFlags::RDONLY
+    .union(OFlags::DIRECTORY)
+    .union(OFlags::NOFOLLOW)
+    .union(OFlags::CLOEXEC);
 
 /// Opens a workspace's directory by its path. The directory is ours, and no test writes to it.
 pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
@@ -40,8 +42,14 @@ pub(super) fn open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, 
 
 /// Opens the directory at a path from `root`, one component at a time.
 pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
-    let mut at = root.as_fd().try_clone_to_owned().map_err(|error| from_io(&error))?;
-    for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
+    let mut at = root
+        .as_fd()
+        .try_clone_to_owned()
+        .map_err(|error| from_io(&error))?;
+    for name in path
+        .split(|byte| *byte == b'/')
+        .filter(|name| !name.is_empty())
+    {
         at = open_directory(&at, name)?;
     }
     Ok(at)
@@ -50,13 +58,18 @@ pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> 
 /// Like [`open_path`], but changes no permissions, so that tests may be running.
 pub(super) fn peek_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
     let top = fs::openat(root, c".", OPEN_DIRECTORY, Mode::empty())?;
-    let mut names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty());
-    names.try_fold(top, |at, name| fs::openat(at, name, OPEN_DIRECTORY, Mode::empty()))
+    let mut names = path
+        .split(|byte| *byte == b'/')
+        .filter(|name| !name.is_empty());
+    names.try_fold(top, |at, name| {
+        fs::openat(at, name, OPEN_DIRECTORY, Mode::empty())
+    })
 }
 
 /// Opens a file for reading, without waiting if it is a pipe.
 pub(super) fn open_file(directory: impl AsFd, name: &[u8]) -> Result<File, Errno> {
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let flags =
+        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     fs::openat(directory, name, flags, Mode::empty()).map(File::from)
 }
 

@@ -31,15 +31,21 @@ impl Differences {
         owner: Option<u32>,
     ) -> Result<Self, Errno> {
         let opened = confined::peek_path(root, &place.path)?;
-        let (names, surplus): (Vec<_>, Vec<_>) =
-            confined::names(&opened)?.into_iter().partition(|name| place.directory.get(name).is_some());
-        let mut found = Self { surplus, ..Self::default() };
+        let (names, surplus): (Vec<_>, Vec<_>) = confined::names(&opened)?
+            .into_iter()
+            .partition(|name| place.directory.get(name).is_some());
+        let mut found = Self {
+            surplus,
+            ..Self::default()
+        };
         let mut kept = Vec::new();
         // Both are sorted.
         let mut names = names.into_iter().peekable();
         for (at, entry) in place.directory.entries().iter().enumerate() {
             let name = names.next_if(|name| name == entry.name.as_bytes());
-            let EntryKind::File { digest, mode, .. } = entry.node else { continue };
+            let EntryKind::File { digest, mode, .. } = entry.node else {
+                continue;
+            };
             if let Some(name) = name
                 && let Some(stat) = confined::stat(&opened, &name)?
             {
@@ -57,12 +63,20 @@ impl Differences {
             }
             found.missing.push((at, digest));
         }
-        Ok(Self { kept: kept.into_iter().collect(), ..found })
+        Ok(Self {
+            kept: kept.into_iter().collect(),
+            ..found
+        })
     }
 
     /// Removes what is outdated or surplus, and creates the links. Returns the number of entries that were removed, not
     /// counting those that files will replace.
-    pub fn clear(&self, root: &OwnedFd, place: &SurveyedDirectory, trash: &mut Trash) -> Result<u64, Errno> {
+    pub fn clear(
+        &self,
+        root: &OwnedFd,
+        place: &SurveyedDirectory,
+        trash: &mut Trash,
+    ) -> Result<u64, Errno> {
         let links: Vec<_> = (place.directory.entries().iter())
             .filter_map(|entry| match &entry.node {
                 EntryKind::Symlink { target } => Some((entry.name.as_bytes(), target)),

@@ -69,15 +69,24 @@ impl WorkspaceError {
     }
 
     /// Converts an error of the system; for `map_err`.
-    pub(super) fn io<E: Into<io::Error>>(doing: &'static str, path: &Path) -> impl FnOnce(E) -> Self {
+    pub(super) fn io<E: Into<io::Error>>(
+        doing: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(E) -> Self {
         move |source| {
             let source = source.into();
             let path = path.to_owned();
             match source.kind() {
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                    Self::DiskFull { doing, path, source }
-                }
-                _ => Self::Io { doing, path, source },
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::DiskFull {
+                    doing,
+                    path,
+                    source,
+                },
+                _ => Self::Io {
+                    doing,
+                    path,
+                    source,
+                },
             }
         }
     }

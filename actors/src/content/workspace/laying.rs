@@ -119,7 +119,11 @@ impl Laying {
 
     /// Returns about how many bytes on disk the files take that are still to be written.
     pub fn bytes_left(&self) -> u64 {
-        let sizes = self.wanted.values().flatten().filter_map(|spot| size(self.entry(*spot)?));
+        let sizes = self
+            .wanted
+            .values()
+            .flatten()
+            .filter_map(|spot| size(self.entry(*spot)?));
         sizes.map(|size| size + SLACK).sum()
     }
 
@@ -168,7 +172,11 @@ impl Laying {
             if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
                 // Either the tree lies or the file is damaged. A lie must not cost other clients their blob.
                 if store.check(digest)? {
-                    return Err(WorkspaceError::Size { digest: *digest, claimed, actual });
+                    return Err(WorkspaceError::Size {
+                        digest: *digest,
+                        claimed,
+                        actual,
+                    });
                 }
                 missing.push(*digest);
                 continue;
@@ -186,13 +194,21 @@ impl Laying {
             let body = store.body(pack)?;
             let blob = |digest: &Digest| body.as_ref().and_then(|body| body.get(digest));
             missing.extend(digests.iter().filter(|digest| blob(digest).is_none()));
-            self.write_all(digests.iter().filter_map(|digest| Some((*digest, blob(digest)?))))?;
+            self.write_all(
+                digests
+                    .iter()
+                    .filter_map(|digest| Some((*digest, blob(digest)?))),
+            )?;
         }
         let mut jobs = Vec::new();
         for (digest, path, size) in &files {
             let content = FileContent::Blob { path, size: *size };
             let spots = self.wanted.remove(digest).unwrap_or_default();
-            jobs.extend(spots.into_iter().map(|spot| FileToWrite { spot, digest: *digest, content }));
+            jobs.extend(spots.into_iter().map(|spot| FileToWrite {
+                spot,
+                digest: *digest,
+                content,
+            }));
         }
         for digest in self.write(jobs)? {
             store.damaged(&digest);
@@ -206,18 +222,34 @@ impl Laying {
     /// Creates directories and links, removes what the tree does not have, and records which files must be written.
     fn compare(&mut self, tree: &Survey, before: &FileTable) -> Result<(), WorkspaceError> {
         self.make_directories(tree)?;
-        let Self { root, root_path, trash, state, updated, wanted, owner, .. } = self;
-        let failed = |place, error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
+        let Self {
+            root,
+            root_path,
+            trash,
+            state,
+            updated,
+            wanted,
+            owner,
+            ..
+        } = self;
+        let failed = |place, error: Errno| {
+            WorkspaceError::io("update", &shown(root_path, place, b""))(error)
+        };
         // A job's first test waits for this, and most of it is one system call for each file.
         let found: Vec<_> = (tree.directories.par_iter())
             .map(|place| Differences::find(root, place, before.0.get(&place.path), *owner))
             .collect();
         for (directory, (place, found)) in tree.directories.iter().zip(found).enumerate() {
             let found = found.map_err(|error| failed(place, error))?;
-            updated.removed += found.clear(root, place, trash).map_err(|error| failed(place, error))?;
+            updated.removed += found
+                .clear(root, place, trash)
+                .map_err(|error| failed(place, error))?;
             updated.kept += found.kept.len() as u64;
             for (entry, digest) in found.missing {
-                wanted.entry(digest).or_default().push(FilePlace { directory, entry });
+                wanted
+                    .entry(digest)
+                    .or_default()
+                    .push(FilePlace { directory, entry });
             }
             if !found.kept.is_empty() {
                 state.0.insert(place.path.clone(), found.kept);
@@ -228,16 +260,29 @@ impl Laying {
 
     /// Creates the directories of the tree, and gives them their permission bits and their owner.
     fn make_directories(&mut self, tree: &Survey) -> Result<(), WorkspaceError> {
-        let Self { root, root_path, trash, owner, .. } = self;
+        let Self {
+            root,
+            root_path,
+            trash,
+            owner,
+            ..
+        } = self;
         // The directories on the path to the current one. In a survey, each directory comes after its parent.
         let mut way: Vec<OwnedFd> = Vec::new();
         for place in &tree.directories {
             way.truncate(place.depth);
-            let failed = |error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
+            let failed =
+                |error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
             let opened = match way.last() {
-                None => root.try_clone().map_err(WorkspaceError::io("open", root_path))?,
+                None => root
+                    .try_clone()
+                    .map_err(WorkspaceError::io("open", root_path))?,
                 Some(parent) => {
-                    let name = place.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+                    let name = place
+                        .path
+                        .rsplit(|byte| *byte == b'/')
+                        .next()
+                        .unwrap_or_default();
                     enter(parent, name, trash).map_err(failed)?
                 }
             };
@@ -257,7 +302,10 @@ impl Laying {
             .chunk_by(|a, b| a.spot.directory == b.spot.directory)
             .flat_map(|jobs| jobs.chunks(AT_A_TIME))
             .collect();
-        let written: Vec<_> = chunks.into_par_iter().flat_map_iter(|jobs| self.write_some(jobs)).collect();
+        let written: Vec<_> = chunks
+            .into_par_iter()
+            .flat_map_iter(|jobs| self.write_some(jobs))
+            .collect();
         let mut damaged = Vec::new();
         let mut result = Ok(());
         for (FileToWrite { spot, digest, .. }, written) in written {
@@ -265,12 +313,21 @@ impl Laying {
                 Ok(Written::Done(kept)) => {
                     self.updated.written += 1;
                     self.updated.bytes += kept.stamp.size;
-                    let Some(place) = self.tree.directories.get(spot.directory) else { continue };
-                    let Some(entry) = place.directory.entries().get(spot.entry) else { continue };
+                    let Some(place) = self.tree.directories.get(spot.directory) else {
+                        continue;
+                    };
+                    let Some(entry) = place.directory.entries().get(spot.entry) else {
+                        continue;
+                    };
                     let name = entry.name.as_bytes().to_vec();
                     match self.state.0.get_mut(&place.path) {
                         Some(files) => files.insert(name, kept),
-                        None => self.state.0.entry(place.path.clone()).or_default().insert(name, kept),
+                        None => self
+                            .state
+                            .0
+                            .entry(place.path.clone())
+                            .or_default()
+                            .insert(name, kept),
                     };
                 }
                 Ok(Written::Damaged) => damaged.push(digest),
@@ -285,9 +342,12 @@ impl Laying {
         &self,
         jobs: &[FileToWrite<'j>],
     ) -> Vec<(FileToWrite<'j>, Result<Written, WorkspaceError>)> {
-        let place = jobs.first().and_then(|job| self.tree.directories.get(job.spot.directory));
-        let directory =
-            place.ok_or(Errno::NOENT).and_then(|place| confined::open_path(&self.root, &place.path));
+        let place = jobs
+            .first()
+            .and_then(|job| self.tree.directories.get(job.spot.directory));
+        let directory = place
+            .ok_or(Errno::NOENT)
+            .and_then(|place| confined::open_path(&self.root, &place.path));
         let write = |job: &FileToWrite<'j>| -> io::Result<Written> {
             let directory = directory.as_ref().map_err(|error| *error)?;
             let entry = self.entry(job.spot).ok_or(Errno::NOENT)?;
@@ -295,8 +355,13 @@ impl Laying {
         };
         let write = |job: &FileToWrite<'j>| {
             let written = write(job).map_err(|error| {
-                let name = self.entry(job.spot).map_or(&b""[..], |entry| entry.name.as_bytes());
-                let path = place.map_or_else(|| self.root_path.clone(), |p| shown(&self.root_path, p, name));
+                let name = self
+                    .entry(job.spot)
+                    .map_or(&b""[..], |entry| entry.name.as_bytes());
+                let path = place.map_or_else(
+                    || self.root_path.clone(),
+                    |p| shown(&self.root_path, p, name),
+                );
                 WorkspaceError::io("write", &path)(error)
             });
             (*job, written)
@@ -305,7 +370,12 @@ impl Laying {
     }
 
     fn entry(&self, spot: FilePlace) -> Option<&DirectoryEntry> {
-        self.tree.directories.get(spot.directory)?.directory.entries().get(spot.entry)
+        self.tree
+            .directories
+            .get(spot.directory)?
+            .directory
+            .entries()
+            .get(spot.entry)
     }
 }
 
@@ -332,12 +402,17 @@ fn write_file(
     share_blocks: &AtomicBool,
     owner: Option<u32>,
 ) -> io::Result<Written> {
-    let EntryKind::File { mode, .. } = entry.node else { return Err(Errno::INVAL.into()) };
+    let EntryKind::File { mode, .. } = entry.node else {
+        return Err(Errno::INVAL.into());
+    };
     let mode = mode.bits().into();
     let name = entry.name.as_bytes();
     let done = |file: &File| -> io::Result<Written> {
         let stamp = confined::finish(file, mode, owner)?;
-        Ok(Written::Done(KeptFile { digest: job.digest, stamp }))
+        Ok(Written::Done(KeptFile {
+            digest: job.digest,
+            stamp,
+        }))
     };
     let (path, size) = match job.content {
         FileContent::Bytes(bytes) => {
@@ -354,7 +429,9 @@ fn write_file(
     let file = confined::create(directory, name, mode)?;
     // One byte more shows that the file is too long.
     let bytes = (&blob).take(size.saturating_add(1));
-    let read = if share_blocks.load(Ordering::Relaxed) && rustix::fs::ioctl_ficlone(&file, &blob).is_ok() {
+    let read = if share_blocks.load(Ordering::Relaxed)
+        && rustix::fs::ioctl_ficlone(&file, &blob).is_ok()
+    {
         digest_of(bytes)
     } else {
         share_blocks.store(false, Ordering::Relaxed);

@@ -40,7 +40,10 @@
 //! | `confined` | access to directories and files by descriptors, never through a link |
 //! | `error` | [`WorkspaceError`] |
 
-#![allow(clippy::disallowed_methods, reason = "what a client names goes through `confined`")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "what a client names goes through `confined`"
+)]
 
 mod confined;
 mod differences;

@@ -17,7 +17,9 @@ use crate::content::damage::{digest_of, is_damage};
 pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf> {
     let damaged = state.0.par_iter_mut().flat_map_iter(|(path, files)| {
         let mut damaged = Vec::new();
-        let Ok(directory) = confined::peek_path(root, path) else { return damaged };
+        let Ok(directory) = confined::peek_path(root, path) else {
+            return damaged;
+        };
         files.retain(|name, kept| {
             let is_damaged = is_damaged(&directory, name, kept);
             if is_damaged {
@@ -32,7 +34,9 @@ pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf
 
 /// A file with another stamp does not count: a test may have changed it, and every update restores it.
 fn is_damaged(directory: &OwnedFd, name: &[u8], kept: &KeptFile) -> bool {
-    let read = || -> io::Result<_> { digest_of(confined::open_file(directory, name)?.take(kept.stamp.size)) };
+    let read = || -> io::Result<_> {
+        digest_of(confined::open_file(directory, name)?.take(kept.stamp.size))
+    };
     read().map_or_else(|error| is_damage(&error), |digest| digest != kept.digest)
         && confined::stat(directory, name)
             .ok()

@@ -26,15 +26,31 @@ impl FoundWorkspace {
     /// Returns the workspaces in this directory, the most recently used first. Their names begin with a client's key.
     pub fn all(work: &Path) -> Vec<Self> {
         let workspace = |entry: fs::DirEntry| {
-            entry.file_name().to_str()?.split('.').next()?.parse::<Fingerprint>().ok()?;
+            entry
+                .file_name()
+                .to_str()?
+                .split('.')
+                .next()?
+                .parse::<Fingerprint>()
+                .ok()?;
             let dir = entry.path();
             // One without a lock file is what an interrupted removal has left.
-            let used = dir.join("lock").symlink_metadata().and_then(|meta| meta.modified());
-            Some(Self { dir, used: used.unwrap_or(SystemTime::UNIX_EPOCH) })
+            let used = dir
+                .join("lock")
+                .symlink_metadata()
+                .and_then(|meta| meta.modified());
+            Some(Self {
+                dir,
+                used: used.unwrap_or(SystemTime::UNIX_EPOCH),
+            })
         };
         // There is no such directory before the first job.
-        let mut found: Vec<_> =
-            fs::read_dir(work).into_iter().flatten().flatten().filter_map(workspace).collect();
+        let mut found: Vec<_> = fs::read_dir(work)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(workspace)
+            .collect();
         found.sort_unstable_by_key(|found| std::cmp::Reverse(found.used));
         found
     }
@@ -46,17 +62,22 @@ impl FoundWorkspace {
 
     /// Whether a job has it open. Only for the thread that opens workspaces: it takes the lock for a moment.
     pub fn is_open(&self) -> bool {
-        File::options().write(true).open(self.dir.join("lock")).is_ok_and(|lock| {
-            let tried = lock.try_lock();
-            // Closing is not enough: a child that is being spawned has the file open, too.
-            let _ = lock.unlock();
-            matches!(tried, Err(TryLockError::WouldBlock))
-        })
+        File::options()
+            .write(true)
+            .open(self.dir.join("lock"))
+            .is_ok_and(|lock| {
+                let tried = lock.try_lock();
+                // Closing is not enough: a child that is being spawned has the file open, too.
+                let _ = lock.unlock();
+                matches!(tried, Err(TryLockError::WouldBlock))
+            })
     }
 }
 
 fn size(dir: &Path) -> Option<u64> {
-    Some(u64::from_be_bytes(sealed::read(&dir.join(SIZE), &MAGIC)?.try_into().ok()?))
+    Some(u64::from_be_bytes(
+        sealed::read(&dir.join(SIZE), &MAGIC)?.try_into().ok()?,
+    ))
 }
 
 /// Records the size of a workspace in bytes, so that cleaning need not walk it.

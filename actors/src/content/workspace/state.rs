@@ -43,7 +43,9 @@ pub(super) struct FileTable(pub BTreeMap<Vec<u8>, Files>);
 impl FileTable {
     /// Reads the state. It is empty if the file is missing, damaged or from another boot.
     pub fn load(path: &Path, boot: &str) -> Self {
-        let Some(body) = sealed::read(path, &MAGIC) else { return Self::default() };
+        let Some(body) = sealed::read(path, &MAGIC) else {
+            return Self::default();
+        };
         let mut body = &body[..];
         match Self::read(&mut body, boot) {
             Some(state) if body.is_empty() => state,
@@ -74,7 +76,12 @@ impl FileTable {
                 let mut number = || array(body).map(u64::from_be_bytes);
                 let [ino, size] = [number()?, number()?];
                 let [mtime, ctime] = [number()?.cast_signed(), number()?.cast_signed()];
-                let stamp = Stamp { ino, size, mtime, ctime };
+                let stamp = Stamp {
+                    ino,
+                    size,
+                    mtime,
+                    ctime,
+                };
                 files.insert(name, KeptFile { digest, stamp });
             }
             state.0.insert(path, files);
@@ -95,7 +102,12 @@ impl FileTable {
                 body.push(name.len() as u8);
                 body.extend_from_slice(name);
                 body.extend_from_slice(&digest.0);
-                let Stamp { ino, size, mtime, ctime } = stamp;
+                let Stamp {
+                    ino,
+                    size,
+                    mtime,
+                    ctime,
+                } = stamp;
                 for number in [*ino, *size, mtime.cast_unsigned(), ctime.cast_unsigned()] {
                     body.extend_from_slice(&number.to_be_bytes());
                 }
@@ -107,7 +119,10 @@ impl FileTable {
 
 /// Returns the identifier of the system's current boot; empty if the system has none.
 pub(super) fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().to_owned()
+    fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        .unwrap_or_default()
+        .trim()
+        .to_owned()
 }
 
 #[cfg(test)]
@@ -120,10 +135,18 @@ mod tests {
         let path = dir.path().join("state");
         let kept = |byte: u8| KeptFile {
             digest: Digest([byte; 32]),
-            stamp: Stamp { ino: 5, size: 6, mtime: -7, ctime: 8 },
+            stamp: Stamp {
+                ino: 5,
+                size: 6,
+                mtime: -7,
+                ctime: 8,
+            },
         };
         let files = Files::from([(b"a".to_vec(), kept(1)), (b"b\xff".to_vec(), kept(2))]);
-        let state = FileTable(BTreeMap::from([(b"".to_vec(), Files::new()), (b"x/y".to_vec(), files)]));
+        let state = FileTable(BTreeMap::from([
+            (b"".to_vec(), Files::new()),
+            (b"x/y".to_vec(), files),
+        ]));
         state.save(&path, "this boot").unwrap();
         assert_eq!(FileTable::load(&path, "this boot"), state);
         assert_eq!(FileTable::load(&path, "next boot"), FileTable::default());

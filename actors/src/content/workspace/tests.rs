@@ -24,7 +24,11 @@ impl Peer {
         fs::create_dir(dir.path().join("client")).unwrap();
         let store = BlobStore::open(dir.path().join("blobs"), 64 << 20).unwrap();
         let workspace = Workspace::open(dir.path().join("workspace")).unwrap();
-        Self { dir, store, workspace }
+        Self {
+            dir,
+            store,
+            workspace,
+        }
     }
 
     fn client(&self, path: &str) -> PathBuf {
@@ -43,8 +47,11 @@ impl Peer {
     }
 
     fn scan(&self) -> Tree {
-        let selection =
-            Selection { root: self.client("").into(), chosen: vec![PathBuf::new()], ..Selection::default() };
+        let selection = Selection {
+            root: self.client("").into(),
+            chosen: vec![PathBuf::new()],
+            ..Selection::default()
+        };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }
 
@@ -60,12 +67,15 @@ impl Peer {
     fn ship(&mut self, tree: &Tree, blobs: Vec<Digest>) {
         for pack in Packs::new(tree, blobs).unwrap() {
             let pack = pack.unwrap();
-            self.store.put(Owner(0), &pack, &pack.unpack().unwrap()).unwrap();
+            self.store
+                .put(Owner(0), &pack, &pack.unpack().unwrap())
+                .unwrap();
         }
     }
 
     fn update_to(&mut self, root: Digest) -> Result<Updated, WorkspaceError> {
-        self.workspace.update(root, &TreeLimits::default(), &mut self.store)
+        self.workspace
+            .update(root, &TreeLimits::default(), &mut self.store)
     }
 
     /// Sends the client's files and updates the workspace, which must then hold exactly these.
@@ -82,7 +92,9 @@ impl Peer {
             name: Name::new(name.as_bytes()).unwrap(),
             node: node.clone(),
         };
-        let bytes = Directory::new(entries.iter().map(entry).collect()).unwrap().encode();
+        let bytes = Directory::new(entries.iter().map(entry).collect())
+            .unwrap()
+            .encode();
         let digest = Digest::of(&bytes);
         let mut packer = flotilla_messages::inputs::Packer::new().unwrap();
         let part = flotilla_messages::inputs::PackPart {
@@ -93,17 +105,27 @@ impl Peer {
         };
         packer.add(part).unwrap();
         let pack = packer.finish().unwrap();
-        self.store.put(Owner(0), &pack, &pack.unpack().unwrap()).unwrap();
+        self.store
+            .put(Owner(0), &pack, &pack.unpack().unwrap())
+            .unwrap();
         EntryKind::Directory { digest }
     }
 
     /// Opens everything again, as if peerd had been restarted.
     fn restart(self) -> Self {
-        let Self { dir, store, workspace } = self;
+        let Self {
+            dir,
+            store,
+            workspace,
+        } = self;
         drop((store, workspace));
         let store = BlobStore::open(dir.path().join("blobs"), 64 << 20).unwrap();
         let workspace = Workspace::open(dir.path().join("workspace")).unwrap();
-        Self { dir, store, workspace }
+        Self {
+            dir,
+            store,
+            workspace,
+        }
     }
 }
 
@@ -119,7 +141,11 @@ fn listing(root: &Path) -> BTreeMap<PathBuf, String> {
         } else if kind.is_symlink() {
             format!("-> {}", fs::read_link(entry.path()).unwrap().display())
         } else {
-            format!("{:o} {}", mode & 0o777, String::from_utf8_lossy(&fs::read(entry.path()).unwrap()))
+            format!(
+                "{:o} {}",
+                mode & 0o777,
+                String::from_utf8_lossy(&fs::read(entry.path()).unwrap())
+            )
         };
         found.insert(entry.path().strip_prefix(root).unwrap().to_owned(), what);
     }
@@ -127,7 +153,12 @@ fn listing(root: &Path) -> BTreeMap<PathBuf, String> {
 }
 
 fn counts(kept: u64, written: u64, bytes: u64, removed: u64) -> Updated {
-    Updated { kept, written, bytes, removed }
+    Updated {
+        kept,
+        written,
+        bytes,
+        removed,
+    }
 }
 
 /// Returns more bytes than a pack can hold.
@@ -192,7 +223,12 @@ fn changes_that_tests_make_to_their_inputs_are_undone() {
     let a = peer.at("test/a.js");
     let modified = fs::metadata(&a).unwrap().modified().unwrap();
     fs::write(&a, "XX").unwrap();
-    fs::File::options().write(true).open(&a).unwrap().set_modified(modified).unwrap();
+    fs::File::options()
+        .write(true)
+        .open(&a)
+        .unwrap()
+        .set_modified(modified)
+        .unwrap();
     fs::set_permissions(peer.at("out/d8"), fs::Permissions::from_mode(0o600)).unwrap();
     fs::remove_file(peer.at("test/deep/er/b.js")).unwrap();
     fs::write(peer.at("test/left.tmp"), "x").unwrap();
@@ -201,7 +237,10 @@ fn changes_that_tests_make_to_their_inputs_are_undone() {
     fs::remove_file(peer.at("test/link")).unwrap();
     fs::set_permissions(peer.at("test/empty"), fs::Permissions::from_mode(0o000)).unwrap();
     assert_eq!(peer.update(), counts(0, 3, 11, 2));
-    assert_eq!(fs::metadata(peer.at("test/empty")).unwrap().mode() & 0o7777, 0o755);
+    assert_eq!(
+        fs::metadata(peer.at("test/empty")).unwrap().mode() & 0o7777,
+        0o755
+    );
     assert_eq!(peer.update(), counts(3, 0, 0, 0));
 }
 
@@ -234,7 +273,10 @@ fn a_test_that_writes_to_its_input_does_not_change_the_blob() {
         }
     }
     fs::write(peer.at("test/a.js"), "XX").unwrap();
-    assert_eq!(peer.store.read(&Digest::of(b"aa")).unwrap().as_deref(), Some(&b"aa"[..]));
+    assert_eq!(
+        peer.store.read(&Digest::of(b"aa")).unwrap().as_deref(),
+        Some(&b"aa"[..])
+    );
 }
 
 #[test]
@@ -276,7 +318,12 @@ fn directories_of_any_depth_are_removed() {
     }
     drop(at);
     assert_eq!(peer.update(), counts(3, 0, 0, 1));
-    assert_eq!(fs::read_dir(peer.dir.path().join("workspace/trash")).unwrap().count(), 0);
+    assert_eq!(
+        fs::read_dir(peer.dir.path().join("workspace/trash"))
+            .unwrap()
+            .count(),
+        0
+    );
 }
 
 #[test]
@@ -293,7 +340,11 @@ fn what_an_earlier_process_left_is_removed() {
     fs::write(peer.at("test/a.js"), "a torn fi").unwrap();
     let mut peer = peer.restart();
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
-    fs::write(peer.dir.path().join("workspace/state"), "FLWORK\0\x02 nonsense").unwrap();
+    fs::write(
+        peer.dir.path().join("workspace/state"),
+        "FLWORK\0\x02 nonsense",
+    )
+    .unwrap();
     let mut peer = peer.restart();
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
 }
@@ -318,7 +369,9 @@ fn what_the_store_lacks_is_named_and_nothing_is_undone() {
     // A missing directory is reported as well.
     let gone = peer.send().root;
     peer.store.damaged(&gone);
-    assert!(matches!(peer.update_to(gone), Err(WorkspaceError::Missing(list)) if list.contains(&gone)));
+    assert!(
+        matches!(peer.update_to(gone), Err(WorkspaceError::Missing(list)) if list.contains(&gone))
+    );
 }
 
 #[test]
@@ -328,10 +381,14 @@ fn a_damaged_blob_is_not_laid_out() {
     let tree = peer.send();
     let mut peer = peer.restart();
     let digest = Digest::of(&large());
-    let Some(Located::File { path, .. }) = peer.store.locate(&digest) else { panic!("a file of its own") };
+    let Some(Located::File { path, .. }) = peer.store.locate(&digest) else {
+        panic!("a file of its own")
+    };
     fs::remove_file(&path).unwrap();
     fs::write(&path, "ENGINE").unwrap();
-    assert!(matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == [digest]));
+    assert!(
+        matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == [digest])
+    );
     assert!(!path.exists());
     assert_eq!(peer.update(), counts(3, 1, 3 << 20, 0));
 }
@@ -350,14 +407,19 @@ fn a_damaged_pack_is_not_laid_out() {
         let path = entry.unwrap().path();
         let mut bytes = fs::read(&path).unwrap();
         // The data of the pack with the files is damaged. Its list stays intact.
-        if bytes[..16 + 3 * 36].windows(32).any(|window| window == files[0].0) {
+        if bytes[..16 + 3 * 36]
+            .windows(32)
+            .any(|window| window == files[0].0)
+        {
             let last = bytes.len() - 1;
             bytes[last] ^= 1;
             fs::remove_file(&path).unwrap();
             fs::write(&path, bytes).unwrap();
         }
     }
-    assert!(matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == files));
+    assert!(
+        matches!(peer.update_to(tree.root), Err(WorkspaceError::Missing(list)) if list == files)
+    );
     assert_eq!(peer.update(), counts(0, 3, 11, 0));
 }
 
@@ -381,7 +443,10 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
         laying.take(&unpacked).unwrap();
     }
     assert_eq!(fs::read_to_string(peer.at("test/a.js")).unwrap(), "aa");
-    assert!(!peer.at("large").exists(), "what comes in pieces waits until it is whole");
+    assert!(
+        !peer.at("large").exists(),
+        "what comes in pieces waits until it is whole"
+    );
     assert_eq!(peer.workspace.leave(laying).unwrap(), counts(0, 3, 11, 0));
     assert_eq!(peer.update(), counts(3, 1, 3 << 20, 0));
 }
@@ -389,8 +454,12 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
 #[test]
 fn a_hostile_tree_is_refused_before_anything_is_made() {
     let mut peer = Peer::new();
-    let link = |target: &[u8]| EntryKind::Symlink { target: Target::new(target).unwrap() };
-    let EntryKind::Directory { digest } = peer.forge(&[("a", link(b"x")), ("b", link(b"../../etc"))]) else {
+    let link = |target: &[u8]| EntryKind::Symlink {
+        target: Target::new(target).unwrap(),
+    };
+    let EntryKind::Directory { digest } =
+        peer.forge(&[("a", link(b"x")), ("b", link(b"../../etc"))])
+    else {
         unreachable!()
     };
     let error = peer.update_to(digest).unwrap_err();
@@ -405,7 +474,10 @@ fn a_hostile_tree_is_refused_before_anything_is_made() {
         unreachable!()
     };
     peer.update_to(digest).unwrap();
-    assert_eq!(peer.at("e").canonicalize().unwrap(), peer.workspace.root().canonicalize().unwrap());
+    assert_eq!(
+        peer.at("e").canonicalize().unwrap(),
+        peer.workspace.root().canonicalize().unwrap()
+    );
 }
 
 #[test]
@@ -413,13 +485,28 @@ fn a_size_that_is_not_the_blobs_is_refused() {
     let mut peer = demo();
     peer.send();
     let digest = Digest::of(b"engine");
-    let EntryKind::Directory { digest: root } =
-        peer.forge(&[("d8", EntryKind::File { digest, size: 0, mode: FileMode::EXECUTABLE })])
-    else {
+    let EntryKind::Directory { digest: root } = peer.forge(&[(
+        "d8",
+        EntryKind::File {
+            digest,
+            size: 0,
+            mode: FileMode::EXECUTABLE,
+        },
+    )]) else {
         unreachable!()
     };
     let error = peer.update_to(root).unwrap_err();
-    assert!(matches!(error, WorkspaceError::Size { claimed: 0, actual: 6, .. }), "{error}");
+    assert!(
+        matches!(
+            error,
+            WorkspaceError::Size {
+                claimed: 0,
+                actual: 6,
+                ..
+            }
+        ),
+        "{error}"
+    );
     assert_eq!(peer.store.missing([digest]), [], "a lie removes nothing");
     assert_eq!(error.fault(), crate::content::blobs::Fault::Sender);
 }
@@ -436,7 +523,10 @@ fn others_cannot_look_into_it() {
     let mut peer = demo();
     peer.update();
     for name in ["workspace", "blobs"] {
-        assert_eq!(fs::metadata(peer.dir.path().join(name)).unwrap().mode() & 0o777, 0o700);
+        assert_eq!(
+            fs::metadata(peer.dir.path().join(name)).unwrap().mode() & 0o777,
+            0o700
+        );
     }
 }
 
@@ -446,7 +536,10 @@ fn modes_arrive_as_they_are_but_without_setuid_setgid_and_sticky() {
     for mode in [0o600, 0o444, 0o666, 0o500, 0o654, 0o7775] {
         fs::set_permissions(peer.client("test/a.js"), fs::Permissions::from_mode(mode)).unwrap();
         peer.update();
-        assert_eq!(fs::metadata(peer.at("test/a.js")).unwrap().mode() & 0o7777, mode & 0o777);
+        assert_eq!(
+            fs::metadata(peer.at("test/a.js")).unwrap().mode() & 0o7777,
+            mode & 0o777
+        );
         assert_eq!(peer.update(), counts(3, 0, 0, 0));
     }
 }

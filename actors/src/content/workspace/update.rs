@@ -52,12 +52,19 @@ impl Workspace {
         let made = make_directory(&path);
         made.map_err(WorkspaceError::io("create the directory", &path))?;
         let lock_path = path.join("lock");
-        let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&lock_path);
+        let opened = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .mode(0o600)
+            .open(&lock_path);
         let lock = opened.map_err(WorkspaceError::io("open", &lock_path))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(WorkspaceError::Locked(path)),
-            Err(TryLockError::Error(error)) => return Err(WorkspaceError::io("lock", &lock_path)(error)),
+            Err(TryLockError::Error(error)) => {
+                return Err(WorkspaceError::io("lock", &lock_path)(error));
+            }
         }
         // If this fails, the workspace looks unused for longer and may be removed earlier.
         let _ = lock.set_modified(SystemTime::now());
@@ -74,7 +81,10 @@ impl Workspace {
             lock,
             owner: None,
         };
-        workspace.trash()?.empty().map_err(WorkspaceError::io("empty", &workspace.path))?;
+        workspace
+            .trash()?
+            .empty()
+            .map_err(WorkspaceError::io("empty", &workspace.path))?;
         Ok(workspace)
     }
 
@@ -119,7 +129,9 @@ impl Workspace {
         limits: &TreeLimits,
         store: &mut BlobStore,
     ) -> Result<Updated, WorkspaceError> {
-        let tree = survey(root, limits, |digest| store.read(digest).map_err(WorkspaceError::from))?;
+        let tree = survey(root, limits, |digest| {
+            store.read(digest).map_err(WorkspaceError::from)
+        })?;
         if !tree.missing.is_empty() {
             return Err(WorkspaceError::Missing(tree.missing));
         }
@@ -147,7 +159,14 @@ impl Workspace {
             let root = self.root_path.display();
             log::warn!("damaged files in {root} will be written again: {count}, such as {first:?}");
         }
-        let laying = Laying::begin(tree, root, self.root_path.clone(), trash, &self.state, self.owner)?;
+        let laying = Laying::begin(
+            tree,
+            root,
+            self.root_path.clone(),
+            trash,
+            &self.state,
+            self.owner,
+        )?;
         if is_suspect {
             // The damaged files are gone now. If the mark stays, the others are only read once more.
             let _ = fs::remove_file(mark);
@@ -160,11 +179,19 @@ impl Workspace {
     ///
     /// # Errors
     /// As for [`update`](Self::update). In any case, the state records the files that are correct, for the next update.
-    pub fn finish(&mut self, mut laying: Laying, store: &mut BlobStore) -> Result<Updated, WorkspaceError> {
+    pub fn finish(
+        &mut self,
+        mut laying: Laying,
+        store: &mut BlobStore,
+    ) -> Result<Updated, WorkspaceError> {
         let rest = laying.rest(store);
         let updated = self.settle(laying)?;
         let missing = rest?;
-        if missing.is_empty() { Ok(updated) } else { Err(WorkspaceError::Missing(missing)) }
+        if missing.is_empty() {
+            Ok(updated)
+        } else {
+            Err(WorkspaceError::Missing(missing))
+        }
     }
 
     /// Saves the state of the workspace and empties the trash, even if files are still to be written.
@@ -184,7 +211,9 @@ impl Workspace {
     pub fn save(&mut self) -> Result<(), WorkspaceError> {
         if !self.is_saved {
             let path = self.path.join("state");
-            self.state.save(&path, &self.boot).map_err(WorkspaceError::io("write", &path))?;
+            self.state
+                .save(&path, &self.boot)
+                .map_err(WorkspaceError::io("write", &path))?;
             self.is_saved = true;
         }
         Ok(())
@@ -193,7 +222,9 @@ impl Workspace {
     /// Takes over the state of a laying, and empties the trash.
     fn settle(&mut self, laying: Laying) -> Result<Updated, WorkspaceError> {
         let (mut trash, mut state, updated) = laying.into_parts();
-        let removed = trash.empty().map_err(WorkspaceError::io("empty", &self.path.join("trash")));
+        let removed = trash
+            .empty()
+            .map_err(WorkspaceError::io("empty", &self.path.join("trash")));
         if state != self.state {
             self.wait_for_clock(&mut state);
             self.state = state;
@@ -209,7 +240,9 @@ impl Workspace {
                 .and_then(|()| confined::open_directory(&self.dir, name)),
             opened => opened,
         };
-        opened.map(Trash::new).map_err(WorkspaceError::io("open", &self.path.join("trash")))
+        opened
+            .map(Trash::new)
+            .map_err(WorkspaceError::io("open", &self.path.join("trash")))
     }
 
     /// Waits until the clock of files has advanced since the last file was written. Otherwise, a test that changed that
@@ -217,12 +250,21 @@ impl Workspace {
     /// are dropped from the state, and the next update writes them again.
     fn wait_for_clock(&self, state: &mut FileTable) {
         let kept = || state.0.values().flat_map(Files::values);
-        let last = kept().map(|kept| kept.stamp.ctime).max().unwrap_or(i64::MIN);
-        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW as _ };
-        let times = Timestamps { last_access: now, last_modification: now };
+        let last = kept()
+            .map(|kept| kept.stamp.ctime)
+            .max()
+            .unwrap_or(i64::MIN);
+        let now = Timespec {
+            tv_sec: 0,
+            tv_nsec: UTIME_NOW as _,
+        };
+        let times = Timestamps {
+            last_access: now,
+            last_modification: now,
+        };
         for _ in 0..CLOCK_CHECKS {
-            let looked =
-                rustix::fs::futimens(&self.lock, &times).and_then(|()| rustix::fs::fstat(&self.lock));
+            let looked = rustix::fs::futimens(&self.lock, &times)
+                .and_then(|()| rustix::fs::fstat(&self.lock));
             if looked.is_ok_and(|stat| confined::stamp(&stat).ctime > last) {
                 return;
             }

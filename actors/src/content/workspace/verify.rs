@@ -33,7 +33,9 @@ pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
         if !damaged.is_empty() {
             Workspace::suspect(&path)?;
         }
-        findings.damaged.extend(damaged.iter().map(|file| path.join(file)));
+        findings
+            .damaged
+            .extend(damaged.iter().map(|file| path.join(file)));
     }
     Ok(findings)
 }

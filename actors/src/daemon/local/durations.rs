@@ -44,21 +44,34 @@ pub struct Changes {
 
 impl Default for Durations {
     fn default() -> Self {
-        Self { configurations: BTreeMap::new(), tests: 0, updates: 0, most_tests: MAX_TESTS }
+        Self {
+            configurations: BTreeMap::new(),
+            tests: 0,
+            updates: 0,
+            most_tests: MAX_TESTS,
+        }
     }
 }
 
 impl Durations {
     /// Adds these durations to the means of their tests.
     pub fn inform(&mut self, configuration: &str, tests: &[TestDuration]) -> Changes {
-        self.change(configuration, tests.iter().map(|table| (table.test, table.millis)), Mean::with)
+        self.change(
+            configuration,
+            tests.iter().map(|table| (table.test, table.millis)),
+            Mean::with,
+        )
     }
 
     /// Restores the means that an earlier daemon stored. Tests that runners have reported since the start keep their
     /// newer means.
     pub fn restore(&mut self, stored: Vec<Stored>) -> Changes {
         let mut changes = Changes::default();
-        for Stored { configuration, means } in stored {
+        for Stored {
+            configuration,
+            means,
+        } in stored
+        {
             let newer = |table: Mean, stored| if table.samples() > 0 { table } else { stored };
             let restored = self.change(&configuration, means.into_iter(), newer);
             changes.full |= restored.full;
@@ -84,7 +97,10 @@ impl Durations {
         for (test, value) in table {
             let before = of_it.means.get(&test).copied();
             // A forgotten configuration may have had no tests, so this may take more than one.
-            while before.is_none() && self.tests >= self.most_tests && self.forget_oldest(&mut changes) {}
+            while before.is_none()
+                && self.tests >= self.most_tests
+                && self.forget_oldest(&mut changes)
+            {}
             if before.is_none() && self.tests >= self.most_tests {
                 changes.full = true;
                 continue;
@@ -101,8 +117,13 @@ impl Durations {
     /// Forgets the configuration that was updated least recently. Returns false if the one that is being changed
     /// is the only one.
     fn forget_oldest(&mut self, changes: &mut Changes) -> bool {
-        let oldest = self.configurations.iter().min_by_key(|(_, table)| table.updates);
-        let Some(name) = oldest.map(|(name, _)| name.clone()) else { return false };
+        let oldest = self
+            .configurations
+            .iter()
+            .min_by_key(|(_, table)| table.updates);
+        let Some(name) = oldest.map(|(name, _)| name.clone()) else {
+            return false;
+        };
         if let Some(table) = self.configurations.remove(&name) {
             self.tests -= table.means.len();
         }
@@ -113,7 +134,9 @@ impl Durations {
     /// Returns the means of a configuration in the order of their history keys, starting after the key `after`: at most
     /// [`MAX_DURATIONS`] of them, and whether more follow.
     pub fn page(&self, configuration: &str, after: Option<u64>) -> (Vec<TestDuration>, bool) {
-        let Some(table) = self.configurations.get(configuration) else { return (Vec::new(), false) };
+        let Some(table) = self.configurations.get(configuration) else {
+            return (Vec::new(), false);
+        };
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = table.means.range((from, Bound::Unbounded));
         let page = rest
@@ -144,12 +167,19 @@ mod tests {
         durations.inform("x64.release", &[took(1, 100), took(2, 7)]);
         durations.inform("x64.release", &[took(1, 200)]);
         durations.inform("x64.debug", &[took(1, 1000)]);
-        assert_eq!(durations.page("x64.release", None), (vec![took(1, 150), took(2, 7)], false));
+        assert_eq!(
+            durations.page("x64.release", None),
+            (vec![took(1, 150), took(2, 7)], false)
+        );
         assert_eq!(durations.page("x64.debug", None).0, [took(1, 1000)]);
         for _ in 0..1000 {
             durations.inform("x64.debug", &[took(1, 10)]);
         }
-        assert_eq!(durations.page("x64.debug", None).0, [took(1, 10)], "a mean that old samples hold back");
+        assert_eq!(
+            durations.page("x64.debug", None).0,
+            [took(1, 10)],
+            "a mean that old samples hold back"
+        );
     }
 
     #[test]
@@ -175,7 +205,12 @@ mod tests {
     fn the_least_recently_reported_configuration_makes_room() {
         let mut durations = Durations::default();
         for number in 0..MAX_CONFIGURATIONS {
-            assert_eq!(durations.inform(&number.to_string(), &[took(1, 1)]).forgotten, Vec::<String>::new());
+            assert_eq!(
+                durations
+                    .inform(&number.to_string(), &[took(1, 1)])
+                    .forgotten,
+                Vec::<String>::new()
+            );
         }
         durations.inform("0", &[took(1, 1)]);
         assert_eq!(durations.inform("new", &[took(1, 1)]).forgotten, ["1"]);
@@ -189,12 +224,19 @@ mod tests {
         let kept = before.inform("a", &[took(1, 100)]).means;
         let mut after = Durations::default();
         after.inform("b", &[took(1, 5)]);
-        let stored = |name: &str| Stored { configuration: name.into(), means: kept.clone() };
+        let stored = |name: &str| Stored {
+            configuration: name.into(),
+            means: kept.clone(),
+        };
         after.restore(vec![stored("a"), stored("b")]);
         assert_eq!(after.page("a", None).0, [took(1, 100)]);
         assert_eq!(after.page("b", None).0, [took(1, 5)]);
         after.inform("a", &[took(1, 200)]);
-        assert_eq!(after.page("a", None).0, [took(1, 150)], "the samples are kept as well");
+        assert_eq!(
+            after.page("a", None).0,
+            [took(1, 150)],
+            "the samples are kept as well"
+        );
     }
 
     proptest! {

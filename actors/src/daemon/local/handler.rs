@@ -11,8 +11,8 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
-    RefusalView, TestDuration,
+    Answer, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, Overview, PEERS_A_PAGE, PeerView, PortView,
+    Question, RefusalView, TestDuration,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
@@ -23,13 +23,17 @@ use crate::daemon::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairing
 use crate::daemon::registry::{
     GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Performance, ServiceReport, Unresponsive,
 };
-use crate::daemon::status::{GetActivities, GetListenerState, ListenerState, OwnLoad, StatusHandler};
+use crate::daemon::status::{
+    GetActivities, GetListenerState, ListenerState, OwnLoad, StatusHandler,
+};
 use crate::daemon::work::{
     ClaimPermits, Claimed, ClientLoad, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler,
 };
 use crate::history::{DurationStore, Restored, Stored};
 use crate::kit::DeathWatch;
-use crate::net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage};
+use crate::net::link::{
+    Close, Link, LinkEvent, LinkId, LinkNews, Listening, RefusedConnection, SendMessage,
+};
 use crate::trust::{Command, CommandError, CommandOutcome, TrustStore};
 
 /// Facts about a daemon that do not come from its actors.
@@ -137,26 +141,35 @@ impl LocalHandler {
 
     fn send(&self, link: LinkId, answer: Answer) {
         if let Some(client) = self.links.get(&link) {
-            client.link.do_send(SendMessage(LocalMessage::Answer(Box::new(answer))));
+            client
+                .link
+                .do_send(SendMessage(LocalMessage::Answer(Box::new(answer))));
         }
     }
 
     fn host(&mut self, input: host_load::Input) {
         let mut effects = Vec::new();
-        self.host.handle((self.dependencies.average)(), input, &mut effects);
+        self.host
+            .handle((self.dependencies.average)(), input, &mut effects);
         for effect in effects {
             match effect {
                 host_load::Effect::Grant { link, granted, of } => {
                     self.send(link, Answer::Slots { granted, of });
                 }
-                host_load::Effect::TellWork(claimed) => self.dependencies.work.do_send(Claimed(claimed)),
+                host_load::Effect::TellWork(claimed) => {
+                    self.dependencies.work.do_send(Claimed(claimed))
+                }
                 host_load::Effect::TellPeers(load) => self.load.do_send(OwnLoad(load)),
             }
         }
     }
 
     /// Answers a question at once, or returns the future whose result `answer` turns into one.
-    fn question(&mut self, link: LinkId, question: Question) -> Option<ResponseActFuture<Self, Gathered>> {
+    fn question(
+        &mut self,
+        link: LinkId,
+        question: Question,
+    ) -> Option<ResponseActFuture<Self, Gathered>> {
         let answer = match question {
             Question::Overview => return Some(self.ask_overview()),
             Question::Activities => return Some(self.ask_activities()),
@@ -166,22 +179,30 @@ impl LocalHandler {
             }
             Question::Peers { after: None } => {
                 let shown = self.dependencies.registry.send(GetPeers);
-                return Some(Box::pin(wrap_future(shown).map(|shown, _: &mut Self, _| {
-                    Gathered::Peers(shown.unwrap_or_else(|_| empty_snapshot()))
-                })));
+                return Some(Box::pin(wrap_future(shown).map(
+                    |shown, _: &mut Self, _| {
+                        Gathered::Peers(shown.unwrap_or_else(|_| empty_snapshot()))
+                    },
+                )));
             }
             Question::Peers { after: Some(after) } => self.page(link, after),
             Question::Approve { key } => return Some(self.ask_trust(Command::Approve(key))),
             Question::ApproveKnown { key } => return Some(self.approve_known(key)),
             Question::Revoke { key } => return Some(self.ask_trust(Command::Revoke(key))),
-            Question::InformDurations { configuration, tests } => {
+            Question::InformDurations {
+                configuration,
+                tests,
+            } => {
                 if configuration.len() > LONGEST_TEXT || tests.len() > MAX_DURATIONS {
                     refused("too many entries in one message")
                 } else {
                     self.inform(configuration, &tests)
                 }
             }
-            Question::Durations { configuration, after } => {
+            Question::Durations {
+                configuration,
+                after,
+            } => {
                 let (page, more) = self.durations.page(&configuration, after);
                 Answer::Durations { page, more }
             }
@@ -193,11 +214,16 @@ impl LocalHandler {
             }
             Question::InformService { peer, refusal } => {
                 let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
-                self.dependencies.registry.do_send(ServiceReport { key: peer, refusal });
+                self.dependencies
+                    .registry
+                    .do_send(ServiceReport { key: peer, refusal });
                 Answer::Done
             }
             Question::UpdatePerformance { peer, permille } => {
-                self.dependencies.registry.do_send(Performance { key: peer, permille });
+                self.dependencies.registry.do_send(Performance {
+                    key: peer,
+                    permille,
+                });
                 Answer::Done
             }
             Question::ClaimSlots { slots } => {
@@ -208,7 +234,10 @@ impl LocalHandler {
                 return Some(self.ask_work(ClaimPermits(link, tests), Answer::Permits));
             }
             Question::Pair { with } => {
-                let begun = self.dependencies.pairing.send(BeginPairing { client: link, with });
+                let begun = self
+                    .dependencies
+                    .pairing
+                    .send(BeginPairing { client: link, with });
                 return Some(Box::pin(wrap_future(async {
                     Gathered::Answer(match begun.await {
                         Ok(Ok(())) => Answer::Done,
@@ -225,19 +254,27 @@ impl LocalHandler {
                 })));
             }
             Question::CodesCompared { attempt, same } => {
-                self.dependencies.pairing.do_send(CodesCompared { attempt, same });
+                self.dependencies
+                    .pairing
+                    .do_send(CodesCompared { attempt, same });
                 Answer::Done
             }
             Question::Drain { on } => {
-                let answer = |done| if done { Answer::Done } else { refused("peerd is shutting down") };
+                let answer = |done| {
+                    if done {
+                        Answer::Done
+                    } else {
+                        refused("peerd is shutting down")
+                    }
+                };
                 return Some(self.ask_work(Drain(on), answer));
             }
             Question::DrainAndShutdown => {
                 log::info!(target: "local", "shutdown requested");
                 return Some(self.ask_work(DrainAndEnd, |limit| match limit {
-                    Some(limit) => {
-                        Answer::Draining { seconds: limit.as_secs().try_into().unwrap_or(u32::MAX) }
-                    }
+                    Some(limit) => Answer::Draining {
+                        seconds: limit.as_secs().try_into().unwrap_or(u32::MAX),
+                    },
                     None => Answer::Done,
                 }));
             }
@@ -253,12 +290,23 @@ impl LocalHandler {
     }
 
     fn inform(&mut self, configuration: String, tests: &[TestDuration]) -> Answer {
-        let Changes { means, forgotten, full } = self.durations.inform(&configuration, tests);
+        let Changes {
+            means,
+            forgotten,
+            full,
+        } = self.durations.inform(&configuration, tests);
         self.forget(forgotten);
         if let Some(store) = &self.store {
-            store.keep(Stored { configuration, means });
+            store.keep(Stored {
+                configuration,
+                means,
+            });
         }
-        if full { refused("no room for more durations") } else { Answer::Done }
+        if full {
+            refused("no room for more durations")
+        } else {
+            Answer::Done
+        }
     }
 
     fn forget(&self, configurations: Vec<String>) {
@@ -270,25 +318,31 @@ impl LocalHandler {
         }
     }
 
-    fn ask_work<M>(&self, message: M, answer: fn(M::Result) -> Answer) -> ResponseActFuture<Self, Gathered>
+    fn ask_work<M>(
+        &self,
+        message: M,
+        answer: fn(M::Result) -> Answer,
+    ) -> ResponseActFuture<Self, Gathered>
     where
         M: Message<Result: Send> + Send + 'static,
         WorkHandler: Handler<M>,
     {
         let asked = self.dependencies.work.send(message);
         Box::pin(wrap_future(async move {
-            Gathered::Answer(asked.await.map_or_else(|_| refused("peerd is shutting down"), answer))
+            Gathered::Answer(
+                asked
+                    .await
+                    .map_or_else(|_| refused("peerd is shutting down"), answer),
+            )
         }))
     }
 
     fn ask_trust(&self, command: Command) -> ResponseActFuture<Self, Gathered> {
         let answer = self.dependencies.trust.send(command);
         let asked = async move {
-            Gathered::Trust(
-                answer
-                    .await
-                    .unwrap_or_else(|_| Err(CommandError::Unsaved("peerd is shutting down".to_owned()))),
-            )
+            Gathered::Trust(answer.await.unwrap_or_else(|_| {
+                Err(CommandError::Unsaved("peerd is shutting down".to_owned()))
+            }))
         };
         Box::pin(wrap_future(asked))
     }
@@ -304,24 +358,37 @@ impl LocalHandler {
     }
 
     fn ask_status(&self) -> ResponseActFuture<Self, (Overview, Vec<PeerView>)> {
-        let LocalDependencies { registry, status, work, .. } = &self.dependencies;
+        let LocalDependencies {
+            registry,
+            status,
+            work,
+            ..
+        } = &self.dependencies;
         let shown = registry.send(GetPeers);
         let status = status.send(GetListenerState);
         let gates = work.send(GetListenerState);
         let clients = work.send(GetClientLoad);
         let asked = async move {
             let shown = shown.await.unwrap_or_else(|_| empty_snapshot());
-            let gates = [gates.await.unwrap_or_default(), status.await.unwrap_or_default()];
+            let gates = [
+                gates.await.unwrap_or_default(),
+                status.await.unwrap_or_default(),
+            ];
             (shown, gates, clients.await.unwrap_or_default())
         };
-        Box::pin(wrap_future::<_, Self>(asked).map(|(mut shown, gates, clients), this, _| {
-            let peers = std::mem::take(&mut shown.peers);
-            (this.overview(shown, gates, clients), peers)
-        }))
+        Box::pin(
+            wrap_future::<_, Self>(asked).map(|(mut shown, gates, clients), this, _| {
+                let peers = std::mem::take(&mut shown.peers);
+                (this.overview(shown, gates, clients), peers)
+            }),
+        )
     }
 
     fn ask_overview(&self) -> ResponseActFuture<Self, Gathered> {
-        Box::pin(self.ask_status().map(|(own, _), _, _| Gathered::Answer(Answer::Overview(Box::new(own)))))
+        Box::pin(
+            self.ask_status()
+                .map(|(own, _), _, _| Gathered::Answer(Answer::Overview(Box::new(own)))),
+        )
     }
 
     fn ask_activities(&self) -> ResponseActFuture<Self, Gathered> {
@@ -344,23 +411,41 @@ impl LocalHandler {
                 }
                 self.first_page(link)
             }
-            Gathered::Trust(Ok(CommandOutcome { changed, key, mut follows })) => {
+            Gathered::Trust(Ok(CommandOutcome {
+                changed,
+                key,
+                mut follows,
+            })) => {
                 follows.truncate(PEERS_A_PAGE);
-                Answer::Trust { changed, key, follows }
+                Answer::Trust {
+                    changed,
+                    key,
+                    follows,
+                }
             }
-            Gathered::Trust(Err(error)) => Answer::Refused { reason: error.to_string() },
+            Gathered::Trust(Err(error)) => Answer::Refused {
+                reason: error.to_string(),
+            },
             Gathered::Answer(answer) => answer,
         };
         self.send(link, answer);
     }
 
     fn first_page(&self, link: LinkId) -> Answer {
-        let peers = self.links.get(&link).map(|client| client.peers.as_slice()).unwrap_or_default();
+        let peers = self
+            .links
+            .get(&link)
+            .map(|client| client.peers.as_slice())
+            .unwrap_or_default();
         a_page(peers)
     }
 
     fn page(&self, link: LinkId, after: Fingerprint) -> Answer {
-        let peers = self.links.get(&link).map(|client| client.peers.as_slice()).unwrap_or_default();
+        let peers = self
+            .links
+            .get(&link)
+            .map(|client| client.peers.as_slice())
+            .unwrap_or_default();
         let from = peers.partition_point(|peer| peer.fingerprint <= after);
         a_page(peers.get(from..).unwrap_or_default())
     }
@@ -372,9 +457,16 @@ impl LocalHandler {
         clients: ClientLoad,
     ) -> Overview {
         let mut local = self.listening.iter().map(ListenerState::from);
-        let ports =
-            [("Local", local.next()), ("Work", work), ("Status", status), ("Local TCP", local.next())];
-        let ports = ports.into_iter().filter_map(|(name, gate)| Some(port(name, &gate?))).collect();
+        let ports = [
+            ("Local", local.next()),
+            ("Work", work),
+            ("Status", status),
+            ("Local TCP", local.next()),
+        ];
+        let ports = ports
+            .into_iter()
+            .filter_map(|(name, gate)| Some(port(name, &gate?)))
+            .collect();
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
         warnings.extend(shown.standings.warnings);
@@ -399,19 +491,36 @@ impl LocalHandler {
 }
 
 fn empty_snapshot() -> PeerSnapshot {
-    PeerSnapshot { peers: Vec::new(), heard: None, standings: Default::default(), warnings: Vec::new() }
+    PeerSnapshot {
+        peers: Vec::new(),
+        heard: None,
+        standings: Default::default(),
+        warnings: Vec::new(),
+    }
 }
 
 fn refused(reason: &str) -> Answer {
-    Answer::Refused { reason: reason.to_owned() }
+    Answer::Refused {
+        reason: reason.to_owned(),
+    }
 }
 
 fn a_page(peers: &[PeerView]) -> Answer {
     let page = peers.iter().take(PEERS_A_PAGE).cloned().collect();
-    Answer::Peers { page, more: peers.len() > PEERS_A_PAGE }
+    Answer::Peers {
+        page,
+        more: peers.len() > PEERS_A_PAGE,
+    }
 }
 
-fn port(name: &str, ListenerState { address, occupancy, refusals }: &ListenerState) -> PortView {
+fn port(
+    name: &str,
+    ListenerState {
+        address,
+        occupancy,
+        refusals,
+    }: &ListenerState,
+) -> PortView {
     let refusal = |refusal: &RefusedConnection| RefusalView {
         time: seconds(refusal.time),
         address: refusal.address.to_string(),
@@ -428,7 +537,8 @@ fn port(name: &str, ListenerState { address, occupancy, refusals }: &ListenerSta
 }
 
 fn seconds(time: SystemTime) -> u64 {
-    time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
 }
 
 impl Actor for LocalHandler {
@@ -449,7 +559,13 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
         let link = news.link;
         match news.what {
             LinkEvent::Up(up) => {
-                self.links.insert(link, LocalClient { link: up.link, peers: Vec::new() });
+                self.links.insert(
+                    link,
+                    LocalClient {
+                        link: up.link,
+                        peers: Vec::new(),
+                    },
+                );
             }
             LinkEvent::Message(LocalMessage::Ask(question)) => {
                 if let Some(asked) = self.question(link, question) {
@@ -461,13 +577,17 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
             }
             LinkEvent::Message(LocalMessage::Answer(_)) => {
                 if let Some(client) = self.links.get(&link) {
-                    client.link.do_send(Close { reason: "unexpected answer".to_owned() });
+                    client.link.do_send(Close {
+                        reason: "unexpected answer".to_owned(),
+                    });
                 }
             }
             LinkEvent::Suspected | LinkEvent::Recovered => {}
             LinkEvent::Ended(_) => {
                 self.links.remove(&link);
-                self.dependencies.work.do_send(ClaimPermits(link, Vec::new()));
+                self.dependencies
+                    .work
+                    .do_send(ClaimPermits(link, Vec::new()));
                 self.dependencies.work.do_send(OwnRun(link, None));
                 self.host(host_load::Input::LinkEnded(link));
                 self.dependencies.pairing.do_send(EndPairing(link));
@@ -509,7 +629,9 @@ impl Handler<StopLocal> for LocalHandler {
         self.listening.clear();
         for (link, client) in &self.links {
             self.dependencies.pairing.do_send(EndPairing(*link));
-            client.link.do_send(Close { reason: reason.clone() });
+            client.link.do_send(Close {
+                reason: reason.clone(),
+            });
         }
         context.stop();
     }

@@ -53,7 +53,10 @@ pub struct HostLoad {
 impl HostLoad {
     /// Creates the state of a machine with this many job slots.
     pub fn new(jobs: u16) -> Self {
-        Self { slots: Slots::new(jobs), client_load: ClientLoad::default() }
+        Self {
+            slots: Slots::new(jobs),
+            client_load: ClientLoad::default(),
+        }
     }
 
     /// Returns the load with these clients from other hosts.
@@ -61,8 +64,18 @@ impl HostLoad {
     /// to other daemons.
     pub fn load(&self, clients: ClientLoad, average: Option<u32>) -> Load {
         let average = average.map(|average| average / 10 * 10);
-        let ClientLoad { running, draining, clients: waiting } = clients;
-        Load { running, claimed: self.slots.claimed(), waiting, average, draining }
+        let ClientLoad {
+            running,
+            draining,
+            clients: waiting,
+        } = clients;
+        Load {
+            running,
+            claimed: self.slots.claimed(),
+            waiting,
+            average,
+            draining,
+        }
     }
 
     /// Handles one input and appends the resulting effects to `effects`. For `average`, see [`load`](Self::load).
@@ -71,7 +84,11 @@ impl HostLoad {
             Input::Claim { link, slots } => {
                 let granted = self.slots.claim(link, slots);
                 self.tell_all(average, effects);
-                effects.push(Effect::Grant { link, granted, of: self.slots.jobs() });
+                effects.push(Effect::Grant {
+                    link,
+                    granted,
+                    of: self.slots.jobs(),
+                });
             }
             Input::LinkEnded(link) => {
                 let before = self.slots.claimed();

@@ -15,7 +15,10 @@ pub struct Slots {
 impl Slots {
     /// Creates this many slots, none of them claimed.
     pub fn new(jobs: u16) -> Self {
-        Self { jobs, claims: BTreeMap::new() }
+        Self {
+            jobs,
+            claims: BTreeMap::new(),
+        }
     }
 
     /// Replaces the claim of this link. Returns the number of slots granted, which is less than `slots` if not enough

@@ -19,7 +19,9 @@ use crate::daemon::registry::{GetPairingPeers, PeerRegistry, SetPairing};
 use crate::kit::shell::CoreActor;
 use crate::kit::{DeathWatch, reactor_now};
 use crate::net::discovery::AddStaticPeer;
-use crate::net::link::{AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls};
+use crate::net::link::{
+    AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls,
+};
 use crate::net::membership::Peer;
 use crate::trust::{Command, TrustStore};
 
@@ -113,11 +115,17 @@ impl Pairing {
         if !self.looks {
             return self.dependencies.registry.do_send(SetPairing(false));
         }
-        let peers =
-            wrap_future::<_, Self>(self.dependencies.registry.send(GetPairingPeers { only: self.only }));
+        let peers = wrap_future::<_, Self>(
+            self.dependencies
+                .registry
+                .send(GetPairingPeers { only: self.only }),
+        );
         context.spawn(peers.map(|peers, this, context| {
             let peers = peers.unwrap_or_default();
-            this.input(Input::Candidates(peers.iter().map(candidate).collect()), context);
+            this.input(
+                Input::Candidates(peers.iter().map(candidate).collect()),
+                context,
+            );
             context.run_later(LOOK, Self::look);
         }));
     }
@@ -145,7 +153,11 @@ impl CoreActor for Pairing {
 
     fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
         match effect {
-            Effect::Connect { number, address, expected } => {
+            Effect::Connect {
+                number,
+                address,
+                expected,
+            } => {
                 let PairingDependencies { tls, settings, .. } = &self.dependencies;
                 let owner = context.address().recipient();
                 let link = Link::dial(number, address, expected, tls, Rc::clone(settings), owner);
@@ -154,7 +166,10 @@ impl CoreActor for Pairing {
             Effect::Allow(link) => {
                 if let Some(link) = self.links.get(&link) {
                     // The core ends the attempt earlier.
-                    link.do_send(AllowMessages { messages: MESSAGES, time: 3 * COMPARISON });
+                    link.do_send(AllowMessages {
+                        messages: MESSAGES,
+                        time: 3 * COMPARISON,
+                    });
                 }
             }
             Effect::Send { link, message } => {
@@ -164,11 +179,14 @@ impl CoreActor for Pairing {
             }
             Effect::Close { link, reason } => {
                 if let Some(link) = self.links.get(&link) {
-                    link.do_send(Close { reason: reason.to_owned() });
+                    link.do_send(Close {
+                        reason: reason.to_owned(),
+                    });
                 }
             }
             Effect::Approve(key) => {
-                let approved = wrap_future::<_, Self>(self.dependencies.trust.send(Command::Approve(key)));
+                let approved =
+                    wrap_future::<_, Self>(self.dependencies.trust.send(Command::Approve(key)));
                 context.spawn(approved.map(|approved, this, context| {
                     let approved = match approved {
                         Ok(approved) => approved.map(drop).map_err(|error| error.to_string()),
@@ -194,7 +212,11 @@ impl Actor for Pairing {
 impl Handler<LinkNews<StatusMessage>> for Pairing {
     type Result = ();
 
-    fn handle(&mut self, LinkNews { link, what }: LinkNews<StatusMessage>, context: &mut Self::Context) {
+    fn handle(
+        &mut self,
+        LinkNews { link, what }: LinkNews<StatusMessage>,
+        context: &mut Self::Context,
+    ) {
         let input = match what {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
@@ -231,7 +253,8 @@ impl Handler<BeginPairing> for Pairing {
             return Err("`peerd pair` is already running on this machine".to_owned());
         }
         let mut seed = [0; 32];
-        getrandom::fill(&mut seed).map_err(|error| format!("no random numbers from the system: {error}"))?;
+        getrandom::fill(&mut seed)
+            .map_err(|error| format!("no random numbers from the system: {error}"))?;
         self.client = Some(client);
         self.only = match with {
             Some(PairWith::Key(key)) => Some(key),
@@ -265,14 +288,23 @@ impl Handler<GetPairingEvents> for Pairing {
         GetPairingEvents { after }: GetPairingEvents,
         _: &mut Self::Context,
     ) -> Self::Result {
-        self.core.events(after).iter().take(PEERS_A_PAGE).cloned().collect()
+        self.core
+            .events(after)
+            .iter()
+            .take(PEERS_A_PAGE)
+            .cloned()
+            .collect()
     }
 }
 
 impl Handler<CodesCompared> for Pairing {
     type Result = ();
 
-    fn handle(&mut self, CodesCompared { attempt, same }: CodesCompared, context: &mut Self::Context) {
+    fn handle(
+        &mut self,
+        CodesCompared { attempt, same }: CodesCompared,
+        context: &mut Self::Context,
+    ) {
         self.input(Input::Compared { attempt, same }, context);
     }
 }

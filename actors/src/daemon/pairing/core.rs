@@ -105,17 +105,29 @@ pub struct PairingCore {
 impl PairingCore {
     /// Creates the core of the machine with this key. `random` only spreads dials in time.
     pub fn new(own: Fingerprint, now: Instant, random: fastrand::Rng) -> Self {
-        Self { own, random, dials: 0, dialling: None, next_dial: now, session: None }
+        Self {
+            own,
+            random,
+            dials: 0,
+            dialling: None,
+            next_dial: now,
+            session: None,
+        }
     }
 
     /// Whether a person is pairing this machine now.
     pub fn is_active(&self) -> bool {
-        self.session.as_ref().is_some_and(|session| !session.is_over)
+        self.session
+            .as_ref()
+            .is_some_and(|session| !session.is_over)
     }
 
     /// Returns the events since [`Input::Begin`], without the first `after`.
     pub fn events(&self, after: usize) -> &[PairingEvent] {
-        self.session.as_ref().and_then(|session| session.events.get(after..)).unwrap_or_default()
+        self.session
+            .as_ref()
+            .and_then(|session| session.events.get(after..))
+            .unwrap_or_default()
     }
 
     /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
@@ -150,8 +162,17 @@ impl PairingCore {
         if dialled {
             self.dialling = None;
         }
-        let Caller { key, fingerprint, address, name } = caller;
-        let machine = PairedMachine { key: Some(fingerprint), name, address: host_text(&address) };
+        let Caller {
+            key,
+            fingerprint,
+            address,
+            name,
+        } = caller;
+        let machine = PairedMachine {
+            key: Some(fingerprint),
+            name,
+            address: host_text(&address),
+        };
         let reason = match self.session.as_mut().filter(|session| !session.is_over) {
             None => "`peerd pair` is not running there",
             Some(session) if session.is_busy() => BUSY,
@@ -165,7 +186,8 @@ impl PairingCore {
             Some(session) => {
                 session.attempts += 1;
                 let nonce = Nonce::derive(&session.seed, session.attempts.into());
-                let message = PairingMessage::Commit(Commitment::new(&self.own, &fingerprint, &nonce));
+                let message =
+                    PairingMessage::Commit(Commitment::new(&self.own, &fingerprint, &nonce));
                 effects.extend([Effect::Allow(link), Effect::Send { link, message }]);
                 session.attempt = Some(PairingAttempt {
                     number: session.attempts,
@@ -187,24 +209,46 @@ impl PairingCore {
         effects.push(Effect::Close { link, reason });
     }
 
-    fn message(&mut self, now: Instant, link: LinkId, message: PairingMessage, effects: &mut Vec<Effect>) {
-        let Some(session) = &mut self.session else { return };
-        let Some(attempt) = session.attempt.as_mut().filter(|attempt| attempt.link == link) else { return };
+    fn message(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        message: PairingMessage,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(session) = &mut self.session else {
+            return;
+        };
+        let Some(attempt) = session
+            .attempt
+            .as_mut()
+            .filter(|attempt| attempt.link == link)
+        else {
+            return;
+        };
         match (message, attempt.commitment, attempt.code) {
             (PairingMessage::Commit(commitment), None, None) => {
                 attempt.commitment = Some(commitment);
-                effects.push(Effect::Send { link, message: PairingMessage::Reveal(attempt.nonce) });
+                effects.push(Effect::Send {
+                    link,
+                    message: PairingMessage::Reveal(attempt.nonce),
+                });
                 // The other machine now learns the code, and may break off to get another one.
                 session.failures += 1;
             }
             (PairingMessage::Reveal(nonce), Some(commitment), None)
                 if commitment == Commitment::new(&attempt.fingerprint, &self.own, &nonce) =>
             {
-                let code = PairingCode::new((&self.own, &attempt.nonce), (&attempt.fingerprint, &nonce));
+                let code =
+                    PairingCode::new((&self.own, &attempt.nonce), (&attempt.fingerprint, &nonce));
                 attempt.code = Some(code);
                 attempt.until = now + COMPARISON;
                 let (attempt, machine) = (attempt.number, attempt.machine.clone());
-                session.events.push(PairingEvent::Compare { attempt, machine, code });
+                session.events.push(PairingEvent::Compare {
+                    attempt,
+                    machine,
+                    code,
+                });
             }
             (PairingMessage::Answer(true), _, Some(_)) => {
                 attempt.confirmed_there = true;
@@ -218,17 +262,34 @@ impl PairingCore {
     }
 
     fn ended(&mut self, link: LinkId, end: &End) {
-        let Some(session) = &mut self.session else { return };
+        let Some(session) = &mut self.session else {
+            return;
+        };
         if link == LinkId::Dialled(self.dials)
             && let Some(Aim { address, machine }) = self.dialling.take()
         {
-            let firewall = || format!("; a firewall may be blocking TCP port {} there", address.port());
-            let hint = if end.is_no_answer() { firewall() } else { String::new() };
+            let firewall = || {
+                format!(
+                    "; a firewall may be blocking TCP port {} there",
+                    address.port()
+                )
+            };
+            let hint = if end.is_no_answer() {
+                firewall()
+            } else {
+                String::new()
+            };
             session.report(&machine, &format!("{end}{hint}"));
-        } else if let Some(attempt) = session.attempt.as_ref().filter(|attempt| attempt.link == link) {
+        } else if let Some(attempt) = session
+            .attempt
+            .as_ref()
+            .filter(|attempt| attempt.link == link)
+        {
             match end {
                 // It is dialled again soon.
-                End::ByeByPeer(reason) if reason == BUSY && attempt.code.is_none() => session.attempt = None,
+                End::ByeByPeer(reason) if reason == BUSY && attempt.code.is_none() => {
+                    session.attempt = None
+                }
                 End::ByeByPeer(reason) => session.failed(reason),
                 end => session.failed(&end.to_string()),
             }
@@ -237,8 +298,14 @@ impl PairingCore {
 
     fn do_what_is_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let pause = self.pause();
-        let Some(session) = self.session.as_mut().filter(|session| !session.is_over) else { return };
-        if session.attempt.as_ref().is_some_and(|attempt| now >= attempt.until) {
+        let Some(session) = self.session.as_mut().filter(|session| !session.is_over) else {
+            return;
+        };
+        if session
+            .attempt
+            .as_ref()
+            .is_some_and(|attempt| now >= attempt.until)
+        {
             session.give_up("timed out", false, effects);
         }
         if session.is_busy() {
@@ -256,7 +323,11 @@ impl PairingCore {
             let number = self.dials;
             let address = aim.address;
             let expected = aim.machine.key;
-            effects.push(Effect::Connect { number, address, expected });
+            effects.push(Effect::Connect {
+                number,
+                address,
+                expected,
+            });
             self.dialling = Some(aim);
             self.next_dial = now + pause;
         }
@@ -269,14 +340,25 @@ impl PairingCore {
 }
 
 /// Handles a person's answer, which counts only for the code that is shown.
-fn compared(session: &mut PairingSession, now: Instant, number: u32, same: bool, effects: &mut Vec<Effect>) {
+fn compared(
+    session: &mut PairingSession,
+    now: Instant,
+    number: u32,
+    same: bool,
+    effects: &mut Vec<Effect>,
+) {
     let asked = |attempt: &&mut PairingAttempt| {
         attempt.number == number && attempt.code.is_some() && !attempt.confirmed_here
     };
-    let Some(attempt) = session.attempt.as_mut().filter(asked) else { return };
+    let Some(attempt) = session.attempt.as_mut().filter(asked) else {
+        return;
+    };
     attempt.confirmed_here = same;
     attempt.until = now + COMPARISON;
-    effects.push(Effect::Send { link: attempt.link, message: PairingMessage::Answer(same) });
+    effects.push(Effect::Send {
+        link: attempt.link,
+        message: PairingMessage::Answer(same),
+    });
     if same {
         session.approve_if_confirmed(effects);
     } else {

@@ -24,4 +24,6 @@ mod session;
 #[cfg(test)]
 mod simulation;
 
-pub use actor::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing, PairingDependencies};
+pub use actor::{
+    BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing, PairingDependencies,
+};

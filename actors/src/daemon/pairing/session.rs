@@ -122,36 +122,60 @@ impl PairingSession {
 
     /// Takes the list of machines that want to be paired. Several of them are reported, since a person may have to choose.
     pub fn list(&mut self, candidates: Vec<Candidate>) {
-        let keys = |list: &[Candidate]| list.iter().map(|candidate| candidate.key).collect::<Vec<_>>();
-        if candidates.len() > 1 && keys(&candidates) != keys(&self.candidates) && self.with.is_none() {
-            let listed = candidates.iter().take(MAX_LISTED).map(Candidate::machine).collect();
+        let keys = |list: &[Candidate]| {
+            list.iter()
+                .map(|candidate| candidate.key)
+                .collect::<Vec<_>>()
+        };
+        if candidates.len() > 1
+            && keys(&candidates) != keys(&self.candidates)
+            && self.with.is_none()
+        {
+            let listed = candidates
+                .iter()
+                .take(MAX_LISTED)
+                .map(Candidate::machine)
+                .collect();
             self.events.push(PairingEvent::Waiting(listed));
         }
         self.candidates = candidates;
     }
 
     fn eligible(&self) -> Vec<&Candidate> {
-        self.candidates.iter().filter(|candidate| !self.declined.contains(&candidate.key)).collect()
+        self.candidates
+            .iter()
+            .filter(|candidate| !self.declined.contains(&candidate.key))
+            .collect()
     }
 
     /// Returns whom to dial next. `turn` is the number of the dial: machines, and then their addresses, take turns.
     pub fn aim(&self, turn: u64) -> Option<Aim> {
         if let Some(PairWith::Address(address)) = self.with {
-            let machine = PairedMachine { key: None, name: None, address: host_text(&address) };
+            let machine = PairedMachine {
+                key: None,
+                name: None,
+                address: host_text(&address),
+            };
             return Some(Aim { address, machine });
         }
         let eligible = self.eligible();
         let turn = usize::try_from(turn).unwrap_or_default();
         let candidate = eligible.get(turn.checked_rem(eligible.len())?)?;
         let round = turn / eligible.len();
-        let address = candidate.addresses.get(round.checked_rem(candidate.addresses.len())?)?;
-        Some(Aim { address: *address, machine: candidate.machine() })
+        let address = candidate
+            .addresses
+            .get(round.checked_rem(candidate.addresses.len())?)?;
+        Some(Aim {
+            address: *address,
+            machine: candidate.machine(),
+        })
     }
 
     /// Returns `Some` if pairing is over, with the reason for people; `Some(None)` if everybody is paired.
     pub fn end(&self, now: Instant) -> Option<Option<String>> {
         if self.failures >= MAX_FAILURES {
-            let reason = format!("{MAX_FAILURES} attempts failed; run `peerd pair` again to continue");
+            let reason =
+                format!("{MAX_FAILURES} attempts failed; run `peerd pair` again to continue");
             return Some(Some(reason));
         }
         let nobody_else = self.with.is_some() || self.eligible().is_empty();
@@ -161,9 +185,10 @@ impl PairingSession {
             None if nobody_else && !self.declined.is_empty() => {
                 Some(Some("no machine was paired".to_owned()))
             }
-            _ if now >= self.until => {
-                Some(Some(format!("no machine was paired for {} minutes", PATIENCE.as_secs() / 60)))
-            }
+            _ if now >= self.until => Some(Some(format!(
+                "no machine was paired for {} minutes",
+                PATIENCE.as_secs() / 60
+            ))),
             _ => None,
         }
     }
@@ -175,19 +200,38 @@ impl PairingSession {
 
     /// Reports why a machine is not paired yet, once.
     pub fn report(&mut self, machine: &PairedMachine, reason: &str) {
-        if self.obstacles.insert((machine.address.clone(), reason.to_owned())) {
+        if self
+            .obstacles
+            .insert((machine.address.clone(), reason.to_owned()))
+        {
             let machine = machine.clone();
             let reason = reason.to_owned();
-            self.events.push(PairingEvent::Failed { attempt: None, machine, reason });
+            self.events.push(PairingEvent::Failed {
+                attempt: None,
+                machine,
+                reason,
+            });
         }
     }
 
     /// Ends the current attempt as failed.
     pub fn failed(&mut self, reason: &str) {
-        let Some(PairingAttempt { number, machine, code, .. }) = self.attempt.take() else { return };
+        let Some(PairingAttempt {
+            number,
+            machine,
+            code,
+            ..
+        }) = self.attempt.take()
+        else {
+            return;
+        };
         if code.is_some() {
             let reason = reason.to_owned();
-            self.events.push(PairingEvent::Failed { attempt: Some(number), machine, reason });
+            self.events.push(PairingEvent::Failed {
+                attempt: Some(number),
+                machine,
+                reason,
+            });
         } else {
             self.report(&machine, reason);
         }
@@ -199,17 +243,26 @@ impl PairingSession {
         if declined {
             self.declined.insert(attempt.fingerprint);
         }
-        effects.push(Effect::Close { link: attempt.link, reason: "cancelled there" });
+        effects.push(Effect::Close {
+            link: attempt.link,
+            reason: "cancelled there",
+        });
         self.failed(reason);
     }
 
     /// Approves the other machine once a person at each of the two has confirmed the code.
     pub fn approve_if_confirmed(&mut self, effects: &mut Vec<Effect>) {
-        let confirmed = |attempt: &mut PairingAttempt| attempt.confirmed_here && attempt.confirmed_there;
-        let Some(attempt) = self.attempt.take_if(confirmed) else { return };
+        let confirmed =
+            |attempt: &mut PairingAttempt| attempt.confirmed_here && attempt.confirmed_there;
+        let Some(attempt) = self.attempt.take_if(confirmed) else {
+            return;
+        };
         self.failures -= 1;
         effects.push(Effect::Approve(attempt.key));
-        effects.push(Effect::Close { link: attempt.link, reason: "paired" });
+        effects.push(Effect::Close {
+            link: attempt.link,
+            reason: "paired",
+        });
         if matches!(self.with, Some(PairWith::Address(_))) {
             effects.push(Effect::Introduce(attempt.address));
         }
@@ -218,14 +271,20 @@ impl PairingSession {
 
     /// Notes that the key of the other machine is approved, or why it is not.
     pub fn approved(&mut self, now: Instant, approved: Result<(), String>) {
-        let Some(machine) = self.approving.take() else { return };
+        let Some(machine) = self.approving.take() else {
+            return;
+        };
         match approved {
             Ok(()) => {
                 self.paired = Some(now);
                 self.until = now + PATIENCE;
                 self.events.push(PairingEvent::Paired { machine });
             }
-            Err(reason) => self.events.push(PairingEvent::Failed { attempt: None, machine, reason }),
+            Err(reason) => self.events.push(PairingEvent::Failed {
+                attempt: None,
+                machine,
+                reason,
+            }),
         }
     }
 }
@@ -233,6 +292,10 @@ impl PairingSession {
 impl Candidate {
     fn machine(&self) -> PairedMachine {
         let address = self.addresses.first().map(host_text).unwrap_or_default();
-        PairedMachine { key: Some(self.key), name: self.name.clone(), address }
+        PairedMachine {
+            key: Some(self.key),
+            name: self.name.clone(),
+            address,
+        }
     }
 }

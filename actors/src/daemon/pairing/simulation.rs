@@ -23,11 +23,19 @@ fn address(host: usize) -> SocketAddr {
 }
 
 fn caller(host: usize) -> Caller {
-    Caller { key: key(host).0, fingerprint: key(host), address: address(host), name: None }
+    Caller {
+        key: key(host).0,
+        fingerprint: key(host),
+        address: address(host),
+        name: None,
+    }
 }
 
 fn begin(host: usize, with: Option<PairWith>) -> Input {
-    Input::Begin { seed: [host as u8; 32], with }
+    Input::Begin {
+        seed: [host as u8; 32],
+        with,
+    }
 }
 
 /// Honest machines, and people who confirm equal codes.
@@ -51,7 +59,8 @@ struct Network {
 impl Network {
     fn new(hosts: usize, seed: u64) -> Self {
         let now = Instant::now();
-        let core = |host| PairingCore::new(key(host), now, fastrand::Rng::with_seed(seed + host as u64));
+        let core =
+            |host| PairingCore::new(key(host), now, fastrand::Rng::with_seed(seed + host as u64));
         let mut network = Self {
             cores: (0..hosts).map(core).collect(),
             now,
@@ -72,8 +81,10 @@ impl Network {
     /// Whether one machine trusts the other, through any chain.
     fn trusts(&self, one: usize, other: usize) -> bool {
         let mut known = BTreeSet::from([one]);
-        while let Some((_, next)) =
-            self.approved.iter().find(|(by, whom)| known.contains(by) && !known.contains(whom))
+        while let Some((_, next)) = self
+            .approved
+            .iter()
+            .find(|(by, whom)| known.contains(by) && !known.contains(whom))
         {
             known.insert(*next);
         }
@@ -93,12 +104,20 @@ impl Network {
         self.cores[host].handle(self.now, input, &mut effects);
         for effect in effects {
             match effect {
-                Effect::Connect { number, address: to, .. } => {
+                Effect::Connect {
+                    number,
+                    address: to,
+                    ..
+                } => {
                     let to = usize::from(to.to_string().as_bytes()[7] - b'1');
                     self.accepted += 1;
                     let accepted = LinkId::Accepted(self.accepted);
-                    self.links.push([(host, LinkId::Dialled(number)), (to, accepted)]);
-                    let up = |link, from| Input::Up { link, caller: caller(from) };
+                    self.links
+                        .push([(host, LinkId::Dialled(number)), (to, accepted)]);
+                    let up = |link, from| Input::Up {
+                        link,
+                        caller: caller(from),
+                    };
                     self.wire.push_back((host, up(LinkId::Dialled(number), to)));
                     self.wire.push_back((to, up(accepted, host)));
                 }
@@ -110,9 +129,16 @@ impl Network {
                 Effect::Close { link, reason } => {
                     if let Some((to, there)) = self.other_end(host, link) {
                         let bye = End::ByeByPeer(reason.to_owned());
-                        self.wire.push_back((to, Input::Ended { link: there, end: bye }));
+                        self.wire.push_back((
+                            to,
+                            Input::Ended {
+                                link: there,
+                                end: bye,
+                            },
+                        ));
                         let closed = End::Closed(reason.to_owned());
-                        self.wire.push_back((host, Input::Ended { link, end: closed }));
+                        self.wire
+                            .push_back((host, Input::Ended { link, end: closed }));
                         self.links.retain(|ends| !ends.contains(&(host, link)));
                     }
                 }
@@ -135,16 +161,24 @@ impl Network {
             let wanted = |other: &usize| {
                 *other != host && self.cores[*other].is_active() && !self.trusts(host, *other)
             };
-            let candidate =
-                |other| Candidate { key: key(other), name: None, addresses: vec![address(other)] };
-            let candidates = (0..self.cores.len()).filter(wanted).map(candidate).collect();
+            let candidate = |other| Candidate {
+                key: key(other),
+                name: None,
+                addresses: vec![address(other)],
+            };
+            let candidates = (0..self.cores.len())
+                .filter(wanted)
+                .map(candidate)
+                .collect();
             self.input(host, Input::Candidates(candidates));
             for event in self.cores[host].events(self.seen[host]).to_vec() {
                 self.seen[host] += 1;
                 self.codes[host] = match event {
-                    PairingEvent::Compare { attempt, machine, code } => {
-                        Some((code, attempt, usize::from(machine.key.unwrap().0[0]) - 1))
-                    }
+                    PairingEvent::Compare {
+                        attempt,
+                        machine,
+                        code,
+                    } => Some((code, attempt, usize::from(machine.key.unwrap().0[0]) - 1)),
                     PairingEvent::Waiting(_) => continue,
                     _ => None,
                 };
@@ -153,11 +187,19 @@ impl Network {
         // People confirm once both screens show a code.
         let codes = self.codes.clone();
         for (host, shown) in codes.iter().enumerate() {
-            let Some((code, attempt, other)) = *shown else { continue };
+            let Some((code, attempt, other)) = *shown else {
+                continue;
+            };
             if codes[other].is_some_and(|(shown, _, back)| shown == code && back == host) {
                 self.confirmations += 1;
                 self.codes[host] = None;
-                self.input(host, Input::Compared { attempt, same: true });
+                self.input(
+                    host,
+                    Input::Compared {
+                        attempt,
+                        same: true,
+                    },
+                );
             }
         }
     }
@@ -274,22 +316,40 @@ impl Victim {
         let mut core = PairingCore::new(key(host), Instant::now(), fastrand::Rng::with_seed(round));
         let mut seed = [host as u8; 32];
         seed[..8].copy_from_slice(&round.to_be_bytes());
-        core.handle(Instant::now(), Input::Begin { seed, with: None }, &mut Vec::new());
-        Self { core, host, theirs: None, code: None }
+        core.handle(
+            Instant::now(),
+            Input::Begin { seed, with: None },
+            &mut Vec::new(),
+        );
+        Self {
+            core,
+            host,
+            theirs: None,
+            code: None,
+        }
     }
 
     fn give(&mut self, input: Input) {
         let mut effects = Vec::new();
         self.core.handle(Instant::now(), input, &mut effects);
         for effect in effects {
-            if let Effect::Send { message: Message::Reveal(nonce), .. } = effect {
+            if let Effect::Send {
+                message: Message::Reveal(nonce),
+                ..
+            } = effect
+            {
                 self.theirs = Some(nonce);
             }
         }
-        let code = self.core.events(0).iter().rev().find_map(|event| match event {
-            PairingEvent::Compare { code, .. } => Some(*code),
-            _ => None,
-        });
+        let code = self
+            .core
+            .events(0)
+            .iter()
+            .rev()
+            .find_map(|event| match event {
+                PairingEvent::Compare { code, .. } => Some(*code),
+                _ => None,
+            });
         self.code = code.or(self.code);
     }
 }
@@ -307,42 +367,83 @@ fn a_machine_in_the_middle_has_one_guess_each_time() {
         let nonce = Nonce::derive(&[9; 32], round);
         for victim in [&mut anna, &mut bob] {
             let commitment = Commitment::new(&key(mallory), &key(victim.host), &nonce);
-            victim.give(Input::Up { link, caller: caller(mallory) });
-            assert_eq!(victim.theirs, None, "nothing is known before the commitment");
-            victim.give(Input::Message { link, message: Message::Commit(commitment) });
+            victim.give(Input::Up {
+                link,
+                caller: caller(mallory),
+            });
+            assert_eq!(
+                victim.theirs, None,
+                "nothing is known before the commitment"
+            );
+            victim.give(Input::Message {
+                link,
+                message: Message::Commit(commitment),
+            });
         }
         // Now both nonces are known, and another one would give equal codes. But it is too late.
         let theirs = anna.theirs.unwrap();
         let own = bob.theirs.unwrap();
         assert_ne!(theirs, own);
-        anna.give(Input::Message { link, message: Message::Reveal(nonce) });
+        anna.give(Input::Message {
+            link,
+            message: Message::Reveal(nonce),
+        });
         let better = Nonce::derive(&[8; 32], round);
         let cheats = round % 2 == 0;
-        bob.give(Input::Message { link, message: Message::Reveal(if cheats { better } else { nonce }) });
-        assert_eq!(bob.code.is_none(), cheats, "another nonce than that of the commitment is not taken");
+        bob.give(Input::Message {
+            link,
+            message: Message::Reveal(if cheats { better } else { nonce }),
+        });
+        assert_eq!(
+            bob.code.is_none(),
+            cheats,
+            "another nonce than that of the commitment is not taken"
+        );
         equal += u32::from(!cheats && anna.code == bob.code);
     }
-    assert_eq!(equal, 0, "one in a million, and these are a thousand that are always the same");
+    assert_eq!(
+        equal, 0,
+        "one in a million, and these are a thousand that are always the same"
+    );
 }
 
 #[test]
 fn only_the_requested_machine_is_paired() {
-    let up = |host: usize| Input::Up { link: LinkId::Accepted(host as u64), caller: caller(host) };
+    let up = |host: usize| Input::Up {
+        link: LinkId::Accepted(host as u64),
+        caller: caller(host),
+    };
     for with in [PairWith::Key(key(1)), PairWith::Address(address(1))] {
         let now = Instant::now();
         let mut core = PairingCore::new(key(0), now, fastrand::Rng::with_seed(1));
         let mut effects = Vec::new();
         core.handle(now, up(1), &mut effects);
-        assert!(matches!(effects[..], [Effect::Close { .. }]), "peerd pair does not run: {effects:?}");
+        assert!(
+            matches!(effects[..], [Effect::Close { .. }]),
+            "peerd pair does not run: {effects:?}"
+        );
         core.handle(now, begin(0, Some(with)), &mut effects);
         effects.clear();
         core.handle(now, up(2), &mut effects);
         assert!(matches!(effects[..], [Effect::Close { .. }]), "{effects:?}");
         effects.clear();
         core.handle(now, up(1), &mut effects);
-        assert!(matches!(effects[..], [Effect::Allow(_), Effect::Send { .. }]), "{effects:?}");
+        assert!(
+            matches!(effects[..], [Effect::Allow(_), Effect::Send { .. }]),
+            "{effects:?}"
+        );
         effects.clear();
-        core.handle(now, Input::Up { link: LinkId::Accepted(9), caller: caller(1) }, &mut effects);
-        assert!(matches!(effects[..], [Effect::Close { .. }]), "one attempt at a time: {effects:?}");
+        core.handle(
+            now,
+            Input::Up {
+                link: LinkId::Accepted(9),
+                caller: caller(1),
+            },
+            &mut effects,
+        );
+        assert!(
+            matches!(effects[..], [Effect::Close { .. }]),
+            "one attempt at a time: {effects:?}"
+        );
     }
 }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use actix::fut::{ready, wrap_future};
 use actix::{
-    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient, ResponseActFuture,
-    ResponseFuture,
+    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
+    ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{HeardView, PeerView};
@@ -24,7 +24,9 @@ use crate::daemon::status::{BoundLinks, DialPeer, Doubt, LinkReport};
 use crate::kit::{DeathWatch, reactor_now, unix_seconds};
 use crate::net::discovery::{Census, Discovery, GetCensus, Notice, OwnState};
 use crate::net::membership::Peer;
-use crate::trust::{Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys};
+use crate::trust::{
+    Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys,
+};
 
 /// The time between two checks of Work ports that did not answer.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -142,19 +144,40 @@ impl PeerRegistry {
         bound: Recipient<BoundLinks>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let ThisMachine { own, versions, state } = machine;
+        let ThisMachine {
+            own,
+            versions,
+            state,
+        } = machine;
         let core = RegistryCore::new(versions, state).seeded(fastrand::u64(..));
-        Self { own, core, trusted, trust, dial, doubt, bound, awaited: Vec::new(), discovery: None, watch }
+        Self {
+            own,
+            core,
+            trusted,
+            trust,
+            dial,
+            doubt,
+            bound,
+            awaited: Vec::new(),
+            discovery: None,
+            watch,
+        }
     }
 
     /// Answers the requests for addresses whose peers are not spare, or no longer.
     fn answer_awaited(&mut self) {
         let table = self.core.table();
         let is_spare = |key: &Fingerprint| table.get(key).is_some_and(PeerRecord::is_spare);
-        for (key, answer) in self.awaited.extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
+        for (key, answer) in self
+            .awaited
+            .extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
         {
-            let _ = answer
-                .send(table.get(&key).filter(|seen| seen.is_linked()).and_then(PeerRecord::work_address));
+            let _ = answer.send(
+                table
+                    .get(&key)
+                    .filter(|seen| seen.is_linked())
+                    .and_then(PeerRecord::work_address),
+            );
         }
     }
 
@@ -191,7 +214,14 @@ impl PeerRegistry {
                 Effect::Check { key, address } => {
                     let checked = wrap_future::<_, Self>(check(address));
                     context.spawn(checked.map(move |failure, this, context| {
-                        this.handle(Input::Checked { key, address, failure }, context);
+                        this.handle(
+                            Input::Checked {
+                                key,
+                                address,
+                                failure,
+                            },
+                            context,
+                        );
                     }));
                 }
             }
@@ -206,7 +236,9 @@ impl Actor for PeerRegistry {
         // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
         context.set_mailbox_capacity(256);
         context.run_interval(TICK, |this, context| this.handle(Input::Tick, context));
-        context.run_interval(CHECK_INTERVAL, |this, context| this.handle(Input::CheckAgain, context));
+        context.run_interval(CHECK_INTERVAL, |this, context| {
+            this.handle(Input::CheckAgain, context)
+        });
     }
 }
 
@@ -241,13 +273,28 @@ impl Handler<Notice> for PeerRegistry {
                 self.handle(Input::Updated { peer, trusted }, context);
             }
             Notice::Gone { fingerprint, why } => {
-                self.handle(Input::Gone { key: fingerprint, why }, context);
+                self.handle(
+                    Input::Gone {
+                        key: fingerprint,
+                        why,
+                    },
+                    context,
+                );
             }
             Notice::OwnKey { boot, address } => {
-                self.handle(Input::OwnKey { key: self.own, boot, address }, context);
+                self.handle(
+                    Input::OwnKey {
+                        key: self.own,
+                        boot,
+                        address,
+                    },
+                    context,
+                );
             }
             Notice::Missed => {
-                let Some(discovery) = &self.discovery else { return };
+                let Some(discovery) = &self.discovery else {
+                    return;
+                };
                 let census = wrap_future::<_, Self>(discovery.send(GetCensus));
                 // Later notices wait: a peer that appears after the census must not count as gone.
                 context.wait(census.map(|census, this, context| {
@@ -284,7 +331,12 @@ impl Handler<Unresponsive> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, Unresponsive(key): Unresponsive, context: &mut Self::Context) {
-        if self.core.table().get(&key).is_some_and(PeerRecord::is_spare) {
+        if self
+            .core
+            .table()
+            .get(&key)
+            .is_some_and(PeerRecord::is_spare)
+        {
             self.handle(Input::Needed(key), context);
         } else {
             self.doubt.do_send(Doubt(key));
@@ -295,8 +347,19 @@ impl Handler<Unresponsive> for PeerRegistry {
 impl Handler<ServiceReport> for PeerRegistry {
     type Result = ();
 
-    fn handle(&mut self, ServiceReport { key, refusal }: ServiceReport, context: &mut Self::Context) {
-        self.handle(Input::Service { key, time: unix_seconds(), refusal }, context);
+    fn handle(
+        &mut self,
+        ServiceReport { key, refusal }: ServiceReport,
+        context: &mut Self::Context,
+    ) {
+        self.handle(
+            Input::Service {
+                key,
+                time: unix_seconds(),
+                refusal,
+            },
+            context,
+        );
     }
 }
 
@@ -320,26 +383,48 @@ impl Handler<GetHeardKey> for PeerRegistry {
     type Result = Option<[u8; 32]>;
 
     fn handle(&mut self, GetHeardKey(key): GetHeardKey, _: &mut Self::Context) -> Self::Result {
-        self.core.table().get(&key)?.peer.as_ref().map(|peer| peer.key)
+        self.core
+            .table()
+            .get(&key)?
+            .peer
+            .as_ref()
+            .map(|peer| peer.key)
     }
 }
 
 impl Handler<GetWorkAddress> for PeerRegistry {
     type Result = ResponseFuture<Option<SocketAddr>>;
 
-    fn handle(&mut self, GetWorkAddress(key): GetWorkAddress, context: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        GetWorkAddress(key): GetWorkAddress,
+        context: &mut Self::Context,
+    ) -> Self::Result {
         let (answer, answered) = oneshot::channel();
         self.awaited.push((key, answer));
         self.handle(Input::Needed(key), context);
-        Box::pin(async { tokio::time::timeout(LINK_TIMEOUT, answered).await.ok()?.ok()? })
+        Box::pin(async {
+            tokio::time::timeout(LINK_TIMEOUT, answered)
+                .await
+                .ok()?
+                .ok()?
+        })
     }
 }
 
 impl Handler<GetPairingPeers> for PeerRegistry {
     type Result = Vec<Peer>;
 
-    fn handle(&mut self, GetPairingPeers { only }: GetPairingPeers, _: &mut Self::Context) -> Self::Result {
-        let present = self.core.table().iter().filter(|(_, seen)| seen.is_present());
+    fn handle(
+        &mut self,
+        GetPairingPeers { only }: GetPairingPeers,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        let present = self
+            .core
+            .table()
+            .iter()
+            .filter(|(_, seen)| seen.is_present());
         let heard = present.filter_map(|(_, seen)| seen.peer.as_ref());
         let pairing = |peer: &&Peer| match only {
             Some(only) => peer.fingerprint == only,
@@ -357,7 +442,10 @@ impl Handler<GetPeers> for PeerRegistry {
 
     fn handle(&mut self, _: GetPeers, _: &mut Self::Context) -> Self::Result {
         let standings = self.trust.send(GetStandings);
-        let census = self.discovery.as_ref().map(|discovery| discovery.send(GetCensus));
+        let census = self
+            .discovery
+            .as_ref()
+            .map(|discovery| discovery.send(GetCensus));
         let asked = async move {
             let census = match census {
                 Some(census) => census.await.ok(),
@@ -365,11 +453,13 @@ impl Handler<GetPeers> for PeerRegistry {
             };
             (standings.await, census)
         };
-        Box::pin(wrap_future::<_, Self>(asked).then(|(standings, census), this, _| {
-            // If the trust store is gone, the daemon ends. Until then, no key is trusted.
-            let standings = standings.unwrap_or_default();
-            ready(this.snapshot(standings, census))
-        }))
+        Box::pin(
+            wrap_future::<_, Self>(asked).then(|(standings, census), this, _| {
+                // If the trust store is gone, the daemon ends. Until then, no key is trusted.
+                let standings = standings.unwrap_or_default();
+                ready(this.snapshot(standings, census))
+            }),
+        )
     }
 }
 
@@ -381,10 +471,17 @@ impl PeerRegistry {
             own: self.own,
             others: Some(self.core.table()),
         };
-        let heard_keys = census.iter().flat_map(|census| &census.peers).map(|peer| peer.fingerprint);
-        let certain = heard_keys.chain(standings.keys.iter().map(|standing| standing.key)).collect();
-        let keys =
-            self.core.table().shown(certain, census.as_ref().map_or(usize::MAX, |census| census.capacity));
+        let heard_keys = census
+            .iter()
+            .flat_map(|census| &census.peers)
+            .map(|peer| peer.fingerprint);
+        let certain = heard_keys
+            .chain(standings.keys.iter().map(|standing| standing.key))
+            .collect();
+        let keys = self.core.table().shown(
+            certain,
+            census.as_ref().map_or(usize::MAX, |census| census.capacity),
+        );
         let mut peers = Vec::with_capacity(keys.len());
         for key in keys {
             let standing = standings
@@ -392,24 +489,34 @@ impl PeerRegistry {
                 .binary_search_by_key(&key, |standing| standing.key)
                 .ok()
                 .map(|at| &standings.keys[at]);
-            peers.push(match census.as_ref().and_then(|census| listed(census, &key)) {
-                // Discovery has the newest data: it does not report every datagram.
-                Some(peer) => {
-                    let mut seen = self.core.table().get(&key).cloned().unwrap_or_default();
-                    seen.peer = Some(peer.clone());
-                    view(key, Some(&seen), standing, here)
-                }
-                None => view(key, self.core.table().get(&key), standing, here),
-            });
+            peers.push(
+                match census.as_ref().and_then(|census| listed(census, &key)) {
+                    // Discovery has the newest data: it does not report every datagram.
+                    Some(peer) => {
+                        let mut seen = self.core.table().get(&key).cloned().unwrap_or_default();
+                        seen.peer = Some(peer.clone());
+                        view(key, Some(&seen), standing, here)
+                    }
+                    None => view(key, self.core.table().get(&key), standing, here),
+                },
+            );
         }
         let mut warnings = self.core.warnings(&standings.keys);
         warnings.extend(replaced_but_present(&peers));
-        PeerSnapshot { peers, heard: census.map(|census| heard(&census)), standings, warnings }
+        PeerSnapshot {
+            peers,
+            heard: census.map(|census| heard(&census)),
+            standings,
+            warnings,
+        }
     }
 }
 
 fn listed<'a>(census: &'a Census, key: &Fingerprint) -> Option<&'a Peer> {
-    let at = census.peers.binary_search_by_key(key, |peer| peer.fingerprint).ok()?;
+    let at = census
+        .peers
+        .binary_search_by_key(key, |peer| peer.fingerprint)
+        .ok()?;
     census.peers.get(at)
 }
 

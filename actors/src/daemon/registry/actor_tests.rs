@@ -86,7 +86,9 @@ impl Host {
         let (sender, heard) = unbounded_channel();
         let links = Links(sender).start();
         let (ending, _) = unbounded_channel();
-        let ledger = Ledger::open(&home, Policy::default(), unix_seconds()).unwrap().0;
+        let ledger = Ledger::open(&home, Policy::default(), unix_seconds())
+            .unwrap()
+            .0;
         let trusted = TrustedKeys::default();
         let registry = Context::<PeerRegistry>::new();
         let decisions = vec![registry.address().recipient()];
@@ -104,9 +106,16 @@ impl Host {
         trust.send(GetStandings).await.unwrap();
         let dial = links.clone().recipient();
         let doubt = links.clone().recipient();
-        let state = OwnState { jobs: 1, ..OwnState::default() };
+        let state = OwnState {
+            jobs: 1,
+            ..OwnState::default()
+        };
         let registry = registry.run(PeerRegistry::new(
-            ThisMachine { own: Fingerprint([0; 32]), versions: SUPPORTED_VERSIONS, state },
+            ThisMachine {
+                own: Fingerprint([0; 32]),
+                versions: SUPPORTED_VERSIONS,
+                state,
+            },
             trusted,
             trust,
             dial,
@@ -114,7 +123,12 @@ impl Host {
             links.recipient(),
             watch("registry"),
         ));
-        Self { registry, heard, work: TcpListener::bind("127.0.0.1:0").unwrap(), _home: dir }
+        Self {
+            registry,
+            heard,
+            work: TcpListener::bind("127.0.0.1:0").unwrap(),
+            _home: dir,
+        }
     }
 
     async fn notice(&self, notice: Notice) {
@@ -127,7 +141,11 @@ impl Host {
 
     async fn view(&self, key: Fingerprint) -> PeerView {
         let shown = self.registry.send(GetPeers).await.unwrap();
-        shown.peers.into_iter().find(|peer| peer.fingerprint == key).unwrap()
+        shown
+            .peers
+            .into_iter()
+            .find(|peer| peer.fingerprint == key)
+            .unwrap()
     }
 
     fn work_address(&self) -> SocketAddr {
@@ -147,7 +165,10 @@ impl Host {
             serial: 0,
             label: None,
         };
-        let addresses = vec!["127.0.0.2:0".parse().unwrap(), "127.0.0.1:0".parse().unwrap()];
+        let addresses = vec![
+            "127.0.0.2:0".parse().unwrap(),
+            "127.0.0.1:0".parse().unwrap(),
+        ];
         let last_heard = Instant::now();
         Peer {
             fingerprint: key,
@@ -164,8 +185,15 @@ impl Host {
 fn linked(key: Fingerprint) -> [LinkReport; 2] {
     let address = "127.0.0.1:4711".parse().unwrap();
     [
-        LinkReport::Linked { key, address, hello: Hello::of_this_build(4) },
-        LinkReport::Shown { key, view: LinkView::Up { suspected: false } },
+        LinkReport::Linked {
+            key,
+            address,
+            hello: Hello::of_this_build(4),
+        },
+        LinkReport::Shown {
+            key,
+            view: LinkView::Up { suspected: false },
+        },
     ]
 }
 
@@ -178,9 +206,21 @@ async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
     other.presence.protocol = (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
     host.notice(Notice::Dial(other)).await;
     host.notice(Notice::Dial(host.peer(friend(), 1))).await;
-    let addresses = vec!["127.0.0.2:9994".parse().unwrap(), "127.0.0.1:9994".parse().unwrap()];
-    assert_eq!(host.heard.recv().await, Some(Request::DialPeer(friend(), addresses)));
-    assert!(host.view(stranger).await.obstacle.unwrap().contains("not trusted"));
+    let addresses = vec![
+        "127.0.0.2:9994".parse().unwrap(),
+        "127.0.0.1:9994".parse().unwrap(),
+    ];
+    assert_eq!(
+        host.heard.recv().await,
+        Some(Request::DialPeer(friend(), addresses))
+    );
+    assert!(
+        host.view(stranger)
+            .await
+            .obstacle
+            .unwrap()
+            .contains("not trusted")
+    );
     assert_eq!(host.view(friend()).await.jobs, Some(4));
     assert!(host.heard.try_recv().is_err());
 }
@@ -192,16 +232,34 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     for report in linked(friend()) {
         host.report(report).await;
     }
-    let load = Load { running: 2, ..Load::default() };
-    host.report(LinkReport::Load { key: friend(), load }).await;
+    let load = Load {
+        running: 2,
+        ..Load::default()
+    };
+    host.report(LinkReport::Load {
+        key: friend(),
+        load,
+    })
+    .await;
     let view = host.view(friend()).await;
     assert_eq!((view.load, view.obstacle), (Some(load), None));
     host.report(LinkReport::Lost(friend())).await;
-    let down = LinkView::Down { reason: "cut".to_owned(), cause: LinkFailure::Other };
-    host.report(LinkReport::Shown { key: friend(), view: down }).await;
+    let down = LinkView::Down {
+        reason: "cut".to_owned(),
+        cause: LinkFailure::Other,
+    };
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: down,
+    })
+    .await;
     let view = host.view(friend()).await;
     assert!(view.load.is_none() && view.platform.is_some());
-    host.notice(Notice::Gone { fingerprint: friend(), why: Why::Silent }).await;
+    host.notice(Notice::Gone {
+        fingerprint: friend(),
+        why: Why::Silent,
+    })
+    .await;
     assert!(!host.view(friend()).await.present);
     host.notice(Notice::Updated(host.peer(friend(), 2))).await;
     let view = host.view(friend()).await;
@@ -213,7 +271,13 @@ async fn reports_of_runners_reach_links_and_users() {
     let mut host = Host::new().await;
     host.registry.send(Unresponsive(friend())).await.unwrap();
     assert_eq!(host.heard.recv().await, Some(Request::Doubt(friend())));
-    host.registry.send(Performance { key: friend(), permille: 700 }).await.unwrap();
+    host.registry
+        .send(Performance {
+            key: friend(),
+            permille: 700,
+        })
+        .await
+        .unwrap();
     assert_eq!(host.view(friend()).await.performance, Some(700));
 }
 
@@ -221,16 +285,30 @@ async fn reports_of_runners_reach_links_and_users() {
 async fn the_address_of_a_spare_peer_is_given_only_after_a_link_has_proved_it() {
     let mut host = Host::new().await;
     tokio::time::pause();
-    host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: LinkView::Spare,
+    })
+    .await;
     host.notice(Notice::Dial(host.peer(friend(), 1))).await;
-    assert_eq!(host.registry.send(GetWorkAddress(friend())).await.unwrap(), None);
+    assert_eq!(
+        host.registry.send(GetWorkAddress(friend())).await.unwrap(),
+        None
+    );
     assert!(matches!(host.heard.try_recv(), Ok(Request::DialPeer(..))));
     let address = host.registry.send(GetWorkAddress(friend()));
     for report in linked(friend()) {
         host.report(report).await;
     }
     assert_eq!(address.await.unwrap(), Some(host.work_address()));
-    host.report(LinkReport::Shown { key: friend(), view: LinkView::Spare }).await;
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: LinkView::Spare,
+    })
+    .await;
     let view = host.view(friend()).await;
-    assert_eq!((view.address, view.obstacle), (Some(host.work_address().to_string()), None));
+    assert_eq!(
+        (view.address, view.obstacle),
+        (Some(host.work_address().to_string()), None)
+    );
 }

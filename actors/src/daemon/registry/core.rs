@@ -158,7 +158,10 @@ impl RegistryCore {
 
     /// Sets the seed for the choice of neighbours. Each daemon needs its own.
     pub fn seeded(self, seed: u64) -> Self {
-        Self { neighbours: Neighbours::new(seed), ..self }
+        Self {
+            neighbours: Neighbours::new(seed),
+            ..self
+        }
     }
 
     /// The records of all peers.
@@ -205,20 +208,34 @@ impl RegistryCore {
             }
             Input::OwnKey { key, boot, address } => {
                 if self.twins.should_check(now, boot) {
-                    effects.push(Effect::Dial { key, addresses: vec![address] });
+                    effects.push(Effect::Dial {
+                        key,
+                        addresses: vec![address],
+                    });
                 }
             }
             Input::Link(report) => self.link(now, report, effects),
-            Input::Checked { key, address, failure } => self.table.change(now, key, |seen| {
-                if seen.checked.as_ref().is_some_and(|(checked, _)| *checked == address) {
+            Input::Checked {
+                key,
+                address,
+                failure,
+            } => self.table.change(now, key, |seen| {
+                if seen
+                    .checked
+                    .as_ref()
+                    .is_some_and(|(checked, _)| *checked == address)
+                {
                     seen.checked = Some((address, failure));
                 }
             }),
             Input::CheckAgain => {
-                let silent = self.table.iter().filter_map(|(key, seen)| match &seen.checked {
-                    Some((address, Some(_))) if seen.is_linked() => Some((*key, *address)),
-                    _ => None,
-                });
+                let silent = self
+                    .table
+                    .iter()
+                    .filter_map(|(key, seen)| match &seen.checked {
+                        Some((address, Some(_))) if seen.is_linked() => Some((*key, *address)),
+                        _ => None,
+                    });
                 effects.extend(silent.map(|(key, address)| Effect::Check { key, address }));
             }
             Input::Pairing(pairing) => {
@@ -226,14 +243,20 @@ impl RegistryCore {
                 effects.push(Effect::Announce(self.state));
             }
             Input::Service { key, time, refusal } => {
-                self.table.change(now, key, |seen| seen.served(time, refusal));
+                self.table
+                    .change(now, key, |seen| seen.served(time, refusal));
             }
             Input::Performance { key, permille } => {
-                self.table.change(now, key, |seen| seen.performance = Some(permille));
+                self.table
+                    .change(now, key, |seen| seen.performance = Some(permille));
             }
             Input::TrustedCount(count) => self.bound(now, count > FULL_MESH, effects),
             Input::Tick => {
-                effects.extend(self.neighbours.hearsay(now, &self.table).map(Effect::Confirm));
+                effects.extend(
+                    self.neighbours
+                        .hearsay(now, &self.table)
+                        .map(Effect::Confirm),
+                );
                 self.dial_neighbours(now, effects);
             }
             Input::Needed(key) => {
@@ -250,7 +273,10 @@ impl RegistryCore {
         }
         effects.push(Effect::Bound(bounded));
         // Discovery offers these peers again, and the other rules apply to them.
-        let unlinked = self.table.iter().filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
+        let unlinked = self
+            .table
+            .iter()
+            .filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
         for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.release(now, key);
             effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
@@ -267,8 +293,10 @@ impl RegistryCore {
 
     fn dial_neighbours(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         for peer in self.neighbours.choose(now, &self.table) {
-            effects
-                .push(Effect::Dial { key: peer.fingerprint, addresses: peer.status_addresses().collect() });
+            effects.push(Effect::Dial {
+                key: peer.fingerprint,
+                addresses: peer.status_addresses().collect(),
+            });
         }
     }
 
@@ -284,14 +312,19 @@ impl RegistryCore {
             && let Some(seen) = self.table.get(&key).filter(can_wait)
         {
             self.neighbours.offer(now, key, seen);
-            self.table.change(now, key, |seen| _ = seen.link.get_or_insert(LinkView::Spare));
+            self.table.change(now, key, |seen| {
+                _ = seen.link.get_or_insert(LinkView::Spare)
+            });
             return effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
         }
         self.release(now, key);
         effects.push(if trusted && speaks {
             Effect::Dial { key, addresses }
         } else {
-            Effect::Feedback(LinkFeedback::DialFailed { fingerprint: key, hopeless: true })
+            Effect::Feedback(LinkFeedback::DialFailed {
+                fingerprint: key,
+                hopeless: true,
+            })
         });
     }
 
@@ -304,10 +337,16 @@ impl RegistryCore {
             effects.push(Effect::Announced { issuer, serial });
         }
         // It approves other keys now, perhaps this machine's.
-        let new_serial =
-            |seen: &PeerRecord| seen.peer.as_ref().is_some_and(|before| before.presence.serial != serial);
-        let again =
-            trusted && self.table.get(&issuer).is_some_and(|seen| !seen.is_linked() && new_serial(seen));
+        let new_serial = |seen: &PeerRecord| {
+            seen.peer
+                .as_ref()
+                .is_some_and(|before| before.presence.serial != serial)
+        };
+        let again = trusted
+            && self
+                .table
+                .get(&issuer)
+                .is_some_and(|seen| !seen.is_linked() && new_serial(seen));
         if again {
             effects.push(Effect::Feedback(LinkFeedback::Wanted(issuer)));
         }
@@ -330,40 +369,63 @@ impl RegistryCore {
 
     /// Has the Work port of a linked peer checked, unless that was done at this address.
     fn check(&mut self, now: Instant, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let Some(seen) = self.table.get(&key).filter(|seen| seen.is_linked()) else { return };
-        let Some(address) = seen.work_address() else { return };
-        if seen.checked.as_ref().is_none_or(|(checked, _)| *checked != address) {
-            self.table.change(now, key, |seen| seen.checked = Some((address, None)));
+        let Some(seen) = self.table.get(&key).filter(|seen| seen.is_linked()) else {
+            return;
+        };
+        let Some(address) = seen.work_address() else {
+            return;
+        };
+        if seen
+            .checked
+            .as_ref()
+            .is_none_or(|(checked, _)| *checked != address)
+        {
+            self.table
+                .change(now, key, |seen| seen.checked = Some((address, None)));
             effects.push(Effect::Check { key, address });
         }
     }
 
     fn link(&mut self, now: Instant, report: LinkReport, effects: &mut Vec<Effect>) {
         match report {
-            LinkReport::Linked { key, address, hello } => {
+            LinkReport::Linked {
+                key,
+                address,
+                hello,
+            } => {
                 self.neighbours.linked(key);
-                self.table.change(now, key, |seen| seen.hello = Some((address, hello)));
+                self.table
+                    .change(now, key, |seen| seen.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
             }
             LinkReport::Failed { key, hopeless } => {
                 self.neighbours.failed(now, key);
                 // If the dial began below the threshold, discovery must offer the peer again soon.
                 let hopeless = hopeless && !self.bounded;
-                effects.push(Effect::Feedback(LinkFeedback::DialFailed { fingerprint: key, hopeless }));
+                effects.push(Effect::Feedback(LinkFeedback::DialFailed {
+                    fingerprint: key,
+                    hopeless,
+                }));
             }
             LinkReport::Lost(key) => {
                 self.neighbours.lost(key);
-                self.table.change(now, key, |seen| (seen.load, seen.checked) = (None, None));
+                self.table
+                    .change(now, key, |seen| (seen.load, seen.checked) = (None, None));
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
             // A spare peer stays usable while it is dialled.
-            LinkReport::Shown { key, view: LinkView::Dialling }
-                if self.table.get(&key).is_some_and(PeerRecord::is_spare) => {}
+            LinkReport::Shown {
+                key,
+                view: LinkView::Dialling,
+            } if self.table.get(&key).is_some_and(PeerRecord::is_spare) => {}
             LinkReport::Shown { key, view } => {
                 self.table.change(now, key, |seen| {
                     seen.has_refused = match view {
                         LinkView::Up { .. } => false,
-                        LinkView::Down { cause: LinkFailure::Distrust, .. } => true,
+                        LinkView::Down {
+                            cause: LinkFailure::Distrust,
+                            ..
+                        } => true,
                         _ => seen.has_refused,
                     };
                     seen.link = (view != LinkView::None).then_some(view);
@@ -371,7 +433,9 @@ impl RegistryCore {
                 self.check(now, key, effects);
             }
             LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
-            LinkReport::Load { key, load } => self.table.change(now, key, |seen| seen.load = Some(load)),
+            LinkReport::Load { key, load } => {
+                self.table.change(now, key, |seen| seen.load = Some(load))
+            }
         }
     }
 }

@@ -13,7 +13,13 @@ use crate::net::membership::Contact;
 const BOB: Fingerprint = Fingerprint([2; 32]);
 
 fn core() -> RegistryCore {
-    RegistryCore::new(SUPPORTED_VERSIONS, OwnState { jobs: 1, ..OwnState::default() })
+    RegistryCore::new(
+        SUPPORTED_VERSIONS,
+        OwnState {
+            jobs: 1,
+            ..OwnState::default()
+        },
+    )
 }
 
 fn handled(core: &mut RegistryCore, input: Input) -> Vec<Effect> {
@@ -49,12 +55,22 @@ fn bob(boot: u64, serial: u64) -> Peer {
 }
 
 fn updated(boot: u64, serial: u64) -> Input {
-    Input::Updated { peer: bob(boot, serial), trusted: true }
+    Input::Updated {
+        peer: bob(boot, serial),
+        trusted: true,
+    }
 }
 
 fn up(core: &mut RegistryCore) {
     let address = "10.0.0.2:4711".parse().unwrap();
-    handled(core, Input::Link(LinkReport::Linked { key: BOB, address, hello: Hello::of_this_build(4) }));
+    handled(
+        core,
+        Input::Link(LinkReport::Linked {
+            key: BOB,
+            address,
+            hello: Hello::of_this_build(4),
+        }),
+    );
     let view = LinkView::Up { suspected: false };
     handled(core, Input::Link(LinkReport::Shown { key: BOB, view }));
 }
@@ -66,25 +82,70 @@ fn wanted() -> Effect {
 #[test]
 fn a_peer_is_dialled_only_if_it_is_trusted_and_speaks_a_common_version() {
     let addresses = vec!["10.0.0.2:9994".parse().unwrap()];
-    let dial = Effect::Dial { key: BOB, addresses };
-    assert_eq!(handled(&mut core(), Input::Dial { peer: bob(1, 0), trusted: true }), [dial]);
-    let hopeless = || Effect::Feedback(LinkFeedback::DialFailed { fingerprint: BOB, hopeless: true });
-    assert_eq!(handled(&mut core(), Input::Dial { peer: bob(1, 0), trusted: false }), [hopeless()]);
+    let dial = Effect::Dial {
+        key: BOB,
+        addresses,
+    };
+    assert_eq!(
+        handled(
+            &mut core(),
+            Input::Dial {
+                peer: bob(1, 0),
+                trusted: true
+            }
+        ),
+        [dial]
+    );
+    let hopeless = || {
+        Effect::Feedback(LinkFeedback::DialFailed {
+            fingerprint: BOB,
+            hopeless: true,
+        })
+    };
+    assert_eq!(
+        handled(
+            &mut core(),
+            Input::Dial {
+                peer: bob(1, 0),
+                trusted: false
+            }
+        ),
+        [hopeless()]
+    );
     let mut newer = bob(1, 0);
     newer.presence.protocol = (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
-    assert_eq!(handled(&mut core(), Input::Dial { peer: newer, trusted: true }), [hopeless()]);
+    assert_eq!(
+        handled(
+            &mut core(),
+            Input::Dial {
+                peer: newer,
+                trusted: true
+            }
+        ),
+        [hopeless()]
+    );
 }
 
 #[test]
 fn a_new_statement_of_a_peer_without_a_link_is_a_reason_to_dial_it_again() {
-    let announced = |serial| Effect::Announced { issuer: BOB, serial };
+    let announced = |serial| Effect::Announced {
+        issuer: BOB,
+        serial,
+    };
     let mut core = core();
     assert_eq!(handled(&mut core, updated(1, 1)), [announced(1)]);
     assert_eq!(handled(&mut core, updated(1, 1)), [announced(1)]);
     assert_eq!(handled(&mut core, updated(1, 2)), [announced(2), wanted()]);
     up(&mut core);
-    assert_eq!(handled(&mut core, updated(1, 3)), [announced(3)], "the statement comes over the link");
-    let untrusted = Input::Updated { peer: bob(1, 4), trusted: false };
+    assert_eq!(
+        handled(&mut core, updated(1, 3)),
+        [announced(3)],
+        "the statement comes over the link"
+    );
+    let untrusted = Input::Updated {
+        peer: bob(1, 4),
+        trusted: false,
+    };
     assert_eq!(handled(&mut core, untrusted), []);
 }
 
@@ -93,11 +154,23 @@ fn a_restarted_peer_keeps_nothing_it_reported_unless_its_link_is_up() {
     let mut core = core();
     handled(&mut core, updated(1, 0));
     up(&mut core);
-    let load = Load { running: 2, ..Load::default() };
+    let load = Load {
+        running: 2,
+        ..Load::default()
+    };
     handled(&mut core, Input::Link(LinkReport::Load { key: BOB, load }));
     handled(&mut core, updated(2, 0));
-    assert!(core.table().get(&BOB).unwrap().hello.is_some(), "the link is that of the new process");
-    handled(&mut core, Input::Link(LinkReport::Shown { key: BOB, view: LinkView::None }));
+    assert!(
+        core.table().get(&BOB).unwrap().hello.is_some(),
+        "the link is that of the new process"
+    );
+    handled(
+        &mut core,
+        Input::Link(LinkReport::Shown {
+            key: BOB,
+            view: LinkView::None,
+        }),
+    );
     handled(&mut core, updated(3, 0));
     let seen = core.table().get(&BOB).unwrap();
     assert!(seen.hello.is_none() && seen.load.is_none());
@@ -107,8 +180,15 @@ fn a_restarted_peer_keeps_nothing_it_reported_unless_its_link_is_up() {
 #[test]
 fn a_refusal_holds_until_a_link_is_up() {
     let mut core = core();
-    let down = |cause| LinkView::Down { reason: String::new(), cause };
-    for view in [down(LinkFailure::Distrust), LinkView::Dialling, down(LinkFailure::Other)] {
+    let down = |cause| LinkView::Down {
+        reason: String::new(),
+        cause,
+    };
+    for view in [
+        down(LinkFailure::Distrust),
+        LinkView::Dialling,
+        down(LinkFailure::Other),
+    ] {
         handled(&mut core, Input::Link(LinkReport::Shown { key: BOB, view }));
         assert!(core.table().get(&BOB).unwrap().has_refused);
     }
@@ -119,10 +199,23 @@ fn a_refusal_holds_until_a_link_is_up() {
 #[test]
 fn decisions_of_trust_reach_discovery() {
     let mut core = core();
-    assert_eq!(handled(&mut core, Input::Decision(Decision::Trusted(BOB))), [wanted()]);
-    assert_eq!(handled(&mut core, Input::Decision(Decision::Distrusted(BOB))), []);
-    let announce = Effect::Announce(OwnState { jobs: 1, serial: 9, pairing: false });
-    assert_eq!(handled(&mut core, Input::Decision(Decision::Issued(9))), [announce]);
+    assert_eq!(
+        handled(&mut core, Input::Decision(Decision::Trusted(BOB))),
+        [wanted()]
+    );
+    assert_eq!(
+        handled(&mut core, Input::Decision(Decision::Distrusted(BOB))),
+        []
+    );
+    let announce = Effect::Announce(OwnState {
+        jobs: 1,
+        serial: 9,
+        pairing: false,
+    });
+    assert_eq!(
+        handled(&mut core, Input::Decision(Decision::Issued(9))),
+        [announce]
+    );
     assert_eq!(core.state().serial, 9);
 }
 
@@ -132,16 +225,32 @@ fn a_daemon_with_enough_neighbours_dials_another_about_once_a_minute() {
     let start = Instant::now();
     handled(&mut core, Input::TrustedCount(100));
     for number in 0..100 {
-        let peer = Peer { fingerprint: Fingerprint([number; 32]), ..bob(1, 1) };
-        core.handle(start, Input::Dial { peer, trusted: true }, &mut Vec::new());
+        let peer = Peer {
+            fingerprint: Fingerprint([number; 32]),
+            ..bob(1, 1)
+        };
+        core.handle(
+            start,
+            Input::Dial {
+                peer,
+                trusted: true,
+            },
+            &mut Vec::new(),
+        );
     }
     let mut dials = 0;
     for ticks in 0..600 {
         let mut effects = Vec::new();
         core.handle(start + TICK * ticks, Input::Tick, &mut effects);
         for effect in effects {
-            let Effect::Dial { key, addresses } = effect else { continue };
-            let linked = LinkReport::Linked { key, address: addresses[0], hello: Hello::of_this_build(4) };
+            let Effect::Dial { key, addresses } = effect else {
+                continue;
+            };
+            let linked = LinkReport::Linked {
+                key,
+                address: addresses[0],
+                hello: Hello::of_this_build(4),
+            };
             handled(&mut core, Input::Link(linked));
             dials += 1;
         }
@@ -153,10 +262,28 @@ fn a_daemon_with_enough_neighbours_dials_another_about_once_a_minute() {
 #[test]
 fn a_refusal_is_not_hopeless_once_the_threshold_is_crossed() {
     let mut core = core();
-    handled(&mut core, Input::Dial { peer: bob(1, 0), trusted: true });
+    handled(
+        &mut core,
+        Input::Dial {
+            peer: bob(1, 0),
+            trusted: true,
+        },
+    );
     handled(&mut core, Input::TrustedCount(FULL_MESH + 1));
-    let soon = Effect::Feedback(LinkFeedback::DialFailed { fingerprint: BOB, hopeless: false });
-    assert_eq!(handled(&mut core, Input::Link(LinkReport::Failed { key: BOB, hopeless: true })), [soon]);
+    let soon = Effect::Feedback(LinkFeedback::DialFailed {
+        fingerprint: BOB,
+        hopeless: false,
+    });
+    assert_eq!(
+        handled(
+            &mut core,
+            Input::Link(LinkReport::Failed {
+                key: BOB,
+                hopeless: true
+            })
+        ),
+        [soon]
+    );
 }
 
 #[test]
@@ -166,15 +293,34 @@ fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled(
     let mut dialled = |ticks: u32, input| {
         let mut effects = Vec::new();
         core.handle(start + TICK * ticks, input, &mut effects);
-        let key = |effect| if let Effect::Dial { key, .. } = effect { Some(key) } else { None };
+        let key = |effect| {
+            if let Effect::Dial { key, .. } = effect {
+                Some(key)
+            } else {
+                None
+            }
+        };
         effects.into_iter().filter_map(key).collect::<Vec<_>>()
     };
-    let offer = |fingerprint| Input::Dial { peer: Peer { fingerprint, ..bob(1, 1) }, trusted: true };
+    let offer = |fingerprint| Input::Dial {
+        peer: Peer {
+            fingerprint,
+            ..bob(1, 1)
+        },
+        trusted: true,
+    };
     dialled(0, Input::TrustedCount(100));
-    let mut keys: Vec<_> = (0..99).map(|number| (3, Fingerprint([number; 32]))).collect();
-    assert!(keys.iter().all(|(_, key)| dialled(0, offer(*key)).is_empty()));
+    let mut keys: Vec<_> = (0..99)
+        .map(|number| (3, Fingerprint([number; 32])))
+        .collect();
+    assert!(
+        keys.iter()
+            .all(|(_, key)| dialled(0, offer(*key)).is_empty())
+    );
     dialled(0, Input::Unconfirmed(keys.clone()));
-    let needed = keys.iter().flat_map(|(_, key)| dialled(10, Input::Needed(*key)));
+    let needed = keys
+        .iter()
+        .flat_map(|(_, key)| dialled(10, Input::Needed(*key)));
     assert_eq!(needed.count(), MAX_DIALLED);
     let issuer = Fingerprint([255; 32]);
     dialled(10, offer(issuer));
@@ -186,17 +332,32 @@ fn made_up_keys_that_never_speak_do_not_keep_a_nearer_issuer_from_being_dialled(
 
 #[derive(Clone, Debug)]
 enum Step {
-    Announce { boot: u64, serial: u64, trusted: bool, dial: bool },
+    Announce {
+        boot: u64,
+        serial: u64,
+        trusted: bool,
+        dial: bool,
+    },
     Gone,
-    Census { listed: bool },
-    Link { up: bool },
+    Census {
+        listed: bool,
+    },
+    Link {
+        up: bool,
+    },
     Lost,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
-        (0..3_u64, 0..3_u64, any::<bool>(), any::<bool>())
-            .prop_map(|(boot, serial, trusted, dial)| Step::Announce { boot, serial, trusted, dial }),
+        (0..3_u64, 0..3_u64, any::<bool>(), any::<bool>()).prop_map(
+            |(boot, serial, trusted, dial)| Step::Announce {
+                boot,
+                serial,
+                trusted,
+                dial
+            }
+        ),
         Just(Step::Gone),
         any::<bool>().prop_map(|listed| Step::Census { listed }),
         any::<bool>().prop_map(|up| Step::Link { up }),

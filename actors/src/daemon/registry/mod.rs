@@ -19,8 +19,8 @@ mod twins;
 mod view;
 
 pub use actor::{
-    GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot, Performance,
-    ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
+    GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot,
+    Performance, ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
 };
 pub use core::{Effect, Input, RegistryCore};
 pub use neighbours::TICK;

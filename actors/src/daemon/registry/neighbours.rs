@@ -69,7 +69,11 @@ impl Neighbours {
     pub fn offer(&mut self, now: Instant, key: Fingerprint, seen: &PeerRecord) {
         let has_failed = seen.has_refused || (seen.link.is_some() && !seen.is_spare());
         let gave_way = seen.is_spare() && !self.candidates.contains_key(&key);
-        let wait = if gave_way { self.about(REST) } else { Duration::ZERO };
+        let wait = if gave_way {
+            self.about(REST)
+        } else {
+            Duration::ZERO
+        };
         self.candidates.insert(key, now + wait);
         if has_failed {
             self.failing.insert(key, 0);
@@ -137,13 +141,18 @@ impl Neighbours {
         let due = |entry: (u32, _)| {
             (
                 entry,
-                self.unconfirmed.get(&entry).copied().unwrap_or(now + PATIENCE * entry.0.saturating_pow(2)),
+                self.unconfirmed
+                    .get(&entry)
+                    .copied()
+                    .unwrap_or(now + PATIENCE * entry.0.saturating_pow(2)),
             )
         };
         self.unconfirmed = keys.into_iter().map(due).collect();
         // The nearest keys come first: whoever revokes a key is nearer than all that this key has made up.
         let overdue = self.unconfirmed.iter().filter(|(_, due)| **due <= now);
-        self.urgent = overdue.map(|((_, key), _)| *key).find(|key| !self.dials.contains_key(key));
+        self.urgent = overdue
+            .map(|((_, key), _)| *key)
+            .find(|key| !self.dials.contains_key(key));
         if !self.unconfirmed.is_empty() {
             self.next_look.get_or_insert(now + PATIENCE);
         }
@@ -158,13 +167,21 @@ impl Neighbours {
         if !self.candidates.is_empty() && self.next_round.is_none_or(|due| due <= now) {
             self.round(now, table);
         }
-        let missing = KEPT_DIALLED.saturating_sub(self.chosen.len() + self.dials.len() + self.needed.len());
+        let missing =
+            KEPT_DIALLED.saturating_sub(self.chosen.len() + self.dials.len() + self.needed.len());
         self.need_any(now, missing);
-        let is_ready = |key: &&Fingerprint| self.candidates.get(key).is_some_and(|ready| *ready <= now);
+        let is_ready =
+            |key: &&Fingerprint| self.candidates.get(key).is_some_and(|ready| *ready <= now);
         let mut retries: Vec<_> = self.failing.keys().filter(is_ready).collect();
         retries.sort_by_cached_key(|key| self.candidates.get(key));
-        let keys: Vec<_> =
-            self.urgent.iter().filter(is_ready).chain(&self.needed).chain(retries).copied().collect();
+        let keys: Vec<_> = self
+            .urgent
+            .iter()
+            .filter(is_ready)
+            .chain(&self.needed)
+            .chain(retries)
+            .copied()
+            .collect();
         let mut peers = Vec::new();
         for key in keys {
             if self.chosen.len().min(KEPT_DIALLED) + self.dials.len() >= MAX_DIALLED {
@@ -172,7 +189,11 @@ impl Neighbours {
             }
             self.urgent.take_if(|urgent| *urgent == key);
             self.needed.remove(&key);
-            match table.get(&key).filter(|seen| seen.is_present()).and_then(|seen| seen.peer.as_ref()) {
+            match table
+                .get(&key)
+                .filter(|seen| seen.is_present())
+                .and_then(|seen| seen.peer.as_ref())
+            {
                 Some(_) if self.dials.contains_key(&key) => {}
                 Some(peer) => {
                     self.dials.insert(key, now + DIAL_TIMEOUT);
@@ -192,9 +213,9 @@ impl Neighbours {
         }
         self.next_look.get_or_insert(now);
         self.need_any(now, 1);
-        let distant = table
-            .iter()
-            .filter(|(_, seen)| seen.is_spare() && seen.peer.as_ref().is_some_and(|peer| peer.distant));
+        let distant = table.iter().filter(|(_, seen)| {
+            seen.is_spare() && seen.peer.as_ref().is_some_and(|peer| peer.distant)
+        });
         if let Some((key, _)) = self.random.choice(distant.collect::<Vec<_>>()) {
             self.need(*key);
         }
@@ -213,7 +234,10 @@ impl Neighbours {
     }
 
     fn ready(&self, now: Instant) -> impl Iterator<Item = Fingerprint> {
-        self.candidates.iter().filter(move |(_, ready)| **ready <= now).map(|(key, _)| *key)
+        self.candidates
+            .iter()
+            .filter(move |(_, ready)| **ready <= now)
+            .map(|(key, _)| *key)
     }
 
     /// Returns between half of this time and one and a half, so that daemons do not act in step.

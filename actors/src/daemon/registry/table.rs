@@ -46,8 +46,15 @@ impl PeerRecord {
     /// Records that the peer has refused a run at this time, in seconds since 1970, or else that it has run a test.
     pub fn served(&mut self, time: u64, refusal: Option<String>) {
         if let Some(reason) = refusal {
-            let in_a_row = self.refusal.as_ref().map_or(1, |last| last.in_a_row.saturating_add(1));
-            self.refusal = Some(RunRefusal { time, reason, in_a_row });
+            let in_a_row = self
+                .refusal
+                .as_ref()
+                .map_or(1, |last| last.in_a_row.saturating_add(1));
+            self.refusal = Some(RunRefusal {
+                time,
+                reason,
+                in_a_row,
+            });
         } else if let Some(last) = &mut self.refusal {
             last.in_a_row = 0;
         }
@@ -55,8 +62,14 @@ impl PeerRecord {
 
     /// Returns what the peer calls itself.
     pub fn name(&self) -> Option<String> {
-        let announced = self.peer.as_ref().and_then(|peer| peer.presence.label?.name.shown());
-        let greeted = self.hello.as_ref().map(|(_, hello)| untrusted_text(&hello.name, NAME));
+        let announced = self
+            .peer
+            .as_ref()
+            .and_then(|peer| peer.presence.label?.name.shown());
+        let greeted = self
+            .hello
+            .as_ref()
+            .map(|(_, hello)| untrusted_text(&hello.name, NAME));
         announced.or(greeted).filter(|name| !name.is_empty())
     }
 
@@ -89,15 +102,24 @@ impl PeerRecord {
     /// Anybody can repeat a datagram, so of the hosts of a spare peer, that of its last link comes first.
     pub fn work_address(&self) -> Option<SocketAddr> {
         let peer = self.peer.as_ref()?;
-        let is_heard =
-            |at: &SocketAddr| peer.addresses.iter().any(|heard| heard.ip() == at.ip().to_canonical());
+        let is_heard = |at: &SocketAddr| {
+            peer.addresses
+                .iter()
+                .any(|heard| heard.ip() == at.ip().to_canonical())
+        };
         let holds = |at| self.is_linked() || (self.is_spare() && is_heard(at));
-        let linked = self.hello.as_ref().filter(|(at, _)| holds(at)).map(|(address, _)| {
-            let mut address = *address;
-            address.set_port(peer.presence.work_port);
-            address
-        });
-        linked.or_else(|| peer.work_addresses().next()).map(canonical)
+        let linked = self
+            .hello
+            .as_ref()
+            .filter(|(at, _)| holds(at))
+            .map(|(address, _)| {
+                let mut address = *address;
+                address.set_port(peer.presence.work_port);
+                address
+            });
+        linked
+            .or_else(|| peer.work_addresses().next())
+            .map(canonical)
     }
 }
 
@@ -139,9 +161,22 @@ impl RegistryTable {
 
     /// Returns the keys to show, sorted: all that are `certain` or linked, and the most recently changed others as long
     /// as there are no more than `capacity` in all.
-    pub fn shown(&self, mut certain: BTreeSet<Fingerprint>, capacity: usize) -> BTreeSet<Fingerprint> {
-        certain.extend(self.seen.iter().filter(|(_, seen)| seen.is_linked()).map(|(key, _)| *key));
-        let mut others: Vec<_> = self.seen.iter().filter(|(key, _)| !certain.contains(key)).collect();
+    pub fn shown(
+        &self,
+        mut certain: BTreeSet<Fingerprint>,
+        capacity: usize,
+    ) -> BTreeSet<Fingerprint> {
+        certain.extend(
+            self.seen
+                .iter()
+                .filter(|(_, seen)| seen.is_linked())
+                .map(|(key, _)| *key),
+        );
+        let mut others: Vec<_> = self
+            .seen
+            .iter()
+            .filter(|(key, _)| !certain.contains(key))
+            .collect();
         others.sort_by_key(|(_, seen)| Reverse(seen.changed));
         others.truncate(capacity.saturating_sub(certain.len()));
         certain.extend(others.into_iter().map(|(key, _)| *key));
@@ -150,7 +185,10 @@ impl RegistryTable {
 
     /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone.
     pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) {
-        let heard = self.seen.iter().filter(|(_, seen)| seen.peer.is_some() && seen.gone.is_none());
+        let heard = self
+            .seen
+            .iter()
+            .filter(|(_, seen)| seen.peer.is_some() && seen.gone.is_none());
         let mut missing: BTreeSet<Fingerprint> = heard.map(|(key, _)| *key).collect();
         for peer in peers {
             missing.remove(&peer.fingerprint);
@@ -179,7 +217,9 @@ mod tests {
     fn recently_departed_and_linked_peers_are_remembered() {
         let mut table = RegistryTable::default();
         let start = Instant::now();
-        table.change(start, key(0), |seen| seen.link = Some(LinkView::Up { suspected: false }));
+        table.change(start, key(0), |seen| {
+            seen.link = Some(LinkView::Up { suspected: false })
+        });
         for number in 1..3000 {
             let now = start + std::time::Duration::from_millis(number.into());
             table.change(now, key(number), |seen| seen.performance = Some(1000));
@@ -187,7 +227,10 @@ mod tests {
         assert_eq!(table.iter().count(), MAX_GONE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());
         assert!(table.get(&key(1)).is_none());
-        assert_eq!(table.shown([key(7)].into(), 3), [0, 7, 2999].map(key).into());
+        assert_eq!(
+            table.shown([key(7)].into(), 3),
+            [0, 7, 2999].map(key).into()
+        );
         assert_eq!(table.shown([key(7)].into(), 1), [0, 7].map(key).into());
     }
 }

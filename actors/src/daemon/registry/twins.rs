@@ -47,7 +47,9 @@ impl Twins {
         if self.seen.insert(evidence, twin) == Some(twin) {
             return None;
         }
-        self.lines.pass(now, evidence).map(|left_out| warning(&twin) + &left_out)
+        self.lines
+            .pass(now, evidence)
+            .map(|left_out| warning(&twin) + &left_out)
     }
 
     /// Whether to dial the sender of a datagram with this machine's key and this boot: only a handshake proves a twin.
@@ -66,27 +68,47 @@ impl Twins {
 
     /// Returns the warnings for the status: one about this machine's key, however many peers say so, then the others.
     pub fn warnings(&self, standings: &[Standing]) -> Vec<String> {
-        let (others, own): (Vec<_>, Vec<_>) =
-            self.seen.values().partition(|twin| matches!(twin, Twin::OfPeer { .. }));
+        let (others, own): (Vec<_>, Vec<_>) = self
+            .seen
+            .values()
+            .partition(|twin| matches!(twin, Twin::OfPeer { .. }));
         let replaced = self.former.iter().filter_map(|(key, [one, other])| {
-            let standing = standings.iter().find(|standing| standing.key == *key && !standing.barred)?;
-            let Err(how @ Obstacle::Replaced(_)) = &standing.trust else { return None };
+            let standing = standings
+                .iter()
+                .find(|standing| standing.key == *key && !standing.barred)?;
+            let Err(how @ Obstacle::Replaced(_)) = &standing.trust else {
+                return None;
+            };
             let old = key.short();
             let advice = advice(key);
-            Some(format!("key {old} was used in two places, {one} and {other}, and then {how}; {advice}"))
+            Some(format!(
+                "key {old} was used in two places, {one} and {other}, and then {how}; {advice}"
+            ))
         });
-        own.into_iter().take(1).chain(others).map(warning).chain(replaced).take(MAX_SHOWN).collect()
+        own.into_iter()
+            .take(1)
+            .chain(others)
+            .map(warning)
+            .chain(replaced)
+            .take(MAX_SHOWN)
+            .collect()
     }
 }
 
 /// Returns warnings about replaced keys that are still on the network. Rotating deletes a key, so there was a copy.
 pub fn replaced_but_present(peers: &[PeerView]) -> impl Iterator<Item = String> {
-    let present = peers.iter().filter(|peer| peer.replaced && peer.present && !peer.barred);
+    let present = peers
+        .iter()
+        .filter(|peer| peer.replaced && peer.present && !peer.barred);
     present.take(MAX_SHOWN).filter_map(|peer| {
         let key = &peer.fingerprint;
         let how = peer.obstacle.as_ref()?;
         let address = peer.address.as_ref()?;
-        Some(format!("key {} is still announced at {address}, but was {how}; {}", key.short(), advice(key)))
+        Some(format!(
+            "key {} is still announced at {address}, but was {how}; {}",
+            key.short(),
+            advice(key)
+        ))
     })
 }
 
@@ -99,7 +121,10 @@ fn advice(old: &Fingerprint) -> String {
 
 fn warning(twin: &Twin) -> String {
     match twin {
-        Twin::OfPeer { key, hosts: [one, other] } => format!(
+        Twin::OfPeer {
+            key,
+            hosts: [one, other],
+        } => format!(
             "key {0} was used in two places at once, {one} and {other}; run `peerd rotate` on the machine that it \
              belongs to, or `peerd revoke {0}` here",
             key.short()
@@ -110,7 +135,9 @@ fn warning(twin: &Twin) -> String {
         ),
         Twin::Own { host, witness } => format!(
             "this machine's key was also used at {host}{}; run `peerd rotate` on the machine that it belongs to",
-            witness.map(|key| format!(", says {}", key.short())).unwrap_or_default()
+            witness
+                .map(|key| format!(", says {}", key.short()))
+                .unwrap_or_default()
         ),
     }
 }
@@ -124,8 +151,17 @@ mod tests {
         let mut twins = Twins::default();
         let now = Instant::now();
         let liar = Fingerprint([1; 32]);
-        let lie = |host| Twin::Own { host: [10, 0, 0, host].into(), witness: Some(liar) };
-        assert!((1..10).contains(&(0..200).filter_map(|host| twins.note(now, lie(host))).count()));
+        let lie = |host| Twin::Own {
+            host: [10, 0, 0, host].into(),
+            witness: Some(liar),
+        };
+        assert!(
+            (1..10).contains(
+                &(0..200)
+                    .filter_map(|host| twins.note(now, lie(host)))
+                    .count()
+            )
+        );
         assert_eq!(twins.warnings(&[]).len(), 1);
         assert!((1..10).contains(&(0..200).filter(|_| twins.should_check(now, 7)).count()));
         twins.distrusted(liar);

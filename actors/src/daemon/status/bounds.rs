@@ -25,12 +25,25 @@ pub fn made_room(end: &End) -> bool {
 }
 
 /// Returns the links that must give way. The `newest` stays even if its number is low, as after a slow handshake.
-pub fn surplus(mut open: Vec<LinkId>, mutual: &BTreeSet<LinkId>, newest: Option<LinkId>) -> Vec<LinkId> {
+pub fn surplus(
+    mut open: Vec<LinkId>,
+    mutual: &BTreeSet<LinkId>,
+    newest: Option<LinkId>,
+) -> Vec<LinkId> {
     open.sort_by_key(|link| (Some(*link) == newest, *link));
-    let (accepted, dialled): (Vec<_>, Vec<_>) =
-        open.into_iter().partition(|link| matches!(link, LinkId::Accepted(_)));
-    let (kept, silent): (Vec<_>, Vec<_>) = dialled.into_iter().partition(|link| mutual.contains(link));
+    let (accepted, dialled): (Vec<_>, Vec<_>) = open
+        .into_iter()
+        .partition(|link| matches!(link, LinkId::Accepted(_)));
+    let (kept, silent): (Vec<_>, Vec<_>) =
+        dialled.into_iter().partition(|link| mutual.contains(link));
     let most_silent = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
-    let places = [(accepted, MAX_ACCEPTED), (kept, KEPT_DIALLED), (silent, most_silent)];
-    places.into_iter().flat_map(|(links, most)| links.into_iter().rev().skip(most)).collect()
+    let places = [
+        (accepted, MAX_ACCEPTED),
+        (kept, KEPT_DIALLED),
+        (silent, most_silent),
+    ];
+    places
+        .into_iter()
+        .flat_map(|(links, most)| links.into_iter().rev().skip(most))
+        .collect()
 }

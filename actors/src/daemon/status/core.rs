@@ -109,7 +109,13 @@ impl StatusCore {
     pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Dial { key, addresses } => self.dial(key, addresses, effects),
-            Input::Up { link, key, address, hello, allowance } => {
+            Input::Up {
+                link,
+                key,
+                address,
+                hello,
+                allowance,
+            } => {
                 let stranger = allowance == Allowance::OneMessage;
                 let live = LiveLink {
                     key,
@@ -127,7 +133,9 @@ impl StatusCore {
             }
             Input::Message { link, message } => self.message(link, message, effects),
             Input::Silence { link, suspected } => {
-                let Some(live) = self.links.get_mut(&link) else { return };
+                let Some(live) = self.links.get_mut(&link) else {
+                    return;
+                };
                 live.suspected = suspected;
                 let key = live.key;
                 self.show(key, None, effects);
@@ -155,22 +163,40 @@ impl StatusCore {
 
     /// Returns one mutual link for each neighbour that responds.
     pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
-        let links = self.links.iter().filter(|(_, live)| live.mutual && !live.closing && !live.suspected);
+        let links = self
+            .links
+            .iter()
+            .filter(|(_, live)| live.mutual && !live.closing && !live.suspected);
         links.map(|(link, live)| (live.key, *link)).collect()
     }
 
     fn of(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
-        self.links.iter().filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
+        self.links
+            .iter()
+            .filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
     }
 
     fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
         if let Some((_, live)) = self.of(key).find(|(_, live)| live.mutual) {
-            effects.push(Effect::Linked { key, address: live.address, hello: live.hello.clone() });
+            effects.push(Effect::Linked {
+                key,
+                address: live.address,
+                hello: live.hello.clone(),
+            });
         } else if let Entry::Vacant(vacant) = self.dials.entry(key) {
-            vacant.insert(Dial { number: 0, port: 0, rest: addresses.into(), up: false, closed: false });
+            vacant.insert(Dial {
+                number: 0,
+                port: 0,
+                rest: addresses.into(),
+                up: false,
+                closed: false,
+            });
             if !self.try_next(key, effects) {
                 self.dials.remove(&key);
-                effects.push(Effect::Failed { key, hopeless: true });
+                effects.push(Effect::Failed {
+                    key,
+                    hopeless: true,
+                });
                 return;
             }
             self.show(key, None, effects);
@@ -180,13 +206,21 @@ impl StatusCore {
     /// Dials the next address of a key. Returns false if no address is left.
     fn try_next(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) -> bool {
         let number = self.last_number + 1;
-        let Some(dial) = self.dials.get_mut(&key) else { return false };
-        let Some(address) = dial.rest.pop_front() else { return false };
+        let Some(dial) = self.dials.get_mut(&key) else {
+            return false;
+        };
+        let Some(address) = dial.rest.pop_front() else {
+            return false;
+        };
         self.last_number = number;
         dial.number = number;
         dial.port = address.port();
         dial.up = false;
-        effects.push(Effect::Connect { number, address, expected: key });
+        effects.push(Effect::Connect {
+            number,
+            address,
+            expected: key,
+        });
         true
     }
 
@@ -195,9 +229,15 @@ impl StatusCore {
         let stranger = live.stranger;
         // With the same boot, this daemon was led to dial itself.
         if key == self.own && live.hello.boot != self.boot {
-            effects.push(Effect::Twin(Twin::Own { host: live.address.ip().to_canonical(), witness: None }));
+            effects.push(Effect::Twin(Twin::Own {
+                host: live.address.ip().to_canonical(),
+                witness: None,
+            }));
         }
-        let dial = self.dials.get_mut(&key).filter(|dial| link == LinkId::Dialled(dial.number));
+        let dial = self
+            .dials
+            .get_mut(&key)
+            .filter(|dial| link == LinkId::Dialled(dial.number));
         let closed = dial.as_ref().is_some_and(|dial| dial.closed);
         if let Some(dial) = dial {
             dial.up = true;
@@ -245,11 +285,16 @@ impl StatusCore {
     /// Sends this machine's own statement over a link, unless it is too large for a peer that may not trust this
     /// machine.
     fn present(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
-        let Some(live) = self.links.get(&link) else { return };
+        let Some(live) = self.links.get(&link) else {
+            return;
+        };
         // Until the link is mutual, this machine may be a stranger to the peer.
         let fits = self.fits_for_strangers(&statement);
         let message = if !live.mutual && !self.lineage.is_empty() {
-            StatusMessage::Handovers { handovers: self.lineage.clone(), statement: fits.then_some(statement) }
+            StatusMessage::Handovers {
+                handovers: self.lineage.clone(),
+                statement: fits.then_some(statement),
+            }
         } else if live.mutual || fits {
             StatusMessage::TrustYouNow(statement)
         } else {
@@ -263,21 +308,36 @@ impl StatusCore {
     }
 
     fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
-        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else { return };
+        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
+            return;
+        };
         let key = live.key;
         if !message.is_within_limits() {
             return self.end_link(link, "a message that exceeds the limits", effects);
         }
         if live.stranger {
             match message {
-                StatusMessage::TrustYouNow(bytes) => effects.push(Effect::Statement { from: key, bytes }),
-                StatusMessage::Handovers { handovers, statement } => {
-                    effects.push(Effect::Handovers { from: key, handovers, statement });
+                StatusMessage::TrustYouNow(bytes) => {
+                    effects.push(Effect::Statement { from: key, bytes })
+                }
+                StatusMessage::Handovers {
+                    handovers,
+                    statement,
+                } => {
+                    effects.push(Effect::Handovers {
+                        from: key,
+                        handovers,
+                        statement,
+                    });
                 }
                 _ => {}
             }
             // If a thief has replaced the key, this is how its owner finds out.
-            let reason = if self.replaced.contains(&key) { KEY_REPLACED } else { "key not trusted" };
+            let reason = if self.replaced.contains(&key) {
+                KEY_REPLACED
+            } else {
+                "key not trusted"
+            };
             return self.end_link(link, reason, effects);
         }
         if let StatusMessage::Load(load) = message {
@@ -291,8 +351,15 @@ impl StatusCore {
             StatusMessage::TrustYouNow(bytes) | StatusMessage::Statement(bytes) => {
                 effects.push(Effect::Statement { from: key, bytes });
             }
-            StatusMessage::Handovers { handovers, statement } => {
-                effects.push(Effect::Handovers { from: key, handovers, statement });
+            StatusMessage::Handovers {
+                handovers,
+                statement,
+            } => {
+                effects.push(Effect::Handovers {
+                    from: key,
+                    handovers,
+                    statement,
+                });
             }
             StatusMessage::Serials(serials) => effects.push(Effect::Listed { from: key, serials }),
             StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
@@ -300,24 +367,42 @@ impl StatusCore {
             StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
             StatusMessage::Pong => self.answered(link, key, effects),
-            StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own { host, witness: Some(key) })),
-            StatusMessage::Pairing(_) => self.end_link(link, "this link does not support pairing", effects),
+            StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own {
+                host,
+                witness: Some(key),
+            })),
+            StatusMessage::Pairing(_) => {
+                self.end_link(link, "this link does not support pairing", effects)
+            }
         }
     }
 
     fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
         if !self.handovers.is_empty() {
-            let message = StatusMessage::Handovers { handovers: self.handovers.clone(), statement: None };
+            let message = StatusMessage::Handovers {
+                handovers: self.handovers.clone(),
+                statement: None,
+            };
             effects.push(Effect::Send { link, message });
         }
-        if let Some(statement) = self.statement.clone().filter(|own| !self.fits_for_strangers(own)) {
+        if let Some(statement) = self
+            .statement
+            .clone()
+            .filter(|own| !self.fits_for_strangers(own))
+        {
             self.present(link, statement, effects);
         }
         if self.load != Load::default() {
-            effects.push(Effect::Send { link, message: StatusMessage::Load(self.load) });
+            effects.push(Effect::Send {
+                link,
+                message: StatusMessage::Load(self.load),
+            });
         }
         for serials in self.serials.remove(&key).unwrap_or_default() {
-            effects.push(Effect::Send { link, message: StatusMessage::Serials(serials) });
+            effects.push(Effect::Send {
+                link,
+                message: StatusMessage::Serials(serials),
+            });
         }
         // A mutual link makes further addresses unnecessary.
         if self.dials.get(&key).is_some_and(|dial| dial.up) {
@@ -325,11 +410,18 @@ impl StatusCore {
         }
         if let Some(live) = self.links.get(&link) {
             self.linked.insert(key);
-            effects.push(Effect::Linked { key, address: live.address, hello: live.hello.clone() });
+            effects.push(Effect::Linked {
+                key,
+                address: live.address,
+                hello: live.hello.clone(),
+            });
         }
         let boot = self.links.get(&link).and_then(|live| live.hello.boot);
         self.keep_one(key, boot, effects);
-        if self.of(key).any(|(_, live)| live.mutual && live.hello.boot != boot) {
+        if self
+            .of(key)
+            .any(|(_, live)| live.mutual && live.hello.boot != boot)
+        {
             self.ping(key, effects);
         }
         self.show(key, None, effects);
@@ -346,7 +438,10 @@ impl StatusCore {
             // Whoever dials trusts this machine, and may need its statement to find other neighbours.
             if matches!(link, LinkId::Accepted(_))
                 && !mutual.contains(&link)
-                && let Some(statement) = self.statement.clone().filter(|own| !self.fits_for_strangers(own))
+                && let Some(statement) = self
+                    .statement
+                    .clone()
+                    .filter(|own| !self.fits_for_strangers(own))
             {
                 self.send(link, StatusMessage::TrustYouNow(statement), effects);
             }
@@ -359,7 +454,10 @@ impl StatusCore {
         for (link, live) in &mut self.links {
             if live.key == key && live.mutual && !live.closing {
                 live.ping = PingState::Asked;
-                effects.push(Effect::Send { link: *link, message: StatusMessage::Ping });
+                effects.push(Effect::Send {
+                    link: *link,
+                    message: StatusMessage::Ping,
+                });
             }
         }
         // The newcomer needs an introduction of its own.
@@ -368,16 +466,27 @@ impl StatusCore {
 
     /// Handles a Pong. Two daemons that both answer after both have linked run at the same time.
     fn answered(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let Some(live) = self.links.get_mut(&link).filter(|live| live.ping == PingState::Asked) else {
+        let Some(live) = self
+            .links
+            .get_mut(&link)
+            .filter(|live| live.ping == PingState::Asked)
+        else {
             return;
         };
         live.ping = PingState::Answered;
         let boot = live.hello.boot;
         let host = live.address.ip().to_canonical();
-        let twin = self.of(key).find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
-        let Some((other_link, other)) = twin else { return };
+        let twin = self
+            .of(key)
+            .find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
+        let Some((other_link, other)) = twin else {
+            return;
+        };
         let other = other.address.ip().to_canonical();
-        effects.push(Effect::Twin(Twin::OfPeer { key, hosts: [host.min(other), host.max(other)] }));
+        effects.push(Effect::Twin(Twin::OfPeer {
+            key,
+            hosts: [host.min(other), host.max(other)],
+        }));
         // They may not hear each other.
         self.send(link, StatusMessage::Twin(other), effects);
         self.send(*other_link, StatusMessage::Twin(host), effects);
@@ -393,7 +502,10 @@ impl StatusCore {
     /// Sends a message to every daemon with this key, so that a twin cannot keep it from the other.
     fn tell(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
         let mutual = self.of(key).filter(|(_, live)| live.mutual);
-        effects.extend(mutual.map(|(link, _)| Effect::Send { link: *link, message: message.clone() }));
+        effects.extend(mutual.map(|(link, _)| Effect::Send {
+            link: *link,
+            message: message.clone(),
+        }));
     }
 
     /// Closes all mutual links to one daemon except one. Both ends choose the same one.
@@ -409,7 +521,12 @@ impl StatusCore {
             return;
         }
         // Of two links that the same side dialled, the older one is dead: that side has given it up.
-        let best = mutual.iter().copied().filter(preferred).max().or(mutual.iter().copied().max());
+        let best = mutual
+            .iter()
+            .copied()
+            .filter(preferred)
+            .max()
+            .or(mutual.iter().copied().max());
         for link in mutual.into_iter().filter(|link| Some(*link) != best) {
             self.end_link(link, "replaced by another link to this key", effects);
         }
@@ -418,8 +535,15 @@ impl StatusCore {
     fn ended(&mut self, link: LinkId, end: &End, effects: &mut Vec<Effect>) {
         let live = self.links.remove(&link);
         let is_this = |dial: &Dial| link == LinkId::Dialled(dial.number);
-        let of_dial = || self.dials.iter().find(|(_, dial)| is_this(dial)).map(|(key, _)| *key);
-        let Some(key) = live.as_ref().map(|live| live.key).or_else(of_dial) else { return };
+        let of_dial = || {
+            self.dials
+                .iter()
+                .find(|(_, dial)| is_this(dial))
+                .map(|(key, _)| *key)
+        };
+        let Some(key) = live.as_ref().map(|live| live.key).or_else(of_dial) else {
+            return;
+        };
         let dialled = self.dials.get(&key).is_some_and(is_this);
         let stranger = live.as_ref().is_some_and(|live| live.stranger);
         if stranger && !dialled {
@@ -433,23 +557,38 @@ impl StatusCore {
         }
         let boot = live.as_ref().and_then(|live| live.hello.boot);
         if was_mutual
-            && let Some((_, left)) = self.of(key).find(|(_, left)| left.mutual && left.hello.boot != boot)
+            && let Some((_, left)) = self
+                .of(key)
+                .find(|(_, left)| left.mutual && left.hello.boot != boot)
         {
             // Work must not go to the host of the twin that has left.
-            effects.push(Effect::Linked { key, address: left.address, hello: left.hello.clone() });
+            effects.push(Effect::Linked {
+                key,
+                address: left.address,
+                hello: left.hello.clone(),
+            });
         }
         if let Some(ended) = live.as_ref().filter(|live| live.mutual)
-            && let Some((_, left)) = self.of(key).find(|(_, left)| left.mutual && left.load != ended.load)
+            && let Some((_, left)) = self
+                .of(key)
+                .find(|(_, left)| left.mutual && left.load != ended.load)
         {
             // The last word may have been that of a daemon that drained before it restarted.
-            effects.push(Effect::Load { key, load: left.load });
+            effects.push(Effect::Load {
+                key,
+                load: left.load,
+            });
         }
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
         let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);
         if replaced && !stranger {
             effects.push(Effect::Twin(Twin::Successor { witness: key }));
         }
-        let cause = if revoked || replaced { LinkFailure::Distrust } else { LinkFailure::Other };
+        let cause = if revoked || replaced {
+            LinkFailure::Distrust
+        } else {
+            LinkFailure::Other
+        };
         let mut reason = end.to_string();
         let mut cause = cause;
         if dialled {
@@ -471,10 +610,17 @@ impl StatusCore {
             }
             self.dials.remove(&key);
             if !mutual_left {
-                effects.push(Effect::Failed { key, hopeless: refused || hopeless(end) });
+                effects.push(Effect::Failed {
+                    key,
+                    hopeless: refused || hopeless(end),
+                });
             }
         }
-        let view = if made_room(end) { LinkView::Spare } else { LinkView::Down { reason, cause } };
+        let view = if made_room(end) {
+            LinkView::Spare
+        } else {
+            LinkView::Down { reason, cause }
+        };
         self.show(key, Some(view), effects);
     }
 
@@ -491,11 +637,18 @@ impl StatusCore {
             TrustOrder::Handovers { all, new, replaced } => {
                 self.handovers = all;
                 self.replaced = replaced;
-                self.broadcast(&StatusMessage::Handovers { handovers: new, statement: None }, effects);
+                self.broadcast(
+                    &StatusMessage::Handovers {
+                        handovers: new,
+                        statement: None,
+                    },
+                    effects,
+                );
             }
             TrustOrder::Tell { to, statement } => {
                 let message = StatusMessage::Statement(statement);
-                to.into_iter().for_each(|key| self.tell(key, &message, effects));
+                to.into_iter()
+                    .for_each(|key| self.tell(key, &message, effects));
             }
             TrustOrder::Introduce { to, serials } => {
                 if self.is_mutual(to) {
@@ -525,15 +678,22 @@ impl StatusCore {
 
     /// Returns the links over which any message may be sent.
     fn open_links(&self) -> impl Iterator<Item = LinkId> {
-        self.links.iter().filter(|(_, live)| !live.stranger && !live.closing).map(|(link, _)| *link)
+        self.links
+            .iter()
+            .filter(|(_, live)| !live.stranger && !live.closing)
+            .map(|(link, _)| *link)
     }
 
     fn mutual_links(&self) -> impl Iterator<Item = LinkId> {
-        self.open_links().filter(|link| self.links.get(link).is_some_and(|live| live.mutual))
+        self.open_links()
+            .filter(|link| self.links.get(link).is_some_and(|live| live.mutual))
     }
 
     fn broadcast(&self, message: &StatusMessage, effects: &mut Vec<Effect>) {
-        effects.extend(self.mutual_links().map(|link| Effect::Send { link, message: message.clone() }));
+        effects.extend(self.mutual_links().map(|link| Effect::Send {
+            link,
+            message: message.clone(),
+        }));
     }
 
     /// Closes all links to a key, and cancels its dial.
@@ -542,7 +702,10 @@ impl StatusCore {
             dial.rest.clear();
             if !dial.up && !std::mem::replace(&mut dial.closed, true) {
                 let number = dial.number;
-                effects.push(Effect::Close { link: LinkId::Dialled(number), reason: reason.to_owned() });
+                effects.push(Effect::Close {
+                    link: LinkId::Dialled(number),
+                    reason: reason.to_owned(),
+                });
             }
         }
         let links: Vec<LinkId> = self.of(key).map(|(link, _)| *link).collect();
@@ -552,17 +715,24 @@ impl StatusCore {
     }
 
     fn end_link(&mut self, link: LinkId, reason: &str, effects: &mut Vec<Effect>) {
-        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else { return };
+        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
+            return;
+        };
         live.closing = true;
         let key = live.key;
-        effects.push(Effect::Close { link, reason: reason.to_owned() });
+        effects.push(Effect::Close {
+            link,
+            reason: reason.to_owned(),
+        });
         self.report_changes(key, effects);
     }
 
     fn show(&self, key: Fingerprint, ended: Option<LinkView>, effects: &mut Vec<Effect>) {
         let mutual = || self.of(key).filter(|(_, live)| live.mutual);
         let view = if mutual().next().is_some() {
-            LinkView::Up { suspected: mutual().all(|(_, live)| live.suspected) }
+            LinkView::Up {
+                suspected: mutual().all(|(_, live)| live.suspected),
+            }
         } else if self.dials.contains_key(&key) {
             LinkView::Dialling
         } else if let Some(ended) = ended {
@@ -577,7 +747,9 @@ impl StatusCore {
 /// True if another dial soon would end in the same way.
 fn hopeless(end: &End) -> bool {
     match end {
-        End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => true,
+        End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
+            true
+        }
         // The port admits any key, and peers of other versions are not dialled: a refusal means that it is busy.
         End::RefusedByPeer { .. }
         | End::Unreachable(_)

@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use actix::fut::wrap_future;
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
-    Recipient, ResponseActFuture, ResponseFuture,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    MessageResult, Recipient, ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities, Activity};
@@ -156,7 +156,11 @@ impl From<&Listening> for ListenerState {
     fn from(listening: &Listening) -> Self {
         let address = listening.endpoint().clone();
         let occupancy = listening.occupancy();
-        Self { address, occupancy, refusals: listening.refusals() }
+        Self {
+            address,
+            occupancy,
+            refusals: listening.refusals(),
+        }
     }
 }
 
@@ -205,11 +209,25 @@ impl StatusHandler {
 
     fn perform(&mut self, effect: Effect, context: &mut Context<Self>) -> Option<Pending> {
         match effect {
-            Effect::Connect { number, address, expected } => {
+            Effect::Connect {
+                number,
+                address,
+                expected,
+            } => {
                 let owner = context.address().recipient();
-                let StatusDialler { tls, settings, route } = &self.dialler;
-                let link =
-                    Link::dial(number, route.lead(address), Some(expected), tls, Rc::clone(settings), owner);
+                let StatusDialler {
+                    tls,
+                    settings,
+                    route,
+                } = &self.dialler;
+                let link = Link::dial(
+                    number,
+                    route.lead(address),
+                    Some(expected),
+                    tls,
+                    Rc::clone(settings),
+                    owner,
+                );
                 self.links.insert(LinkId::Dialled(number), link);
             }
             Effect::Send { link, message } => self.send(link, message),
@@ -221,8 +239,16 @@ impl StatusHandler {
             Effect::Statement { from, bytes } => {
                 return Some(self.pass_on(TrustInput::Statement { from, bytes }));
             }
-            Effect::Handovers { from, handovers, statement } => {
-                return Some(self.pass_on(TrustInput::Handovers { from, handovers, statement }));
+            Effect::Handovers {
+                from,
+                handovers,
+                statement,
+            } => {
+                return Some(self.pass_on(TrustInput::Handovers {
+                    from,
+                    handovers,
+                    statement,
+                }));
             }
             Effect::Listed { from, serials } => {
                 return Some(self.pass_on(TrustInput::Listed { from, serials }));
@@ -231,16 +257,29 @@ impl StatusHandler {
                 let wanted = self.trust.send(GetStatements(issuers));
                 let messages = Box::pin(async move {
                     let statements = wanted.await.unwrap_or_default();
-                    statements.into_iter().map(StatusMessage::Statement).collect()
+                    statements
+                        .into_iter()
+                        .map(StatusMessage::Statement)
+                        .collect()
                 });
                 return Some(Pending::Answer(link, messages));
             }
             Effect::LinkUp(key) => self.trust.do_send(TrustInput::LinkUp(key)),
             Effect::LinkDown(key) => self.trust.do_send(TrustInput::LinkDown(key)),
-            Effect::Linked { key, address, hello } => {
-                self.reports.do_send(LinkReport::Linked { key, address, hello });
+            Effect::Linked {
+                key,
+                address,
+                hello,
+            } => {
+                self.reports.do_send(LinkReport::Linked {
+                    key,
+                    address,
+                    hello,
+                });
             }
-            Effect::Failed { key, hopeless } => self.reports.do_send(LinkReport::Failed { key, hopeless }),
+            Effect::Failed { key, hopeless } => {
+                self.reports.do_send(LinkReport::Failed { key, hopeless })
+            }
             Effect::Twin(twin) => self.reports.do_send(LinkReport::Twin(twin)),
             Effect::Watch(link, message) => {
                 let outbox = self.watching.message(unix_seconds(), link, message);
@@ -262,7 +301,10 @@ impl StatusHandler {
     }
 
     fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
-        for (link, message) in outbox.into_iter().filter(|(link, _)| self.watchable.contains(link)) {
+        for (link, message) in outbox
+            .into_iter()
+            .filter(|(link, _)| self.watchable.contains(link))
+        {
             self.send(link, StatusMessage::Watch(message));
         }
     }
@@ -288,7 +330,11 @@ impl Actor for StatusHandler {
 impl Handler<LinkNews<StatusMessage>> for StatusHandler {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, news: LinkNews<StatusMessage>, context: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        news: LinkNews<StatusMessage>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
         let link = news.link;
         let is_for_pairing = match &news.what {
             LinkEvent::Up(up) if up.hello.pairing && matches!(link, LinkId::Accepted(_)) => {
@@ -321,8 +367,14 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
                 }
             }
             LinkEvent::Message(message) => Input::Message { link, message },
-            LinkEvent::Suspected => Input::Silence { link, suspected: true },
-            LinkEvent::Recovered => Input::Silence { link, suspected: false },
+            LinkEvent::Suspected => Input::Silence {
+                link,
+                suspected: true,
+            },
+            LinkEvent::Recovered => Input::Silence {
+                link,
+                suspected: false,
+            },
             LinkEvent::Ended(end) => {
                 self.links.remove(&link);
                 self.watchable.remove(&link);
@@ -417,7 +469,9 @@ impl Handler<StopStatus> for StatusHandler {
     fn handle(&mut self, StopStatus { reason }: StopStatus, context: &mut Self::Context) {
         self.listening = None;
         for link in self.links.values() {
-            link.do_send(Close { reason: reason.clone() });
+            link.do_send(Close {
+                reason: reason.clone(),
+            });
         }
         context.stop();
     }

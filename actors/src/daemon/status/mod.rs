@@ -22,6 +22,6 @@ pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
 pub use core::StatusCore;
 pub use effect::{Effect, Input, Twin};
 pub use handler::{
-    BoundLinks, DialPeer, Doubt, GetActivities, GetListenerState, LinkReport, ListenerState, OwnActivity,
-    OwnLoad, StatusDialler, StatusHandler, StopStatus,
+    BoundLinks, DialPeer, Doubt, GetActivities, GetListenerState, LinkReport, ListenerState,
+    OwnActivity, OwnLoad, StatusDialler, StatusHandler, StopStatus,
 };

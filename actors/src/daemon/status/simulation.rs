@@ -96,7 +96,9 @@ struct Network {
 impl Network {
     fn new(trusts: [[bool; HOSTS]; HOSTS]) -> Self {
         let mut network = Self {
-            cores: (0..HOSTS).map(|host| StatusCore::new(key(host), None)).collect(),
+            cores: (0..HOSTS)
+                .map(|host| StatusCore::new(key(host), None))
+                .collect(),
             trusts,
             connections: Vec::new(),
             said: Default::default(),
@@ -111,9 +113,15 @@ impl Network {
 
     fn side(&mut self, host: usize, id: LinkId) -> Option<(usize, usize)> {
         let of = |connection: &Connection| {
-            connection.sides.iter().position(|side| side.host == host && side.id == id)
+            connection
+                .sides
+                .iter()
+                .position(|side| side.host == host && side.id == id)
         };
-        let at = self.connections.iter().position(|connection| of(connection).is_some())?;
+        let at = self
+            .connections
+            .iter()
+            .position(|connection| of(connection).is_some())?;
         Some((at, of(&self.connections[at])?))
     }
 
@@ -121,7 +129,8 @@ impl Network {
         let stranger_spoke = match &input {
             Input::Message { link, .. } => {
                 let (at, side) = self.side(host, *link).unwrap();
-                let is_stranger = self.connections[at].sides[side].allowance == Allowance::OneMessage;
+                let is_stranger =
+                    self.connections[at].sides[side].allowance == Allowance::OneMessage;
                 (is_stranger && !self.closing[host].contains(link)).then_some(*link)
             }
             _ => None,
@@ -135,15 +144,25 @@ impl Network {
             self.perform(host, effect);
         }
         if let Some(link) = stranger_spoke {
-            assert!(self.closing[host].contains(&link), "a stranger's link outlives its message");
+            assert!(
+                self.closing[host].contains(&link),
+                "a stranger's link outlives its message"
+            );
         }
     }
 
     fn perform(&mut self, from: usize, effect: Effect) {
         match effect {
-            Effect::Connect { number, address, expected } => self.connect(from, number, address, expected),
+            Effect::Connect {
+                number,
+                address,
+                expected,
+            } => self.connect(from, number, address, expected),
             Effect::Send { link, message } => {
-                assert!(!self.closing[from].contains(&link), "said over a link that closes: {message:?}");
+                assert!(
+                    !self.closing[from].contains(&link),
+                    "said over a link that closes: {message:?}"
+                );
                 let (at, side) = self.side(from, link).unwrap();
                 let [near, far] = self.sides(at, side);
                 if near.open {
@@ -156,13 +175,19 @@ impl Network {
             }
             Effect::LinkUp(key) => {
                 let to = host(key);
-                assert!(!std::mem::replace(&mut self.said[from][to].up, true), "up twice");
+                assert!(
+                    !std::mem::replace(&mut self.said[from][to].up, true),
+                    "up twice"
+                );
                 if !self.trusts[from][to] {
                     self.input(from, close_order(to));
                 }
             }
             Effect::LinkDown(key) => {
-                assert!(std::mem::replace(&mut self.said[from][host(key)].up, false), "down before up");
+                assert!(
+                    std::mem::replace(&mut self.said[from][host(key)].up, false),
+                    "down before up"
+                );
             }
             Effect::Linked { key, .. } => {
                 let said = &mut self.said[from][host(key)];
@@ -212,7 +237,11 @@ impl Network {
 
     fn sides(&mut self, at: usize, near: usize) -> [&mut Side; 2] {
         let [first, second] = &mut self.connections[at].sides;
-        if near == 0 { [first, second] } else { [second, first] }
+        if near == 0 {
+            [first, second]
+        } else {
+            [second, first]
+        }
     }
 
     /// Closes a link on behalf of its owner.
@@ -247,13 +276,20 @@ impl Network {
             return;
         }
         if connection.nowhere {
-            end(&mut connection.sides[0], End::Unreachable("nobody is there".to_owned()));
+            end(
+                &mut connection.sides[0],
+                End::Unreachable("nobody is there".to_owned()),
+            );
             connection.sides[1].open = false;
             return;
         }
         let hosts = [connection.sides[0].host, connection.sides[1].host];
         for (side, other) in connection.sides.iter_mut().zip([hosts[1], hosts[0]]) {
-            let allowance = if trusts[side.host][other] { Allowance::Full } else { Allowance::OneMessage };
+            let allowance = if trusts[side.host][other] {
+                Allowance::Full
+            } else {
+                Allowance::OneMessage
+            };
             side.allowance = allowance;
             side.known = true;
             side.inbox.push_back(Input::Up {
@@ -269,16 +305,22 @@ impl Network {
     /// Delivers the oldest message on the wire to a side.
     fn arrive(&mut self, at: usize, near: usize) {
         let [side, far] = self.sides(at, near);
-        let Some(wire) = side.wire.pop_front().filter(|_| side.open) else { return };
+        let Some(wire) = side.wire.pop_front().filter(|_| side.open) else {
+            return;
+        };
         match wire {
             Wire::Bye(reason) => end(side, End::ByeByPeer(reason)),
             Wire::Message(_) if side.allowance == Allowance::OneMessage && side.spoken => {
                 end(side, closed("one message is all"));
-                far.wire.push_back(Wire::Bye("one message is all".to_owned()));
+                far.wire
+                    .push_back(Wire::Bye("one message is all".to_owned()));
             }
             Wire::Message(message) => {
                 side.spoken = true;
-                side.inbox.push_back(Input::Message { link: side.id, message });
+                side.inbox.push_back(Input::Message {
+                    link: side.id,
+                    message,
+                });
             }
         }
     }
@@ -298,9 +340,18 @@ impl Network {
             return;
         }
         self.said[from][to].asked = true;
-        let addresses =
-            if reachable { vec![address(to, false), address(to, true)] } else { vec![address(to, false)] };
-        self.input(from, Input::Dial { key: key(to), addresses });
+        let addresses = if reachable {
+            vec![address(to, false), address(to, true)]
+        } else {
+            vec![address(to, false)]
+        };
+        self.input(
+            from,
+            Input::Dial {
+                key: key(to),
+                addresses,
+            },
+        );
     }
 
     fn set_trust(&mut self, from: usize, to: usize, trusts: bool) {
@@ -324,10 +375,19 @@ impl Network {
                 self.input(from, Input::Order(TrustOrder::Own(statement(size))));
             }
             Step::Load(from, running) => {
-                self.input(from, Input::OwnLoad(Load { running, ..Load::default() }));
+                self.input(
+                    from,
+                    Input::OwnLoad(Load {
+                        running,
+                        ..Load::default()
+                    }),
+                );
             }
             Step::Introduce(from, to) => {
-                let order = TrustOrder::Introduce { to: key(to), serials: vec![Vec::new()] };
+                let order = TrustOrder::Introduce {
+                    to: key(to),
+                    serials: vec![Vec::new()],
+                };
                 self.input(from, Input::Order(order));
             }
             Step::Suspect(at, side, suspected) => {
@@ -387,8 +447,12 @@ impl Network {
             let mut missing = Vec::new();
             for from in 0..HOSTS {
                 for to in (0..HOSTS).filter(|to| *to != from) {
-                    assert!(!self.said[from][to].asked, "{from} was not told what became of {to}");
-                    if self.trusts[from][to] && self.trusts[to][from] && !self.said[from][to].linked {
+                    assert!(
+                        !self.said[from][to].asked,
+                        "{from} was not told what became of {to}"
+                    );
+                    if self.trusts[from][to] && self.trusts[to][from] && !self.said[from][to].linked
+                    {
                         missing.push((from, to));
                     }
                 }
@@ -413,7 +477,10 @@ impl Network {
                     "{from} to {to}"
                 );
                 if mutual {
-                    assert!(matches!(said.view, Some(LinkView::Up { .. })), "{from} to {to}: {said:?}");
+                    assert!(
+                        matches!(said.view, Some(LinkView::Up { .. })),
+                        "{from} to {to}: {said:?}"
+                    );
                 } else {
                     assert!(
                         matches!(said.view, None | Some(LinkView::Down { .. })),
@@ -422,13 +489,20 @@ impl Network {
                 }
                 links += usize::from(mutual);
             }
-            assert_eq!(self.cores[from].count(), links, "links that nobody has are remembered");
+            assert_eq!(
+                self.cores[from].count(),
+                links,
+                "links that nobody has are remembered"
+            );
             let trusts = self.trusts;
             for to in (0..HOSTS).filter(|to| *to != from && trusts[from][*to]) {
                 let before = self.connections.len();
                 self.dial(from, to, true);
                 let dialled = self.connections.len() > before;
-                assert_eq!(dialled, !self.trusts[to][from], "a dial of {to} was left behind at {from}");
+                assert_eq!(
+                    dialled, !self.trusts[to][from],
+                    "a dial of {to} was left behind at {from}"
+                );
                 self.drain();
                 assert!(!self.said[from][to].asked);
             }
@@ -444,7 +518,10 @@ fn end(side: &mut Side, end: End) {
 }
 
 pub(super) fn close_order(to: usize) -> Input {
-    Input::Order(TrustOrder::Close { key: key(to), reason: Obstacle::NotApproved })
+    Input::Order(TrustOrder::Close {
+        key: key(to),
+        reason: Obstacle::NotApproved,
+    })
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -45,13 +45,21 @@ impl Watching {
     pub fn message(&mut self, now: u64, link: LinkId, message: WatchMessage) -> WatchOutbox {
         let mut outbox = Vec::new();
         match message {
-            WatchMessage::Begin => outbox.extend(self.watchers.insert(link).then(|| self.tell(link))),
+            WatchMessage::Begin => {
+                outbox.extend(self.watchers.insert(link).then(|| self.tell(link)))
+            }
             WatchMessage::End => drop(self.watchers.remove(&link)),
             WatchMessage::Activity(_) if now.abs_diff(self.last_look) > INTEREST_SECONDS => {
-                outbox.extend(self.watched.remove(&link).map(|_| (link, WatchMessage::End)));
+                outbox.extend(
+                    self.watched
+                        .remove(&link)
+                        .map(|_| (link, WatchMessage::End)),
+                );
             }
             WatchMessage::Activity(activity) => {
-                self.watched.entry(link).and_modify(|latest| *latest = Some(activity.sanitized()));
+                self.watched
+                    .entry(link)
+                    .and_modify(|latest| *latest = Some(activity.sanitized()));
             }
         }
         outbox
@@ -64,16 +72,24 @@ impl Watching {
     }
 
     /// Returns what is known of these neighbours, adds it to the last hour, and asks those that were not asked yet.
-    pub fn look(&mut self, now: u64, neighbours: BTreeMap<Fingerprint, LinkId>) -> (Activities, WatchOutbox) {
+    pub fn look(
+        &mut self,
+        now: u64,
+        neighbours: BTreeMap<Fingerprint, LinkId>,
+    ) -> (Activities, WatchOutbox) {
         self.last_look = now;
         let mut outbox = Vec::new();
-        let mut all = Activities { own: self.own.clone(), ..Activities::default() };
+        let mut all = Activities {
+            own: self.own.clone(),
+            ..Activities::default()
+        };
         for (key, link) in neighbours {
             let latest = self.watched.entry(link).or_insert_with(|| {
                 outbox.push((link, WatchMessage::Begin));
                 None
             });
-            all.neighbours.extend(latest.clone().map(|activity| (key, activity)));
+            all.neighbours
+                .extend(latest.clone().map(|activity| (key, activity)));
         }
         all.hour = self.record(now / SAMPLE_SECONDS, all.sample());
         (all, outbox)
@@ -88,7 +104,9 @@ impl Watching {
         mean.queued += (sample.queued - mean.queued) / *looks;
         let periods = period.saturating_sub(SAMPLES - 1)..=period;
         self.hour.retain(|period, _| periods.contains(period));
-        periods.map(|period| self.hour.get(&period).map(|(mean, _)| *mean)).collect()
+        periods
+            .map(|period| self.hour.get(&period).map(|(mean, _)| *mean))
+            .collect()
     }
 }
 
@@ -102,7 +120,10 @@ mod tests {
     const LINK: LinkId = LinkId::Accepted(1);
 
     fn busy(per_minute: u32) -> Activity {
-        Activity { per_minute, ..Activity::default() }
+        Activity {
+            per_minute,
+            ..Activity::default()
+        }
     }
 
     fn told(activity: Activity) -> WatchMessage {
@@ -117,7 +138,10 @@ mod tests {
     fn an_activity_goes_only_to_those_who_watch() {
         let mut watching = Watching::default();
         assert_eq!(watching.set_own(busy(1)), []);
-        assert_eq!(watching.message(NOW, LINK, WatchMessage::Begin), [(LINK, told(busy(1)))]);
+        assert_eq!(
+            watching.message(NOW, LINK, WatchMessage::Begin),
+            [(LINK, told(busy(1)))]
+        );
         assert_eq!(watching.message(NOW, LINK, WatchMessage::Begin), []);
         assert_eq!(watching.set_own(busy(2)), [(LINK, told(busy(2)))]);
         watching.message(NOW, LINK, WatchMessage::End);
@@ -131,22 +155,44 @@ mod tests {
         assert_eq!(watching.message(NOW, LINK, told(busy(60))), []);
         let (all, outbox) = look(&mut watching, NOW + 1);
         assert_eq!((all.sample().rate, outbox), (1.0, vec![]));
-        assert_eq!(watching.look(NOW + 2, BTreeMap::new()).0.neighbours, [], "while it is silent");
-        assert_eq!(watching.message(NOW + 99, LINK, told(busy(6))), [(LINK, WatchMessage::End)]);
+        assert_eq!(
+            watching.look(NOW + 2, BTreeMap::new()).0.neighbours,
+            [],
+            "while it is silent"
+        );
+        assert_eq!(
+            watching.message(NOW + 99, LINK, told(busy(6))),
+            [(LINK, WatchMessage::End)]
+        );
         let (all, outbox) = look(&mut watching, NOW + 100);
-        assert_eq!((all.neighbours, outbox), (vec![], vec![(LINK, WatchMessage::Begin)]));
+        assert_eq!(
+            (all.neighbours, outbox),
+            (vec![], vec![(LINK, WatchMessage::Begin)])
+        );
     }
 
     #[test]
     fn what_a_neighbour_says_is_cut_and_escaped() {
         let mut watching = Watching::default();
         look(&mut watching, NOW);
-        let subject = Subject { tree: "x".repeat(999), suite: "\x1b[2J\n".into() };
-        let runs = vec![RunProgress { subject, ..RunProgress::default() }; 99];
+        let subject = Subject {
+            tree: "x".repeat(999),
+            suite: "\x1b[2J\n".into(),
+        };
+        let runs = vec![
+            RunProgress {
+                subject,
+                ..RunProgress::default()
+            };
+            99
+        ];
         watching.message(NOW, LINK, told(Activity { runs, ..busy(0) }));
         let runs = &look(&mut watching, NOW).0.neighbours[0].1.runs;
         let Subject { tree, suite } = &runs[0].subject;
-        assert_eq!((runs.len(), tree.len(), suite.as_str()), (MAX_LISTED, 32, r"\x1b[2J\n"));
+        assert_eq!(
+            (runs.len(), tree.len(), suite.as_str()),
+            (MAX_LISTED, 32, r"\x1b[2J\n")
+        );
     }
 
     #[test]
@@ -155,9 +201,17 @@ mod tests {
         let mut hour = Vec::new();
         for (now, per_minute) in [(NOW - 3600, 600), (NOW, 60), (NOW + 1, 180), (NOW + 60, 0)] {
             watching.set_own(busy(per_minute));
-            hour = look(&mut watching, now).0.hour.iter().map(|mean| mean.map(|mean| mean.rate)).collect();
+            hour = look(&mut watching, now)
+                .0
+                .hour
+                .iter()
+                .map(|mean| mean.map(|mean| mean.rate))
+                .collect();
         }
-        assert_eq!(hour, [vec![None; 117], vec![Some(2.0), None, Some(0.0)]].concat());
+        assert_eq!(
+            hour,
+            [vec![None; 117], vec![Some(2.0), None, Some(0.0)]].concat()
+        );
         assert_eq!(watching.hour.len(), 2);
     }
 }

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use actix::fut::{ready, wrap_future};
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
-    Recipient, ResponseActFuture, SpawnHandle,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    MessageResult, Recipient, ResponseActFuture, SpawnHandle,
 };
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::WorkPacket;
@@ -184,7 +184,9 @@ impl WorkSession {
 
     /// Passes the pack that has just arrived, if any, to the intake. The returned future completes when it has room there.
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
-        let Some(pack) = self.arriving.take() else { return Box::pin(ready(())) };
+        let Some(pack) = self.arriving.take() else {
+            return Box::pin(ready(()));
+        };
         let (intake, _) = self.intake.get_or_insert_with(|| {
             let (intake, waiting) = Intake::new();
             let session = context.address();
@@ -204,7 +206,10 @@ impl WorkSession {
         let run = RunId::random();
         // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
         let tmp = format!("{:.12}", run.to_string());
-        let asked = wrap_future::<_, Self>(self.deps.inputs.send(LayOut { job: self.client.id, tmp }));
+        let asked = wrap_future::<_, Self>(self.deps.inputs.send(LayOut {
+            job: self.client.id,
+            tmp,
+        }));
         self.deps.inputs.do_send(SaveWorkspace(self.client.id));
         context.spawn(asked.map(|answer, this, context| match answer {
             Ok(Ok(Laid::Out { root, tmp })) => this.start(run, &Place { root, tmp }, context),
@@ -218,26 +223,49 @@ impl WorkSession {
         if self.core.is_over() || !runtime::is_there() {
             return;
         }
-        let SessionDeps { settings, jobs, confinement, .. } = &self.deps;
-        let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else { return };
+        let SessionDeps {
+            settings,
+            jobs,
+            confinement,
+            ..
+        } = &self.deps;
+        let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else {
+            return;
+        };
         let setup = host_setup(run, packet, place, settings, *jobs, confinement.clone());
         self.mishaps = Mishaps::of(&place.root);
         let session = context.address();
-        let owner =
-            HostOwner::of(move |kind| session.do_send(ExecutorEvent { executor: ExecutorId(0), kind }));
+        let owner = HostOwner::of(move |kind| {
+            session.do_send(ExecutorEvent {
+                executor: ExecutorId(0),
+                kind,
+            })
+        });
         let session = context.address();
-        let recalled =
-            move |lease, case| session.do_send(SessionInput(Input::Recalled { lease, case: Box::new(case) }));
-        let owner = HostOwner { recalled: Box::new(recalled), ..owner };
+        let recalled = move |lease, case| {
+            session.do_send(SessionInput(Input::Recalled {
+                lease,
+                case: Box::new(case),
+            }))
+        };
+        let owner = HostOwner {
+            recalled: Box::new(recalled),
+            ..owner
+        };
         match JobHost::start(&settings.job_host, &setup, owner) {
             Ok(job) => self.job = Some(job),
-            Err(error) => self.input(Input::Broken(format!("cannot start a job host: {error}")), context),
+            Err(error) => self.input(
+                Input::Broken(format!("cannot start a job host: {error}")),
+                context,
+            ),
         }
     }
 
     /// Ends what is running. When nothing is left, another client can have its place.
     fn end(&mut self, context: &mut Context<Self>) {
-        self.fetchers.drain(..).for_each(|fetcher| fetcher.do_send(StopFetch));
+        self.fetchers
+            .drain(..)
+            .for_each(|fetcher| fetcher.do_send(StopFetch));
         if self.ending {
             return;
         }
@@ -260,16 +288,20 @@ impl WorkSession {
             handler.do_send(SessionEvent::Vacated(link));
             inputs.send(CleanUp(link)).await.is_ok()
         };
-        context.spawn(wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
-            this.ended = cleaned;
-            context.stop();
-        }));
+        context.spawn(
+            wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
+                this.ended = cleaned;
+                context.stop();
+            }),
+        );
     }
 }
 
 /// Whether a test ended by a signal with which jobs are ended, or as a shell does whose command got one.
 fn was_killed(result: &LeaseResult) -> bool {
-    let LeaseResult::Judged(judged) = result else { return false };
+    let LeaseResult::Judged(judged) = result else {
+        return false;
+    };
     let output = &judged.run.output;
     !output.timed_out && matches!(output.exit, Exit::Signal(9 | 15) | Exit::Code(137 | 143))
 }
@@ -323,20 +355,41 @@ impl CoreActor for WorkSession {
             }
             Effect::Survey => self.survey(context),
             Effect::Store(pack) => self.arriving = Some(pack),
-            Effect::Fetch { blobs, holder, ticket } => {
-                let SessionDeps { inputs, dialler: Some(dialler), settings, .. } = &self.deps else {
-                    return context
-                        .notify(SessionInput(Input::Refuse("a worker knows no other peers".into())));
+            Effect::Fetch {
+                blobs,
+                holder,
+                ticket,
+            } => {
+                let SessionDeps {
+                    inputs,
+                    dialler: Some(dialler),
+                    settings,
+                    ..
+                } = &self.deps
+                else {
+                    return context.notify(SessionInput(Input::Refuse(
+                        "a worker knows no other peers".into(),
+                    )));
                 };
                 let job = self.client.id;
                 let client = self.client.key;
                 let patience = settings.patience.piece;
-                let request = FetchRequest { job, client, blobs, holder, ticket, patience };
+                let request = FetchRequest {
+                    job,
+                    client,
+                    blobs,
+                    holder,
+                    ticket,
+                    patience,
+                };
                 let ended = context.address().recipient();
-                self.fetchers.push(Fetcher::start(request, dialler, inputs.clone(), ended));
+                self.fetchers
+                    .push(Fetcher::start(request, dialler, inputs.clone(), ended));
             }
             Effect::Prepare => self.lay_out(context),
-            Effect::Demand(demand) => self.handler.do_send(SessionEvent::Demand(self.client.id, demand)),
+            Effect::Demand(demand) => self
+                .handler
+                .do_send(SessionEvent::Demand(self.client.id, demand)),
             Effect::Run(lease) => {
                 if let Some(job) = &self.job {
                     // The session's credit limits the number of leases.
@@ -435,7 +488,10 @@ impl Handler<GetJobActivity> for WorkSession {
     type Result = MessageResult<GetJobActivity>;
 
     fn handle(&mut self, _: GetJobActivity, _: &mut Self::Context) -> Self::Result {
-        let root = self.packet.as_ref().map_or("", |packet| &packet.client_root);
+        let root = self
+            .packet
+            .as_ref()
+            .map_or("", |packet| &packet.client_root);
         MessageResult(JobActivity {
             client: self.client.key,
             subject: Subject::new(root, &self.suite),
@@ -448,12 +504,19 @@ impl Handler<GetJobActivity> for WorkSession {
 impl Handler<ExecutorEvent> for WorkSession {
     type Result = ();
 
-    fn handle(&mut self, ExecutorEvent { kind: what, .. }: ExecutorEvent, context: &mut Self::Context) {
+    fn handle(
+        &mut self,
+        ExecutorEvent { kind: what, .. }: ExecutorEvent,
+        context: &mut Self::Context,
+    ) {
         self.mishaps.note(self.client.key, &what);
         let input = match what {
             ExecutorEventKind::Started { lease, name, .. } => {
                 self.suite.clone_from(&name.suite);
-                Input::Started { lease: lease.0, name }
+                Input::Started {
+                    lease: lease.0,
+                    name,
+                }
             }
             // Only runs and their proxies emit these events.
             ExecutorEventKind::Queued { .. }
@@ -463,11 +526,17 @@ impl Handler<ExecutorEvent> for WorkSession {
             ExecutorEventKind::Finished { lease, ending }
                 if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
             {
-                let finished = SessionInput(Input::Finished { lease: lease.0, ending });
+                let finished = SessionInput(Input::Finished {
+                    lease: lease.0,
+                    ending,
+                });
                 context.notify_later(finished, self.deps.settings.hold_killed);
                 return;
             }
-            ExecutorEventKind::Finished { lease, ending } => Input::Finished { lease: lease.0, ending },
+            ExecutorEventKind::Finished { lease, ending } => Input::Finished {
+                lease: lease.0,
+                ending,
+            },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
             ExecutorEventKind::Ready { .. } => Input::Prepared,

@@ -29,12 +29,18 @@ pub struct AdmissionPolicy {
 /// # Errors
 /// The reason for the refusal, as text for users.
 pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, String> {
-    let SignedPacket { issuer, content } = SignedPacket::open(bytes).map_err(|error| error.to_string())?;
+    let SignedPacket { issuer, content } =
+        SignedPacket::open(bytes).map_err(|error| error.to_string())?;
     if issuer != policy.client {
-        return Err(format!("the work packet is signed by {issuer}, not by this link's key"));
+        return Err(format!(
+            "the work packet is signed by {issuer}, not by this link's key"
+        ));
     }
     if content.recipient != policy.own {
-        return Err(format!("the work packet is for {}, not for this machine", content.recipient));
+        return Err(format!(
+            "the work packet is for {}, not for this machine",
+            content.recipient
+        ));
     }
     if content.exporter != policy.exporter {
         return Err("the work packet is for another connection".into());
@@ -50,24 +56,39 @@ fn fits(native: &Native, host: &Host) -> Result<(), String> {
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;
     if native.os != os || !runs_here(&native.arch) {
-        let made = format!("{} {}", untrusted_text(&native.os, NAME), untrusted_text(&native.arch, NAME));
-        return Err(format!("the engine is for {made}, this machine is {os} {arch}"));
+        let made = format!(
+            "{} {}",
+            untrusted_text(&native.os, NAME),
+            untrusted_text(&native.arch, NAME)
+        );
+        return Err(format!(
+            "the engine is for {made}, this machine is {os} {arch}"
+        ));
     }
     if let Some(lack) = host.lacks(native) {
         return Err(lack);
     }
     for probe in &native.probes {
-        let Some(program) = probe.first() else { return Err("an empty probe".into()) };
+        let Some(program) = probe.first() else {
+            return Err("an empty probe".into());
+        };
         below("the probe", program)?;
         if probe.iter().any(|word| word.contains('\0')) {
             return Err("a probe with a NUL".into());
         }
     }
-    for place in native.libraries.iter().chain(native.elsewhere.iter().map(|elsewhere| &elsewhere.place)) {
+    for place in native
+        .libraries
+        .iter()
+        .chain(native.elsewhere.iter().map(|elsewhere| &elsewhere.place))
+    {
         below("the directory", place)?;
         // Directories of libraries become a colon-separated list.
         if place.is_empty() || place.contains(':') {
-            return Err(format!("invalid directory '{}'", untrusted_text(place, NAME)));
+            return Err(format!(
+                "invalid directory '{}'",
+                untrusted_text(place, NAME)
+            ));
         }
     }
     Ok(())
@@ -82,7 +103,10 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
         return Err("a command prefix is only allowed on the client's machine".into());
     }
     let setup = case.setup.as_deref();
-    for program in [&case.program].into_iter().chain(setup.map(|setup| &setup.program)) {
+    for program in [&case.program]
+        .into_iter()
+        .chain(setup.map(|setup| &setup.program))
+    {
         match program {
             Program::Builtin => {}
             Program::Shell(Arg::Path(path)) => below("the program", path)?,
@@ -90,16 +114,29 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
         }
     }
     let process = case.process.as_deref();
-    let input = process.and_then(ProcessSetup::input).map(|arg| ("the input", arg));
-    let expected = case.expected_file.iter().map(|arg| ("the expected output", arg)).chain(input);
-    let args = case.all_args().chain(setup.iter().flat_map(|setup| &setup.args));
+    let input = process
+        .and_then(ProcessSetup::input)
+        .map(|arg| ("the input", arg));
+    let expected = case
+        .expected_file
+        .iter()
+        .map(|arg| ("the expected output", arg))
+        .chain(input);
+    let args = case
+        .all_args()
+        .chain(setup.iter().flat_map(|setup| &setup.args));
     for (what, arg) in args.map(|arg| ("an argument", arg)).chain(expected) {
         match arg {
             Arg::Path(path) | Arg::Embedded { path, .. } => below(what, path)?,
             Arg::Text(_) | Arg::Compiled | Arg::Harness if what == "an argument" => {}
-            Arg::Compiled | Arg::Harness => return Err(format!("{what} is a file made for the test")),
+            Arg::Compiled | Arg::Harness => {
+                return Err(format!("{what} is a file made for the test"));
+            }
             Arg::Text(text) => {
-                return Err(format!("{what} '{}' is not below the root", untrusted_text(text, SHORT)));
+                return Err(format!(
+                    "{what} '{}' is not below the root",
+                    untrusted_text(text, SHORT)
+                ));
             }
         }
     }
@@ -116,13 +153,20 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
             below("a file beside the test's", path)?;
         }
     }
-    let supplied = process.iter().flat_map(|process| &process.supplied).map(|(name, _)| name);
-    let mut variables =
-        case.env.keys().chain(supplied).chain(setup.iter().flat_map(|setup| setup.env.keys()));
+    let supplied = process
+        .iter()
+        .flat_map(|process| &process.supplied)
+        .map(|(name, _)| name);
+    let mut variables = case
+        .env
+        .keys()
+        .chain(supplied)
+        .chain(setup.iter().flat_map(|setup| setup.env.keys()));
     match variables.find(|name| !is_passed_on(name)) {
-        Some(name) => {
-            Err(format!("the variable '{}' is reserved for this machine", untrusted_text(name, NAME)))
-        }
+        Some(name) => Err(format!(
+            "the variable '{}' is reserved for this machine",
+            untrusted_text(name, NAME)
+        )),
         None => Ok(()),
     }
 }
@@ -133,7 +177,10 @@ fn below(what: &str, path: &str) -> Result<(), String> {
     if Path::new(path).components().all(names) && !path.contains('\0') {
         Ok(())
     } else {
-        Err(format!("{what} '{}' is outside the root", untrusted_text(path, SHORT)))
+        Err(format!(
+            "{what} '{}' is outside the root",
+            untrusted_text(path, SHORT)
+        ))
     }
 }
 
@@ -212,7 +259,12 @@ pub(super) mod tests {
 
     pub fn policy() -> AdmissionPolicy {
         let name = |seed| Fingerprint::of(&key(seed).verifying_key());
-        AdmissionPolicy { client: name(1), own: name(2), exporter: [9; 32], host: Arc::default() }
+        AdmissionPolicy {
+            client: name(1),
+            own: name(2),
+            exporter: [9; 32],
+            host: Arc::default(),
+        }
     }
 
     pub fn packet() -> WorkPacket {
@@ -236,7 +288,10 @@ pub(super) mod tests {
     pub fn case(name: &str) -> TestCase {
         TestCase {
             program: Program::Shell(Arg::Path("out/d8".into())),
-            args: vec![Arg::Path("test/a.js".into()), Arg::Text("--flag=/etc".into())],
+            args: vec![
+                Arg::Path("test/a.js".into()),
+                Arg::Text("--flag=/etc".into()),
+            ],
             ..TestCase::for_tests(name)
         }
     }
@@ -257,9 +312,15 @@ pub(super) mod tests {
                 .contains("not by this link's key")
         );
         assert!(admit(&signed[1..], &policy()).is_err());
-        assert!(refused(|packet| packet.recipient = policy().client).contains("not for this machine"));
+        assert!(
+            refused(|packet| packet.recipient = policy().client).contains("not for this machine")
+        );
         assert!(refused(|packet| packet.exporter[0] ^= 1).contains("another connection"));
-        let engine = Native { os: "plan9\n".into(), arch: "vax".into(), ..Native::here() };
+        let engine = Native {
+            os: "plan9\n".into(),
+            arch: "vax".into(),
+            ..Native::here()
+        };
         assert!(refused(|packet| packet.engine = Engine::Native(engine)).contains("plan9\\n vax"));
     }
 
@@ -273,37 +334,84 @@ pub(super) mod tests {
         for path in ["/bin/sh", "../sh", "a/../../sh", "a\0"] {
             assert!(bad(&|native| native.probes = vec![vec![path.into()]]).contains("is outside"));
             assert!(bad(&|native| native.libraries = vec![path.into()]).contains("is outside"));
-            let elsewhere = Elsewhere { place: path.into(), path: "/opt".into() };
-            assert!(bad(&|native| native.elsewhere = vec![elsewhere.clone()]).contains("is outside"));
+            let elsewhere = Elsewhere {
+                place: path.into(),
+                path: "/opt".into(),
+            };
+            assert!(
+                bad(&|native| native.elsewhere = vec![elsewhere.clone()]).contains("is outside")
+            );
         }
         assert!(bad(&|native| native.probes = vec![Vec::new()]).contains("empty probe"));
         for path in ["", "a:/usr/lib"] {
-            assert!(bad(&|native| native.libraries = vec![path.into()]).contains("invalid directory"));
+            assert!(
+                bad(&|native| native.libraries = vec![path.into()]).contains("invalid directory")
+            );
         }
     }
 
     #[test]
     fn an_engine_that_this_machine_cannot_run_is_refused_with_a_reason() {
-        let has = |names: &[&str]| ("libc.so.6".to_owned(), names.iter().map(|&name| name.into()).collect());
-        let host = Arc::new(Host::with([has(&["GLIBC_2.2.5", "GLIBC_2.31", "GLIBC_PRIVATE"])], 2));
+        let has = |names: &[&str]| {
+            (
+                "libc.so.6".to_owned(),
+                names.iter().map(|&name| name.into()).collect(),
+            )
+        };
+        let host = Arc::new(Host::with(
+            [has(&["GLIBC_2.2.5", "GLIBC_2.31", "GLIBC_PRIVATE"])],
+            2,
+        ));
         let asked = |native: Native| {
-            let packet = WorkPacket { engine: Engine::Native(native), ..packet() };
-            let policy = AdmissionPolicy { host: Arc::clone(&host), ..policy() };
+            let packet = WorkPacket {
+                engine: Engine::Native(native),
+                ..packet()
+            };
+            let policy = AdmissionPolicy {
+                host: Arc::clone(&host),
+                ..policy()
+            };
             admit(&packet.sign(&key(1)).unwrap(), &policy).map(drop)
         };
-        let version = |library: &str, name: &str| Version { library: library.into(), name: name.into() };
+        let version = |library: &str, name: &str| Version {
+            library: library.into(),
+            name: name.into(),
+        };
         let needs = |library: &str, name: &str| {
-            asked(Native { versions: vec![version(library, name)], ..Native::here() })
+            asked(Native {
+                versions: vec![version(library, name)],
+                ..Native::here()
+            })
         };
         assert_eq!(needs("libc.so.6", "GLIBC_2.31"), Ok(()));
         // Whether a library exists at all is left to the probe.
         assert_eq!(needs("libnobody.so.1", "X_1"), Ok(()));
         let refusal = needs("libc.so.6", "GLIBC_2.38").unwrap_err();
-        assert_eq!(refusal, "the engine needs GLIBC_2.38, this machine has GLIBC_2.31 (libc.so.6)");
-        assert!(needs("libc.so.6", "GLIBC_2.38\n\x1b[2J").unwrap_err().contains("2.38\\n\\x1b[2J"));
-        assert_eq!(asked(Native { level: 2, ..Native::here() }), Ok(()));
-        let refusal = asked(Native { level: 3, ..Native::here() }).unwrap_err();
-        assert_eq!(refusal, "the engine needs an x86-64-v3 processor, this machine has x86-64-v2");
+        assert_eq!(
+            refusal,
+            "the engine needs GLIBC_2.38, this machine has GLIBC_2.31 (libc.so.6)"
+        );
+        assert!(
+            needs("libc.so.6", "GLIBC_2.38\n\x1b[2J")
+                .unwrap_err()
+                .contains("2.38\\n\\x1b[2J")
+        );
+        assert_eq!(
+            asked(Native {
+                level: 2,
+                ..Native::here()
+            }),
+            Ok(())
+        );
+        let refusal = asked(Native {
+            level: 3,
+            ..Native::here()
+        })
+        .unwrap_err();
+        assert_eq!(
+            refusal,
+            "the engine needs an x86-64-v3 processor, this machine has x86-64-v2"
+        );
     }
 
     #[test]
@@ -320,19 +428,32 @@ pub(super) mod tests {
         bad(|case| case.program = Program::Shell(Arg::Path("a/../../../bin/sh".into())));
         bad(|case| case.args = vec![Arg::Path("../x".into())]);
         bad(|case| {
-            case.args = vec![Arg::Embedded { before: "".into(), path: "/etc".into(), after: "".into() }];
+            case.args = vec![Arg::Embedded {
+                before: "".into(),
+                path: "/etc".into(),
+                after: "".into(),
+            }];
         });
         bad(|case| {
             let parts = vec![Part::Text("x".into()), Part::QuotedFile("../x".into())];
-            case.recipe = Some(Box::new(Recipe { parts, ..Recipe::default() }));
+            case.recipe = Some(Box::new(Recipe {
+                parts,
+                ..Recipe::default()
+            }));
         });
         bad(|case| {
             let beside = vec!["/etc/passwd".into()];
-            case.recipe = Some(Box::new(Recipe { beside, ..Recipe::default() }));
+            case.recipe = Some(Box::new(Recipe {
+                beside,
+                ..Recipe::default()
+            }));
         });
         bad(|case| {
             let harness = Some(vec![Part::File("/etc/passwd".into())]);
-            case.recipe = Some(Box::new(Recipe { harness, ..Recipe::default() }));
+            case.recipe = Some(Box::new(Recipe {
+                harness,
+                ..Recipe::default()
+            }));
         });
         bad(|case| case.expected_file = Some(Arg::Harness));
         bad(|case| case.expected_file = Some(Arg::Path("../x".into())));
@@ -353,9 +474,22 @@ pub(super) mod tests {
             pair("FLOTILLA_RUN", "1.2"),
             pair("A=B", "c"),
         ];
-        let (env, left_out) =
-            environment(Path::new("/t"), Some("/w/lib".into()), &client, &[("SLOW".into(), "4".into())]);
-        assert_eq!(left_out, ["LD_PRELOAD", "PATH", "LD_LIBRARY_PATH", "FLOTILLA_RUN", "A=B"]);
+        let (env, left_out) = environment(
+            Path::new("/t"),
+            Some("/w/lib".into()),
+            &client,
+            &[("SLOW".into(), "4".into())],
+        );
+        assert_eq!(
+            left_out,
+            [
+                "LD_PRELOAD",
+                "PATH",
+                "LD_LIBRARY_PATH",
+                "FLOTILLA_RUN",
+                "A=B"
+            ]
+        );
         let get = |wanted: &str| {
             let found: Vec<_> = env.iter().filter(|(name, _)| name == wanted).collect();
             assert!(found.len() <= 1);
@@ -364,7 +498,10 @@ pub(super) mod tests {
         assert_eq!(get("LANG"), Some("de_DE.UTF-8"));
         assert_eq!(get("ASAN_OPTIONS"), Some("a=1"));
         assert_eq!(get("PATH"), Some("/usr/local/bin:/usr/bin:/bin"));
-        assert_eq!((get("HOME"), get("TMPDIR"), get("SLOW")), (Some("/t"), Some("/t"), Some("4")));
+        assert_eq!(
+            (get("HOME"), get("TMPDIR"), get("SLOW")),
+            (Some("/t"), Some("/t"), Some("4"))
+        );
         assert_eq!((get("LD_PRELOAD"), get("FLOTILLA_RUN")), (None, None));
         assert_eq!(get("LD_LIBRARY_PATH"), Some("/w/lib"));
     }

@@ -114,19 +114,35 @@ impl Fetcher {
         inputs: Addr<InputStore>,
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
-        let FetchRequest { job, client, blobs, holder, ticket, patience } = request;
-        let Dialler { tls, settings, registry, own, failures } = dialler.clone();
+        let FetchRequest {
+            job,
+            client,
+            blobs,
+            holder,
+            ticket,
+            patience,
+        } = request;
+        let Dialler {
+            tls,
+            settings,
+            registry,
+            own,
+            failures,
+        } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
-            context.spawn(found.map(move |found, this, context| match found.ok().flatten() {
-                _ if this.is_over => {}
-                Some(address) if may_dial(own, address) => {
-                    let owner = context.address().recipient();
-                    this.link = Some(Link::dial(0, address, Some(holder), &tls, settings, owner));
-                }
-                Some(_) => this.end(&format!("{holder} has a loopback address"), context),
-                None => this.end(&format!("there is no link to {holder}"), context),
-            }));
+            context.spawn(
+                found.map(move |found, this, context| match found.ok().flatten() {
+                    _ if this.is_over => {}
+                    Some(address) if may_dial(own, address) => {
+                        let owner = context.address().recipient();
+                        this.link =
+                            Some(Link::dial(0, address, Some(holder), &tls, settings, owner));
+                    }
+                    Some(_) => this.end(&format!("{holder} has a loopback address"), context),
+                    None => this.end(&format!("there is no link to {holder}"), context),
+                }),
+            );
             let now = Instant::now();
             Self {
                 job,
@@ -155,15 +171,25 @@ impl Fetcher {
             link.do_send(Close { reason: why.into() });
         }
         if self.wanted.is_empty() {
-            self.ended.do_send(FetchEnded { left: self.left, missing: Vec::new() });
+            self.ended.do_send(FetchEnded {
+                left: self.left,
+                missing: Vec::new(),
+            });
             return context.stop();
         }
-        if let Some(left_out) = self.failures.borrow_mut().pass(Instant::now().into_std(), self.client) {
+        if let Some(left_out) = self
+            .failures
+            .borrow_mut()
+            .pass(Instant::now().into_std(), self.client)
+        {
             let count = self.wanted.len();
             log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{left_out}");
         }
         let missing: Vec<_> = self.wanted.iter().copied().collect();
-        let given_up = self.inputs.send(GiveUp { job: self.job, blobs: self.wanted.clone() });
+        let given_up = self.inputs.send(GiveUp {
+            job: self.job,
+            blobs: self.wanted.clone(),
+        });
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {
             // If the store's actor has died, the session ends by itself.
             let left = left.unwrap_or(missing.len());
@@ -174,20 +200,26 @@ impl Fetcher {
 
     fn put(&mut self, pack: Pack) -> ResponseActFuture<Self, ()> {
         self.awaited = None;
-        let put = self.inputs.send(PutFetched { job: self.job, pack, only: self.wanted.clone() });
-        Box::pin(wrap_future::<_, Self>(put).map(|put, this, context| match put {
-            _ if this.is_over => {}
-            Ok(Ok(Fetched { left, whole })) => {
-                this.left = left;
-                this.awaited = Some(Instant::now());
-                this.wanted.retain(|digest| !whole.contains(digest));
-                if this.wanted.is_empty() {
-                    this.end("done", context);
+        let put = self.inputs.send(PutFetched {
+            job: self.job,
+            pack,
+            only: self.wanted.clone(),
+        });
+        Box::pin(
+            wrap_future::<_, Self>(put).map(|put, this, context| match put {
+                _ if this.is_over => {}
+                Ok(Ok(Fetched { left, whole })) => {
+                    this.left = left;
+                    this.awaited = Some(Instant::now());
+                    this.wanted.retain(|digest| !whole.contains(digest));
+                    if this.wanted.is_empty() {
+                        this.end("done", context);
+                    }
                 }
-            }
-            Ok(Err(error)) => this.end(&error.to_string(), context),
-            Err(_) => this.end("internal error", context),
-        }))
+                Ok(Err(error)) => this.end(&error.to_string(), context),
+                Err(_) => this.end("internal error", context),
+            }),
+        )
     }
 }
 
@@ -196,7 +228,9 @@ impl Actor for Fetcher {
 
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(CHECK_EVERY, |this, context| {
-            let is_late = this.awaited.is_some_and(|since| since.elapsed() > this.patience);
+            let is_late = this
+                .awaited
+                .is_some_and(|since| since.elapsed() > this.patience);
             if is_late || this.begun.elapsed() > FETCH_TIMEOUT {
                 this.end("timed out", context);
             }
@@ -212,13 +246,19 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
             _ if self.is_over => {}
             LinkEvent::Up(up) => {
                 let blobs = self.wanted.iter().copied().collect();
-                up.link.do_send(SendMessage(WorkMessage::Fetch { blobs, ticket: self.ticket.clone() }));
+                up.link.do_send(SendMessage(WorkMessage::Fetch {
+                    blobs,
+                    ticket: self.ticket.clone(),
+                }));
             }
             // The link reads on when the pack is stored.
             LinkEvent::Message(WorkMessage::Pack(pack)) => return self.put(pack),
             LinkEvent::Message(WorkMessage::Queue { .. } | WorkMessage::Draining) => {}
             LinkEvent::Message(WorkMessage::Refused { reason }) => {
-                self.end(&format!("it says: {}", untrusted_text(reason, SHORT)), context);
+                self.end(
+                    &format!("it says: {}", untrusted_text(reason, SHORT)),
+                    context,
+                );
             }
             LinkEvent::Message(_) => self.end("it violated the protocol", context),
             LinkEvent::Ended(end) => self.end(&end.to_string(), context),
@@ -234,7 +274,9 @@ impl Handler<StopFetch> for Fetcher {
     fn handle(&mut self, _: StopFetch, context: &mut Self::Context) {
         self.is_over = true;
         if let Some(link) = self.link.take() {
-            link.do_send(Close { reason: "no longer needed".into() });
+            link.do_send(Close {
+                reason: "no longer needed".into(),
+            });
         }
         context.stop();
     }
@@ -251,7 +293,9 @@ pub async fn serve(
     let reason = match give(&link, &inputs, job, blobs).await {
         Ok(()) => "done".to_owned(),
         Err(reason) => {
-            link.do_send(SendMessage(WorkMessage::Refused { reason: reason.clone() }));
+            link.do_send(SendMessage(WorkMessage::Refused {
+                reason: reason.clone(),
+            }));
             reason
         }
     };
@@ -269,9 +313,18 @@ async fn give(
     for digest in blobs {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let Cut { pack, next: after } = match inputs.send(CutOut { job, digest, offset }).await {
+            let Cut { pack, next: after } = match inputs
+                .send(CutOut {
+                    job,
+                    digest,
+                    offset,
+                })
+                .await
+            {
                 Ok(Ok(Some(cut))) => cut,
-                Ok(Ok(None)) => return Err(format!("blob {digest} is not among the job's large files")),
+                Ok(Ok(None)) => {
+                    return Err(format!("blob {digest} is not among the job's large files"));
+                }
                 Ok(Err(error)) => return Err(error.to_string()),
                 Err(_) => return Err("internal error".into()),
             };
@@ -295,9 +348,18 @@ mod tests {
 
     #[test]
     fn a_daemon_that_other_machines_reach_never_dials_loopback() {
-        let may = |own: &str, address: &str| may_dial(own.parse().unwrap(), address.parse().unwrap());
-        for loopback in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
-            assert!(!may("[::]:9992", loopback) && !may("10.0.0.1:9992", loopback), "{loopback}");
+        let may =
+            |own: &str, address: &str| may_dial(own.parse().unwrap(), address.parse().unwrap());
+        for loopback in [
+            "127.0.0.1:1",
+            "127.9.9.9:1",
+            "[::1]:1",
+            "[::ffff:127.0.0.1]:1",
+        ] {
+            assert!(
+                !may("[::]:9992", loopback) && !may("10.0.0.1:9992", loopback),
+                "{loopback}"
+            );
             assert!(may("127.0.0.1:9992", loopback), "{loopback}");
         }
         assert!(may("[::]:9992", "10.0.0.2:9992"));

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use actix::fut::{ready, wrap_future};
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, MessageResult,
-    Recipient, ResponseActFuture, SyncArbiter,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    MessageResult, Recipient, ResponseActFuture, SyncArbiter,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
@@ -19,7 +19,9 @@ use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use tokio::sync::oneshot;
 
-use super::actor::{DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession};
+use super::actor::{
+    DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession,
+};
 use super::admission::AdmissionPolicy;
 use super::fetch::{self, Dialler, MAX_SERVED};
 use super::input_store::{InputStore, StorePaths};
@@ -154,13 +156,24 @@ impl WorkHandler {
         load: Recipient<ClientLoad>,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let WorkDependencies { own, trusted, jobs, store_paths, settings, confinement, dialler, activity } =
-            dependencies;
+        let WorkDependencies {
+            own,
+            trusted,
+            jobs,
+            store_paths,
+            settings,
+            confinement,
+            dialler,
+            activity,
+        } = dependencies;
         let inputs = SyncArbiter::start(1, move || InputStore::new(store_paths.clone()));
         let threads = NonZeroUsize::new(jobs.into()).unwrap_or(NonZeroUsize::MIN);
         Self {
             own,
-            sharing: Sharing::new(jobs, confinement.as_ref().is_ok_and(Confinement::has_own_network)),
+            sharing: Sharing::new(
+                jobs,
+                confinement.as_ref().is_ok_and(Confinement::has_own_network),
+            ),
             queue: ClientQueue::new(settings.clients),
             host: Arc::new(Host::detect()),
             deps: SessionDeps {
@@ -186,16 +199,43 @@ impl WorkHandler {
 
     /// Starts the session of the client that is served next.
     fn begin(&mut self, id: LinkId, context: &mut Context<Self>) {
-        let Some(LinkedClient { key, exporter, link }) = self.waiting.remove(&id) else { return };
-        let policy = AdmissionPolicy { client: key, own: self.own, exporter, host: Arc::clone(&self.host) };
+        let Some(LinkedClient {
+            key,
+            exporter,
+            link,
+        }) = self.waiting.remove(&id)
+        else {
+            return;
+        };
+        let policy = AdmissionPolicy {
+            client: key,
+            own: self.own,
+            exporter,
+            host: Arc::clone(&self.host),
+        };
         let patience = self.deps.settings.patience;
         let core = Session::new(reactor_now(), policy, patience, self.sharing.share().slots);
         link.do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
-        let client = ServedClient { id, key, link: link.clone() };
+        let client = ServedClient {
+            id,
+            key,
+            link: link.clone(),
+        };
         let deps = self.deps.clone();
         let session = WorkSession::new(core, client, deps, context.address().recipient()).start();
-        let client = LinkedClient { key, exporter, link };
-        self.serving.insert(id, Served { client, session, is_silent: true });
+        let client = LinkedClient {
+            key,
+            exporter,
+            link,
+        };
+        self.serving.insert(
+            id,
+            Served {
+                client,
+                session,
+                is_silent: true,
+            },
+        );
     }
 
     fn tell_session(&self, link: LinkId, input: session::Input) {
@@ -205,7 +245,9 @@ impl WorkHandler {
     }
 
     fn tell_sessions(&self, input: impl Fn() -> session::Input) {
-        self.serving.keys().for_each(|link| self.tell_session(*link, input()));
+        self.serving
+            .keys()
+            .for_each(|link| self.tell_session(*link, input()));
     }
 
     fn share(&mut self, input: sharing::Input) {
@@ -218,8 +260,11 @@ impl WorkHandler {
 
     /// Asks all sessions what they are doing.
     fn ask_sessions(&self) -> impl Future<Output = Vec<(LinkId, JobActivity)>> + use<> {
-        let asked: Vec<_> =
-            self.serving.iter().map(|(link, served)| (*link, served.session.send(GetJobActivity))).collect();
+        let asked: Vec<_> = self
+            .serving
+            .iter()
+            .map(|(link, served)| (*link, served.session.send(GetJobActivity)))
+            .collect();
         async {
             let mut jobs = Vec::new();
             for (link, answer) in asked {
@@ -231,17 +276,25 @@ impl WorkHandler {
 
     /// Updates the load and the activity that other daemons get.
     fn take_reading(&mut self, context: &mut Context<Self>) {
-        context.spawn(wrap_future::<_, Self>(self.ask_sessions()).map(|mut jobs, this, context| {
-            // A session may have ended since it answered.
-            jobs.retain(|(link, _)| this.serving.contains_key(link));
-            for (link, job) in jobs {
-                this.input(Input::Running { link, running: running(&job) }, context);
-                this.logbook.job(link, job);
-            }
-            if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len()) {
-                this.activity.do_send(OwnActivity(activity));
-            }
-        }));
+        context.spawn(wrap_future::<_, Self>(self.ask_sessions()).map(
+            |mut jobs, this, context| {
+                // A session may have ended since it answered.
+                jobs.retain(|(link, _)| this.serving.contains_key(link));
+                for (link, job) in jobs {
+                    this.input(
+                        Input::Running {
+                            link,
+                            running: running(&job),
+                        },
+                        context,
+                    );
+                    this.logbook.job(link, job);
+                }
+                if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len()) {
+                    this.activity.do_send(OwnActivity(activity));
+                }
+            },
+        ));
     }
 
     fn measure_store(&self, context: &mut Context<Self>) {
@@ -250,15 +303,30 @@ impl WorkHandler {
     }
 
     /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
-    fn serve(&self, LinkedClient { key, link, .. }: LinkedClient, blobs: Vec<Digest>, ticket: &Ticket) {
+    fn serve(
+        &self,
+        LinkedClient { key, link, .. }: LinkedClient,
+        blobs: Vec<Digest>,
+        ticket: &Ticket,
+    ) {
         let is_named = |client: &LinkedClient| ticket.admits(client.key, &client.exporter, key);
-        let Some((&job, _)) = self.serving.iter().find(|(_, served)| is_named(&served.client)) else {
+        let Some((&job, _)) = self
+            .serving
+            .iter()
+            .find(|(_, served)| is_named(&served.client))
+        else {
             return refuse(&link, NO_TICKET);
         };
         if Rc::strong_count(&self.served) > MAX_SERVED {
             return refuse(&link, "too many peers are fetching from here");
         }
-        actix_rt::spawn(fetch::serve(link, self.deps.inputs.clone(), job, blobs, Rc::clone(&self.served)));
+        actix_rt::spawn(fetch::serve(
+            link,
+            self.deps.inputs.clone(),
+            job,
+            blobs,
+            Rc::clone(&self.served),
+        ));
     }
 }
 
@@ -267,8 +335,12 @@ fn running(job: &JobActivity) -> u16 {
 }
 
 fn refuse(link: &Addr<Link<WorkMessage>>, reason: &str) {
-    link.do_send(SendMessage(WorkMessage::Refused { reason: reason.into() }));
-    link.do_send(Close { reason: reason.into() });
+    link.do_send(SendMessage(WorkMessage::Refused {
+        reason: reason.into(),
+    }));
+    link.do_send(Close {
+        reason: reason.into(),
+    });
 }
 
 impl CoreActor for WorkHandler {
@@ -287,7 +359,9 @@ impl CoreActor for WorkHandler {
         match effect {
             Effect::TellAhead { link, ahead } => {
                 if let Some(client) = self.waiting.get(&link) {
-                    client.link.do_send(SendMessage(WorkMessage::Queue { ahead }));
+                    client
+                        .link
+                        .do_send(SendMessage(WorkMessage::Queue { ahead }));
                 }
             }
             Effect::TellDraining(link) => {
@@ -297,7 +371,11 @@ impl CoreActor for WorkHandler {
             }
             Effect::Drain(on) => self.tell_sessions(|| session::Input::Drain(on)),
             Effect::Begin(link) => self.begin(link, context),
-            Effect::Give { link, blobs, ticket } => {
+            Effect::Give {
+                link,
+                blobs,
+                ticket,
+            } => {
                 if let Some(client) = self.waiting.remove(&link) {
                     self.serve(client, blobs, &ticket);
                 }
@@ -316,7 +394,9 @@ impl CoreActor for WorkHandler {
             Effect::RefuseSession(link) => {
                 self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
             }
-            Effect::StopSession(reason) => self.tell_sessions(|| session::Input::Stop(reason.clone())),
+            Effect::StopSession(reason) => {
+                self.tell_sessions(|| session::Input::Stop(reason.clone()))
+            }
             Effect::Drained => self.watch.send(DaemonEvent::Asked),
             Effect::Load(client_load) => self.load.do_send(client_load),
         }
@@ -341,7 +421,12 @@ impl Handler<LinkNews<WorkMessage>> for WorkHandler {
 
     fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
         let link = news.link;
-        if let Some(Served { client, session, is_silent }) = self.serving.get_mut(&link) {
+        if let Some(Served {
+            client,
+            session,
+            is_silent,
+        }) = self.serving.get_mut(&link)
+        {
             if let LinkEvent::Message(message) = &news.what
                 && std::mem::take(is_silent)
             {
@@ -354,20 +439,36 @@ impl Handler<LinkNews<WorkMessage>> for WorkHandler {
                     self.serve(fetcher, blobs.clone(), ticket);
                     return Box::pin(ready(()));
                 }
-                client.link.do_send(ChangeOwner(session.clone().recipient()));
+                client
+                    .link
+                    .do_send(ChangeOwner(session.clone().recipient()));
             }
             return Box::pin(wrap_future::<_, Self>(session.send(news)).map(|_, _, _| ()));
         }
         match news.what {
             LinkEvent::Up(up) => {
                 let key = up.peer;
-                self.waiting.insert(link, LinkedClient { key, exporter: up.exporter, link: up.link });
+                self.waiting.insert(
+                    link,
+                    LinkedClient {
+                        key,
+                        exporter: up.exporter,
+                        link: up.link,
+                    },
+                );
                 self.input(Input::Arrived { link, key }, context);
             }
             LinkEvent::Message(message) => {
                 let client = self.waiting.get(&link);
                 let trusted = client.is_some_and(|client| self.deps.trusted.contains(client.key));
-                self.input(Input::Message { link, message, trusted }, context);
+                self.input(
+                    Input::Message {
+                        link,
+                        message,
+                        trusted,
+                    },
+                    context,
+                );
             }
             LinkEvent::Ended(_) => {
                 self.waiting.remove(&link);
@@ -393,7 +494,11 @@ impl Handler<SessionEvent> for WorkHandler {
             }
             SessionEvent::Ending(link) => self.input(Input::SessionEnding(link), context),
             SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
-            SessionEvent::Ended { link, in_order, tests } => {
+            SessionEvent::Ended {
+                link,
+                in_order,
+                tests,
+            } => {
                 self.logbook.job_ended(link, tests);
                 self.measure_store(context);
                 self.serving.remove(&link);
@@ -425,10 +530,18 @@ impl Handler<GetClientLoad> for WorkHandler {
     type Result = ResponseActFuture<Self, ClientLoad>;
 
     fn handle(&mut self, _: GetClientLoad, _: &mut Self::Context) -> Self::Result {
-        Box::pin(wrap_future::<_, Self>(self.ask_sessions()).map(|jobs, this, _| {
-            let running = jobs.iter().map(|(_, job)| running(job)).fold(0, u16::saturating_add);
-            ClientLoad { running, ..this.queue.load() }
-        }))
+        Box::pin(
+            wrap_future::<_, Self>(self.ask_sessions()).map(|jobs, this, _| {
+                let running = jobs
+                    .iter()
+                    .map(|(_, job)| running(job))
+                    .fold(0, u16::saturating_add);
+                ClientLoad {
+                    running,
+                    ..this.queue.load()
+                }
+            }),
+        )
     }
 }
 
@@ -459,7 +572,11 @@ impl Handler<Claimed> for WorkHandler {
 impl Handler<ClaimPermits> for WorkHandler {
     type Result = Vec<u64>;
 
-    fn handle(&mut self, ClaimPermits(link, tests): ClaimPermits, _: &mut Self::Context) -> Vec<u64> {
+    fn handle(
+        &mut self,
+        ClaimPermits(link, tests): ClaimPermits,
+        _: &mut Self::Context,
+    ) -> Vec<u64> {
         self.share(sharing::Input::Local(link, tests));
         self.sharing.permits(link)
     }
@@ -507,7 +624,11 @@ impl Handler<GetListenerState> for WorkHandler {
 impl Handler<StopWork> for WorkHandler {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, StopWork { reason }: StopWork, context: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        StopWork { reason }: StopWork,
+        context: &mut Self::Context,
+    ) -> Self::Result {
         self.listening = None;
         self.input(Input::Stop(reason), context);
         let over = (!self.serving.is_empty()).then(|| {

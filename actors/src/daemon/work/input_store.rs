@@ -17,8 +17,8 @@ use flotilla_messages::port::work::LARGE_BLOB;
 use walkdir::WalkDir;
 
 use super::store_requests::{
-    CleanUp, Cut, CutOut, Fetched, GiveUp, IsStoreEmpty, Lack, Laid, LayOut, Put, PutEarly, PutFetched,
-    SaveWorkspace, StopInputStore, StoreError, StoredPack, SurveyInputs,
+    CleanUp, Cut, CutOut, Fetched, GiveUp, IsStoreEmpty, Lack, Laid, LayOut, Put, PutEarly,
+    PutFetched, SaveWorkspace, StopInputStore, StoreError, StoredPack, SurveyInputs,
 };
 use crate::content::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use crate::content::cleaning::Retention;
@@ -76,14 +76,20 @@ struct StoreJob {
 impl StoreJob {
     /// Returns the bytes that its missing blobs and the rest of its workspace will take.
     fn bytes_to_come(&self) -> u64 {
-        self.wanted.values().flatten().sum::<u64>() + self.laying.as_ref().map_or(0, Laying::bytes_left)
+        self.wanted.values().flatten().sum::<u64>()
+            + self.laying.as_ref().map_or(0, Laying::bytes_left)
     }
 }
 
 impl InputStore {
     /// Creates the actor's state. Nothing is opened before the first use.
     pub fn new(paths: StorePaths) -> Self {
-        Self { paths, store: None, jobs: BTreeMap::new(), begun: 0 }
+        Self {
+            paths,
+            store: None,
+            jobs: BTreeMap::new(),
+            begun: 0,
+        }
     }
 
     /// Returns the blob store. The first call opens it, and removes temporary files that an earlier process left behind.
@@ -99,12 +105,19 @@ impl InputStore {
     /// Returns the size of the blob store, without opening it: its index takes memory.
     pub(super) fn size(&self) -> StoreSize {
         let on_disk = || {
-            let entries =
-                WalkDir::new(&self.paths.blobs).into_iter().filter_map(|entry| entry.ok()?.metadata().ok());
-            entries.filter(fs::Metadata::is_file).map(|file| file.blocks() * 512).sum()
+            let entries = WalkDir::new(&self.paths.blobs)
+                .into_iter()
+                .filter_map(|entry| entry.ok()?.metadata().ok());
+            entries
+                .filter(fs::Metadata::is_file)
+                .map(|file| file.blocks() * 512)
+                .sum()
         };
         StoreSize {
-            used: self.store.as_ref().map_or_else(on_disk, |store| store.usage().used),
+            used: self
+                .store
+                .as_ref()
+                .map_or_else(on_disk, |store| store.usage().used),
             limit: self.paths.limit,
         }
     }
@@ -120,14 +133,23 @@ impl InputStore {
     }
 
     /// Returns the blobs that the job lacks next, without the small files of a client that sends all.
-    fn survey(&mut self, id: LinkId, client: Fingerprint, root: Digest) -> Result<Vec<Digest>, StoreError> {
+    fn survey(
+        &mut self,
+        id: LinkId,
+        client: Fingerprint,
+        root: Digest,
+    ) -> Result<Vec<Digest>, StoreError> {
         self.store()?;
         if !self.jobs.contains_key(&id) {
             self.begun += 1;
             let owner = Owner(self.begun);
             // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
-            let mut names = [client.to_string()].into_iter().chain((2..).map(|n| format!("{client}.{n}")));
-            let name = names.find(|name| !self.is_in_use(name)).ok_or(StoreError::NoJob)?;
+            let mut names = [client.to_string()]
+                .into_iter()
+                .chain((2..).map(|n| format!("{client}.{n}")));
+            let name = names
+                .find(|name| !self.is_in_use(name))
+                .ok_or(StoreError::NoJob)?;
             let files = BTreeSet::new();
             let wanted = HashMap::new();
             let workspace = None;
@@ -159,15 +181,30 @@ impl InputStore {
             job.wanted = files_wanted(&files, laying.tree());
             return Ok(files);
         }
-        let is_to_come = |digest: &Digest| job.pushed.as_ref().is_some_and(|pushed| !pushed.contains(digest));
+        let is_to_come = |digest: &Digest| {
+            job.pushed
+                .as_ref()
+                .is_some_and(|pushed| !pushed.contains(digest))
+        };
         let read = |digest: &Digest| {
-            if is_to_come(digest) { Ok(None) } else { store.read(digest).map_err(StoreError::from) }
+            if is_to_come(digest) {
+                Ok(None)
+            } else {
+                store.read(digest).map_err(StoreError::from)
+            }
         };
         let found = survey(root, &TreeLimits::default(), read)?;
-        let directories =
-            found.directories.iter().map(|place| place.digest).chain(found.missing.iter().copied());
+        let directories = found
+            .directories
+            .iter()
+            .map(|place| place.digest)
+            .chain(found.missing.iter().copied());
         // Files that will be pushed need no pin before they can arrive.
-        let files = found.files.keys().copied().filter(|_| job.pushed.is_none() || found.missing.is_empty());
+        let files = found
+            .files
+            .keys()
+            .copied()
+            .filter(|_| job.pushed.is_none() || found.missing.is_empty());
         let pin = store.pin(directories.chain(files).collect::<BTreeSet<_>>());
         if let Some(before) = job.pin.replace(pin) {
             store.unpin(before);
@@ -186,33 +223,51 @@ impl InputStore {
             let is_large = |size: &Option<u64>| size.is_some_and(|size| size >= LARGE_BLOB);
             job.wanted.retain(|_, size| is_large(size));
             files.retain(|digest| job.wanted.contains_key(digest));
-            let small =
-                found.files.iter().filter(|(digest, size)| **size < LARGE_BLOB && !arrived.contains(digest));
-            job.wanted.extend(small.map(|(digest, size)| (*digest, Some(*size))));
+            let small = found
+                .files
+                .iter()
+                .filter(|(digest, size)| **size < LARGE_BLOB && !arrived.contains(digest));
+            job.wanted
+                .extend(small.map(|(digest, size)| (*digest, Some(*size))));
         }
         job.files = found.files.keys().copied().collect();
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => {
-                none.insert(Workspace::open(work(&self.paths)?.join(&job.name))?.owned_by(self.paths.user))
-            }
+            none => none.insert(
+                Workspace::open(work(&self.paths)?.join(&job.name))?.owned_by(self.paths.user),
+            ),
         };
         let bytes = job.laying.insert(workspace.begin(found)?).bytes_left();
-        let StorePaths { retention, work, .. } = &self.paths;
+        let StorePaths {
+            retention, work, ..
+        } = &self.paths;
         if !retention.could_hold(work, store, bytes) {
             return Err(StoreError::TooLarge(bytes));
         }
-        retention.make_room(work, store, self.jobs.values().map(StoreJob::bytes_to_come).sum());
+        retention.make_room(
+            work,
+            store,
+            self.jobs.values().map(StoreJob::bytes_to_come).sum(),
+        );
         Ok(files)
     }
 
-    fn put(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<StoredPack, StoreError> {
+    fn put(
+        &mut self,
+        id: LinkId,
+        pack: &Pack,
+        unpacked: &Unpacked,
+    ) -> Result<StoredPack, StoreError> {
         self.store_and_lay_out(id, pack, unpacked)?;
         let job = self.job(id)?;
         let client = job.client;
         let root = job.root;
         let has_level = job.pushed.is_some() && job.wanted.is_empty();
-        let missing = if has_level { self.survey(id, client, root)? } else { Vec::new() };
+        let missing = if has_level {
+            self.survey(id, client, root)?
+        } else {
+            Vec::new()
+        };
         let job = self.job(id)?;
         // Otherwise, what is missing is the next level of directories, which is on its way already.
         let has_tree = has_level && job.pushed.is_none();
@@ -228,9 +283,12 @@ impl InputStore {
         let mut current = packs.first().map(Pack::unpack);
         let mut spare = None;
         for (at, pack) in packs.iter().enumerate() {
-            let Some(unpacked) = current.transpose()? else { break };
+            let Some(unpacked) = current.transpose()? else {
+                break;
+            };
             let unpack_next = || packs.get(at + 1).map(|next| next.unpack_over(spare));
-            let (stored, next) = rayon::join(|| self.store_and_lay_out(id, pack, &unpacked), unpack_next);
+            let (stored, next) =
+                rayon::join(|| self.store_and_lay_out(id, pack, &unpacked), unpack_next);
             stored?;
             current = next;
             spare = Some(unpacked);
@@ -242,19 +300,32 @@ impl InputStore {
         self.jobs.get_mut(&id).ok_or(StoreError::NoJob)
     }
 
-    fn store_and_lay_out(&mut self, id: LinkId, pack: &Pack, unpacked: &Unpacked) -> Result<(), StoreError> {
+    fn store_and_lay_out(
+        &mut self,
+        id: LinkId,
+        pack: &Pack,
+        unpacked: &Unpacked,
+    ) -> Result<(), StoreError> {
         let is_shared = self.jobs.len() > 1;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         asked_for(unpacked, &job.wanted)?;
         let owner = job.owner;
         let mut keep = || {
-            store.put(owner, pack, unpacked).map_err(|error| match error {
-                BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
-                error => error.into(),
-            })
+            store
+                .put(owner, pack, unpacked)
+                .map_err(|error| match error {
+                    BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => {
+                        StoreError::Crowded
+                    }
+                    error => error.into(),
+                })
         };
-        let mut lay = || job.laying.iter_mut().try_for_each(|laying| laying.take(unpacked));
+        let mut lay = || {
+            job.laying
+                .iter_mut()
+                .try_for_each(|laying| laying.take(unpacked))
+        };
         if unpacked.states_digests() {
             // Only the store verifies them.
             keep()?;
@@ -266,12 +337,17 @@ impl InputStore {
         }
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
-            job.pushed.iter_mut().for_each(|pushed| _ = pushed.insert(part.digest));
+            job.pushed
+                .iter_mut()
+                .for_each(|pushed| _ = pushed.insert(part.digest));
         }
         Ok(())
     }
 
-    fn put_fetched(&mut self, PutFetched { job, pack, only }: &PutFetched) -> Result<Fetched, StoreError> {
+    fn put_fetched(
+        &mut self,
+        PutFetched { job, pack, only }: &PutFetched,
+    ) -> Result<Fetched, StoreError> {
         // The other peer may send only blobs that were requested from it, even if the job wants others too.
         let unpacked = pack.unpack()?;
         if let Some(part) = unpacked.parts().find(|part| !only.contains(&part.digest)) {
@@ -279,19 +355,37 @@ impl InputStore {
         }
         let last = unpacked.parts().filter(PackPart::is_last);
         let whole = last.map(|part| part.digest).collect();
-        Ok(Fetched { left: self.put(*job, pack, &unpacked)?.left, whole })
+        Ok(Fetched {
+            left: self.put(*job, pack, &unpacked)?.left,
+            whole,
+        })
     }
 
     fn give_up(&mut self, GiveUp { job, blobs }: &GiveUp) -> usize {
-        let Some(job) = self.jobs.get(job) else { return 0 };
+        let Some(job) = self.jobs.get(job) else {
+            return 0;
+        };
         if let Some(store) = &mut self.store {
-            blobs.iter().for_each(|digest| store.abandon_blob(job.owner, *digest));
+            blobs
+                .iter()
+                .for_each(|digest| store.abandon_blob(job.owner, *digest));
         }
         job.wanted.len()
     }
 
-    fn cut_out(&mut self, CutOut { job, digest, offset }: &CutOut) -> Result<Option<Cut>, StoreError> {
-        if !self.jobs.get(job).is_some_and(|job| job.files.contains(digest)) {
+    fn cut_out(
+        &mut self,
+        CutOut {
+            job,
+            digest,
+            offset,
+        }: &CutOut,
+    ) -> Result<Option<Cut>, StoreError> {
+        if !self
+            .jobs
+            .get(job)
+            .is_some_and(|job| job.files.contains(digest))
+        {
             return Ok(None);
         }
         let mut packer = Packer::new()?;
@@ -300,8 +394,16 @@ impl InputStore {
             return Ok(None);
         };
         let end = offset + bytes.len() as u64;
-        packer.add(PackPart { digest: *digest, total, offset: *offset, bytes: &bytes })?;
-        Ok(Some(Cut { pack: packer.finish()?, next: (end < total).then_some(end) }))
+        packer.add(PackPart {
+            digest: *digest,
+            total,
+            offset: *offset,
+            bytes: &bytes,
+        })?;
+        Ok(Some(Cut {
+            pack: packer.finish()?,
+            next: (end < total).then_some(end),
+        }))
     }
 
     fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Laid, StoreError> {
@@ -327,7 +429,10 @@ impl InputStore {
         match workspace.finish(laying, store) {
             Ok(updated) => {
                 log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
-                Ok(Laid::Out { root: workspace.root().to_owned(), tmp })
+                Ok(Laid::Out {
+                    root: workspace.root().to_owned(),
+                    tmp,
+                })
             }
             Err(WorkspaceError::Missing(missing)) => {
                 log::debug!(target: "work", "{} blobs of {} are missing", missing.len(), job.client);
@@ -339,7 +444,9 @@ impl InputStore {
 
     /// Removes what is too old or too much. What jobs use stays.
     fn sweep(&mut self) {
-        self.paths.retention.clean(&self.paths.work, self.store.as_mut());
+        self.paths
+            .retention
+            .clean(&self.paths.work, self.store.as_mut());
     }
 
     /// Sweeps even if no job has opened the store. It is closed again then, since its ledger takes memory.
@@ -360,7 +467,9 @@ impl InputStore {
     }
 
     fn end_job(&mut self, id: LinkId) {
-        let Some(job) = self.jobs.remove(&id) else { return };
+        let Some(job) = self.jobs.remove(&id) else {
+            return;
+        };
         if let Some(tmp) = &job.tmp {
             remove(tmp);
         }
@@ -385,12 +494,19 @@ impl InputStore {
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
     make_directory(&paths.work).map_err(not_created(&paths.work))?;
     let found = paths.work.canonicalize();
-    found.map_err(|source| StoreError::Io { doing: "find", path: paths.work.clone(), source })
+    found.map_err(|source| StoreError::Io {
+        doing: "find",
+        path: paths.work.clone(),
+        source,
+    })
 }
 
 /// Returns the files still to come, with the sizes that the tree states.
 fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
-    files.iter().map(|digest| (*digest, tree.files.get(digest).copied())).collect()
+    files
+        .iter()
+        .map(|digest| (*digest, tree.files.get(digest).copied()))
+        .collect()
 }
 
 /// Checks that each part belongs to a wanted blob and that the blob has the expected size.
@@ -404,23 +520,35 @@ fn asked_for(unpacked: &Unpacked, wanted: &HashMap<Digest, Option<u64>>) -> Resu
             Some(None) if total > LARGEST_DIRECTORY as u64 => "a directory".to_owned(),
             Some(_) => continue,
         };
-        return Err(StoreError::Total { digest, total, expected });
+        return Err(StoreError::Total {
+            digest,
+            total,
+            expected,
+        });
     }
     Ok(())
 }
 
 fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
-    move |source| StoreError::Io { doing: "create the directory", path: path.to_owned(), source }
+    move |source| StoreError::Io {
+        doing: "create the directory",
+        path: path.to_owned(),
+        source,
+    }
 }
 
 /// Gives the temporary directory to the user of the tests, and lets that user pass through the directories above it and
 /// above the root: without a mount namespace, there is no other way in.
 fn admit(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
     chown(tmp, Some(user), Some(user))?;
-    tmp.ancestors().skip(1).take(2).chain(root.parent()).try_for_each(|above| {
-        chown(above, None, Some(user))?;
-        fs::set_permissions(above, fs::Permissions::from_mode(0o710))
-    })
+    tmp.ancestors()
+        .skip(1)
+        .take(2)
+        .chain(root.parent())
+        .try_for_each(|above| {
+            chown(above, None, Some(user))?;
+            fs::set_permissions(above, fs::Permissions::from_mode(0o710))
+        })
 }
 
 fn remove(dir: &Path) {
@@ -460,7 +588,15 @@ impl Handler<IsStoreEmpty> for InputStore {
 impl Handler<Put> for InputStore {
     type Result = Result<StoredPack, StoreError>;
 
-    fn handle(&mut self, Put { job, pack, unpacked }: Put, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        Put {
+            job,
+            pack,
+            unpacked,
+        }: Put,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         self.put(job, &pack, &unpacked)
     }
 }
@@ -510,8 +646,11 @@ impl Handler<SaveWorkspace> for InputStore {
     type Result = ();
 
     fn handle(&mut self, SaveWorkspace(id): SaveWorkspace, _: &mut Self::Context) {
-        if let Some(Err(error)) =
-            self.job(id).ok().and_then(|job| job.workspace.as_mut()).map(Workspace::save)
+        if let Some(Err(error)) = self
+            .job(id)
+            .ok()
+            .and_then(|job| job.workspace.as_mut())
+            .map(Workspace::save)
         {
             log::warn!(target: "work", "{error}");
         }

@@ -37,7 +37,13 @@ impl Intake {
     /// Creates an empty intake, and its other end.
     pub fn new() -> (Self, WaitingPacks) {
         let (packs, waiting) = mpsc::unbounded_channel();
-        (Self { room: Arc::new(Semaphore::new(ROOM)), packs }, WaitingPacks(waiting))
+        (
+            Self {
+                room: Arc::new(Semaphore::new(ROOM)),
+                packs,
+            },
+            WaitingPacks(waiting),
+        )
     }
 
     /// Adds a pack, once there is room for it. It is dropped if the other end is gone.
@@ -65,18 +71,27 @@ impl WaitingPacks {
         let unpacking = async move {
             while let Some((pack, _room)) = self.0.recv().await {
                 // The receiver lives as long as this does.
-                let Ok(place) = unpacked.reserve().await else { return };
+                let Ok(place) = unpacked.reserve().await else {
+                    return;
+                };
                 let earlier = spare.borrow_mut().pop();
                 let unpack = move || {
-                    pack.unpack_over(earlier).map(|parts| Put { job, pack, unpacked: Arc::new(parts) })
+                    pack.unpack_over(earlier).map(|parts| Put {
+                        job,
+                        pack,
+                        unpacked: Arc::new(parts),
+                    })
                 };
                 place.send(tokio::task::spawn_blocking(unpack));
             }
         };
         let store = async |put: Put| {
             let parts = Arc::clone(&put.unpacked);
-            let StoredPack { left, large, has_early } =
-                inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
+            let StoredPack {
+                left,
+                large,
+                has_early,
+            } = inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
             match left {
                 0 => spare.borrow_mut().clear(),
                 _ => spare.borrow_mut().extend(Arc::into_inner(parts)),
@@ -86,7 +101,10 @@ impl WaitingPacks {
                 request(large);
             }
             if has_early {
-                inputs.send(PutEarly(job)).await.map_err(|_| StoreError::Stopped)?
+                inputs
+                    .send(PutEarly(job))
+                    .await
+                    .map_err(|_| StoreError::Stopped)?
             } else {
                 Ok(left)
             }
@@ -116,14 +134,22 @@ mod tests {
         for (size, fitting) in [(1 << 20, 6), (1, 96)] {
             let (intake, mut waiting) = Intake::new();
             let is_added = || {
-                let adding = pin!(intake.clone().add(Pack { unpacked: 1, data: vec![0; size] }));
-                adding.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+                let adding = pin!(intake.clone().add(Pack {
+                    unpacked: 1,
+                    data: vec![0; size]
+                }));
+                adding
+                    .poll(&mut Context::from_waker(Waker::noop()))
+                    .is_ready()
             };
             assert_eq!((0..200).take_while(|_| is_added()).count(), fitting);
             drop(waiting.0.try_recv().unwrap());
             assert_eq!([is_added(), is_added()], [true, false]);
             drop(waiting);
-            assert!((0..200).all(|_| is_added()), "the link of a session that is over is read on");
+            assert!(
+                (0..200).all(|_| is_added()),
+                "the link of a session that is over is read on"
+            );
         }
     }
 }

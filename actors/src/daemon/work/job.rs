@@ -35,8 +35,8 @@ pub async fn confinement(
     settings: &WorkSettings,
     user: Option<u32>,
 ) -> Result<BestConfinement, String> {
-    let home =
-        std::path::absolute(home).map_err(|error| format!("cannot find the home directory: {error}"))?;
+    let home = std::path::absolute(home)
+        .map_err(|error| format!("cannot find the home directory: {error}"))?;
     // The built-in shell is this program itself.
     let read: Vec<_> = settings.builtin.iter().take(1).cloned().collect();
     let least = Confinement {
@@ -45,11 +45,21 @@ pub async fn confinement(
         // The trial runs no test. The home stands in for the workspaces, which tests must be able to reach.
         read: read.iter().cloned().chain([home.clone().into()]).collect(),
         write: Vec::new(),
-        hide: std::env::home_dir().into_iter().chain([home]).map(Into::into).collect(),
+        hide: std::env::home_dir()
+            .into_iter()
+            .chain([home])
+            .map(Into::into)
+            .collect(),
         user,
     };
     match detect(&settings.job_host, least).await {
-        Ok(best) => Ok(BestConfinement { confinement: Confinement { read, ..best.confinement }, ..best }),
+        Ok(best) => Ok(BestConfinement {
+            confinement: Confinement {
+                read,
+                ..best.confinement
+            },
+            ..best
+        }),
         Err(why) => Err(format!("{why} (work.confine is \"{}\")", settings.confine)),
     }
 }
@@ -85,10 +95,20 @@ pub fn host_setup(
         builtin: settings.builtin.clone(),
         output_cap: usize::try_from(packet.output_cap.min(MAX_OUTPUT)).unwrap_or(usize::MAX),
         memory: packet.memory,
-        client: Some(ClientPaths::of(&place.root, &place.tmp, &packet.client_root, elsewhere)),
-        probes: native.map(|native| native.probes.clone()).unwrap_or_default(),
+        client: Some(ClientPaths::of(
+            &place.root,
+            &place.tmp,
+            &packet.client_root,
+            elsewhere,
+        )),
+        probes: native
+            .map(|native| native.probes.clone())
+            .unwrap_or_default(),
         trials: packet.trials.clone(),
-        ..HostSetup::bare(Confinement { write, ..confinement })
+        ..HostSetup::bare(Confinement {
+            write,
+            ..confinement
+        })
     }
 }
 
@@ -96,7 +116,11 @@ pub fn host_setup(
 fn libraries(place: &Place, libraries: &[String]) -> Option<OsString> {
     let dirs: Vec<_> = libraries.iter().map(|dir| place.root.join(dir)).collect();
     // This fails if the path of the home directory contains a colon. The probe then reports the missing libraries.
-    if dirs.is_empty() { None } else { std::env::join_paths(dirs).ok() }
+    if dirs.is_empty() {
+        None
+    } else {
+        std::env::join_paths(dirs).ok()
+    }
 }
 
 #[cfg(test)]
@@ -107,10 +131,17 @@ mod tests {
 
     #[test]
     fn an_engine_outside_the_tree_has_the_clients_path() {
-        let place = Place { root: "/w/root".into(), tmp: "/w/tmp".into() };
-        let elsewhere = [Elsewhere { place: ".flotilla/engine/0".into(), path: "/opt".into() }];
+        let place = Place {
+            root: "/w/root".into(),
+            tmp: "/w/tmp".into(),
+        };
+        let elsewhere = [Elsewhere {
+            place: ".flotilla/engine/0".into(),
+            path: "/opt".into(),
+        }];
         let client = ClientPaths::of(&place.root, &place.tmp, "/home/ada/v8", &elsewhere);
-        let told = client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
+        let told =
+            client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
         let dirs = libraries(&place, &[".flotilla/lib".into(), "out".into()]);
         assert_eq!(dirs, Some("/w/root/.flotilla/lib:/w/root/out".into()));

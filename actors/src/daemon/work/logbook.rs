@@ -50,12 +50,20 @@ impl Logbook {
     }
 
     fn add_past(&mut self, tests: TestTally) {
-        self.past = self.past.plus(TestTally { queued: 0, running: 0, ..tests });
+        self.past = self.past.plus(TestTally {
+            queued: 0,
+            running: 0,
+            ..tests
+        });
     }
 
     /// Takes a reading, while this many clients wait. Returns the activity if it has changed since the last one.
     pub fn read(&mut self, now: Instant, waiting: usize) -> Option<Activity> {
-        let current = self.jobs.values().map(|job| job.tests).chain(self.runs.values().map(|run| run.here));
+        let current = self
+            .jobs
+            .values()
+            .map(|job| job.tests)
+            .chain(self.runs.values().map(|run| run.here));
         let tests = current.fold(self.past, TestTally::plus);
         let per_second = self.readings.back().map_or(0.0, |(then, ran)| {
             tests.ran.saturating_sub(*ran) as f64 / now.duration_since(*then).as_secs_f64().max(1.0)
@@ -91,15 +99,38 @@ mod tests {
         let link = LinkId::Accepted(1);
         let at = |second| start + Duration::from_secs(second);
         assert_eq!(logbook.read(at(0), 0), None);
-        let here = TestTally { queued: 0, running: 2, ran: 10, unexpected: 1 };
-        logbook.run(link, Some(RunProgress { here, ..RunProgress::default() }));
+        let here = TestTally {
+            queued: 0,
+            running: 2,
+            ran: 10,
+            unexpected: 1,
+        };
+        logbook.run(
+            link,
+            Some(RunProgress {
+                here,
+                ..RunProgress::default()
+            }),
+        );
         let busy = logbook.read(at(1), 0).unwrap();
         assert_eq!((busy.tests, busy.per_minute, busy.own_runs), (here, 600, 1));
         logbook.job_ended(link, here);
         logbook.run(link, None);
-        let tests = TestTally { ran: 20, unexpected: 2, ..TestTally::default() };
-        let news: Vec<_> = (2..9).filter_map(|second| logbook.read(at(second), 0)).collect();
-        assert_eq!(news.last(), Some(&Activity { tests, ..Activity::default() }));
+        let tests = TestTally {
+            ran: 20,
+            unexpected: 2,
+            ..TestTally::default()
+        };
+        let news: Vec<_> = (2..9)
+            .filter_map(|second| logbook.read(at(second), 0))
+            .collect();
+        assert_eq!(
+            news.last(),
+            Some(&Activity {
+                tests,
+                ..Activity::default()
+            })
+        );
         assert_eq!(logbook.read(at(9), 0), None);
     }
 }

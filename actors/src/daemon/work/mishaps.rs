@@ -24,7 +24,10 @@ pub struct Mishaps {
 impl Mishaps {
     /// Begins to watch a job in the workspace with this root.
     pub fn of(root: &Path) -> Self {
-        Self { root: Some(root.to_owned()), ..Self::default() }
+        Self {
+            root: Some(root.to_owned()),
+            ..Self::default()
+        }
     }
 
     /// Takes note of an event in the job of this client, and logs a test that could not be run.
@@ -37,7 +40,9 @@ impl Mishaps {
                 self.any |= may_be_wrong(ending);
                 let name = self.started.remove(lease);
                 match ending {
-                    LeaseResult::Failed(failed) => self.log(client, Some(&failed.name), &failed.reason),
+                    LeaseResult::Failed(failed) => {
+                        self.log(client, Some(&failed.name), &failed.reason)
+                    }
                     LeaseResult::Unable { reason } => self.log(client, name.as_ref(), reason),
                     _ => {}
                 }
@@ -54,9 +59,15 @@ impl Mishaps {
             return;
         }
         self.logged += 1;
-        let name = name.map_or_else(|| "a test".to_owned(), |name| untrusted_text(name.to_string(), SHORT));
-        let last =
-            if self.logged == MAX_LOGGED { "; further tests of this job are only counted" } else { "" };
+        let name = name.map_or_else(
+            || "a test".to_owned(),
+            |name| untrusted_text(name.to_string(), SHORT),
+        );
+        let last = if self.logged == MAX_LOGGED {
+            "; further tests of this job are only counted"
+        } else {
+            ""
+        };
         log::warn!(target: "work", "cannot run {name} for {client}: {}{last}", untrusted_text(reason, LONG));
     }
 

@@ -67,7 +67,8 @@ mod upkeep;
 pub use admission::{AdmissionPolicy, environment};
 pub use fetch::Dialler;
 pub use handler::{
-    ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies, WorkHandler,
+    ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies,
+    WorkHandler,
 };
 pub use input_store::StorePaths;
 pub use job::confinement;

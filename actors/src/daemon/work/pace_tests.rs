@@ -2,7 +2,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::Instant;
 
-use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{
+    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+};
 use flotilla_messages::{Captured, Exit, Judgement, Memory, Outcome, Output};
 
 use super::*;
@@ -77,7 +79,12 @@ impl Loop {
     }
 
     fn input(&mut self, input: Input) {
-        for effect in handle(&mut self.session, &mut self.sharing, self.begun + self.now, input) {
+        for effect in handle(
+            &mut self.session,
+            &mut self.sharing,
+            self.begun + self.now,
+            input,
+        ) {
             match effect {
                 Effect::Send(message) => self.at(self.latency, Event::Heard(message)),
                 Effect::Run(lease) => self.pool.push_back(*lease),
@@ -102,7 +109,10 @@ impl Loop {
             let name = lease.case.name.clone();
             let number = lease.lease;
             self.at(self.length, Event::Ended(Box::new(lease)));
-            self.input(Input::Started { lease: number, name });
+            self.input(Input::Started {
+                lease: number,
+                name,
+            });
         }
     }
 
@@ -120,9 +130,15 @@ impl Loop {
             cached: false,
             warmth: None,
         };
-        let judgement = Judgement { outcome: Outcome::Pass, why: None };
+        let judgement = Judgement {
+            outcome: Outcome::Pass,
+            why: None,
+        };
         let judged = Judged::of(lease.case, output, judgement);
-        self.input(Input::Finished { lease: lease.lease, ending: LeaseResult::Judged(Box::new(judged)) });
+        self.input(Input::Finished {
+            lease: lease.lease,
+            ending: LeaseResult::Judged(Box::new(judged)),
+        });
     }
 
     fn heard(&mut self, message: WorkMessage) {
@@ -131,7 +147,13 @@ impl Loop {
             WorkMessage::News(news) => {
                 self.messages += 1;
                 let judged = |news: &RemoteNews| {
-                    matches!(news, RemoteNews::Finished { ending: RemoteEnding::Judged(_), .. })
+                    matches!(
+                        news,
+                        RemoteNews::Finished {
+                            ending: RemoteEnding::Judged(_),
+                            ..
+                        }
+                    )
                 };
                 self.out -= news.iter().filter(|news| judged(news)).count() as u64;
             }
@@ -143,11 +165,18 @@ impl Loop {
             self.left -= count;
             self.out += count;
             self.most_out = self.most_out.max(self.out);
-            let lease = |lease| RemoteLease { lease, case: case("a"), keep_output: false };
+            let lease = |lease| RemoteLease {
+                lease,
+                case: case("a"),
+                keep_output: false,
+            };
             let leases: Vec<_> = (self.next..self.next + count).map(lease).collect();
             self.next += count;
             for leases in leases.chunks(MAX_LEASES) {
-                self.at(self.latency, Event::Said(WorkMessage::Assign(leases.to_vec())));
+                self.at(
+                    self.latency,
+                    Event::Said(WorkMessage::Assign(leases.to_vec())),
+                );
             }
         }
     }
@@ -155,9 +184,13 @@ impl Loop {
     /// Runs this many tests. Returns the seconds until the client knows the result of the last one.
     fn run(&mut self, tests: u64) -> f64 {
         self.left = tests;
-        self.input(Input::Said(WorkMessage::Packet(packet().sign(&key(1)).unwrap().into())));
+        self.input(Input::Said(WorkMessage::Packet(
+            packet().sign(&key(1)).unwrap().into(),
+        )));
         while self.left > 0 || self.out > 0 || self.next == 0 {
-            let Some(Reverse((now, order))) = self.events.pop() else { panic!("nothing happens any more") };
+            let Some(Reverse((now, order))) = self.events.pop() else {
+                panic!("nothing happens any more")
+            };
             self.now = now;
             match self.what.remove(&order) {
                 Some(Event::Said(message)) => self.input(Input::Said(message)),
@@ -177,7 +210,10 @@ fn short_tests_do_not_wait_for_their_client() {
         let latency = Duration::from_secs_f64(latency / 1000.0);
         let mut run = Loop::new(4, Duration::from_millis(1), latency);
         let took = run.run(4000);
-        println!("{latency:?}: {took:.3} s of 1 s, {} messages, {} leases", run.messages, run.most_out);
+        println!(
+            "{latency:?}: {took:.3} s of 1 s, {} messages, {} leases",
+            run.messages, run.most_out
+        );
         assert!(took < limit, "{latency:?}: {took} s");
         assert!(run.messages < 400, "{} messages", run.messages);
     }
@@ -192,7 +228,11 @@ fn longer_tests_need_no_long_queue_and_slow_networks_do() {
     assert_eq!(run.most_out, 12);
     let mut run = Loop::new(4, tenth, Duration::from_millis(250));
     assert!(run.run(400) < 12.5);
-    assert!(run.most_out < 4 + 40 + 1, "no more than a second's work waits: {}", run.most_out);
+    assert!(
+        run.most_out < 4 + 40 + 1,
+        "no more than a second's work waits: {}",
+        run.most_out
+    );
     let mut run = Loop::new(4, second, Duration::from_millis(1));
     run.run(40);
     assert_eq!(run.most_out, 12);
@@ -213,5 +253,13 @@ fn small_changes_of_credit_are_not_sent() {
         pace.took(Duration::from_secs(1));
     }
     assert_eq!(pace.credit(2, credit), 10);
-    assert_eq!(Pace { length: 0.0, samples: ENOUGH, starved: 10 }.credit(1000, 10), MAX_CREDIT as u32);
+    assert_eq!(
+        Pace {
+            length: 0.0,
+            samples: ENOUGH,
+            starved: 10
+        }
+        .credit(1000, 10),
+        MAX_CREDIT as u32
+    );
 }

@@ -24,7 +24,11 @@ impl Patience {
     pub(super) fn cut(&self, case: &mut TestCase) -> bool {
         let is_cut = case.timeout > self.test;
         let setup = case.setup.as_mut().map(|setup| &mut setup.timeout);
-        for time in [&mut case.timeout].into_iter().chain(&mut case.term_grace).chain(setup) {
+        for time in [&mut case.timeout]
+            .into_iter()
+            .chain(&mut case.term_grace)
+            .chain(setup)
+        {
             *time = self.test.min(*time);
         }
         is_cut

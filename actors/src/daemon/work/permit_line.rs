@@ -34,18 +34,27 @@ impl PermitLine {
     /// Adds a test, unless it is in the line.
     pub fn enter(&mut self, party: Party, test: u64, exclusion: Exclusion) {
         if self.of(party).all(|(other, _)| other != test) {
-            self.0.push(InLine { party, test, exclusion, permitted: false });
+            self.0.push(InLine {
+                party,
+                test,
+                exclusion,
+                permitted: false,
+            });
         }
     }
 
     /// Removes those tests of a party that have ended.
     pub fn leave(&mut self, party: Party, has_ended: impl Fn(u64) -> bool) {
-        self.0.retain(|entry| entry.party != party || !has_ended(entry.test));
+        self.0
+            .retain(|entry| entry.party != party || !has_ended(entry.test));
     }
 
     /// Returns the tests of a party, and whether each has its permit.
     pub fn of(&self, party: Party) -> impl Iterator<Item = (u64, bool)> {
-        self.0.iter().filter(move |entry| entry.party == party).map(|entry| (entry.test, entry.permitted))
+        self.0
+            .iter()
+            .filter(move |entry| entry.party == party)
+            .map(|entry| (entry.test, entry.permitted))
     }
 
     /// Gives out the permits that are due, and returns their tests.
@@ -55,8 +64,17 @@ impl PermitLine {
         let mut groups = BTreeSet::new();
         let mut new = Vec::new();
         let mut has_serial = false;
-        for InLine { party, test, exclusion, permitted } in &mut self.0 {
-            let mut is_free = exclusion.group.as_deref().is_none_or(|group| groups.insert(group));
+        for InLine {
+            party,
+            test,
+            exclusion,
+            permitted,
+        } in &mut self.0
+        {
+            let mut is_free = exclusion
+                .group
+                .as_deref()
+                .is_none_or(|group| groups.insert(group));
             is_free &= !(exclusion.serial && std::mem::replace(&mut has_serial, true));
             if let Some(allowed) = exclusion.max_heavy {
                 // The strictest run decides.

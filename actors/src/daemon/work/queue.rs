@@ -152,7 +152,10 @@ struct Waiting {
 impl ClientQueue {
     /// Creates a queue that serves this many clients at a time. With one place, nobody passes.
     pub fn new(places: NonZeroU16) -> Self {
-        Self { places: places.get().into(), ..Self::default() }
+        Self {
+            places: places.get().into(),
+            ..Self::default()
+        }
     }
 
     /// Returns the number of clients that are served or waiting.
@@ -175,7 +178,10 @@ impl ClientQueue {
     pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Arrived { link, .. } if self.stopped => {
-                effects.push(Effect::Close { link, reason: SHUTTING_DOWN.into() });
+                effects.push(Effect::Close {
+                    link,
+                    reason: SHUTTING_DOWN.into(),
+                });
             }
             Input::Arrived { link, key } => {
                 self.arrived(link, key);
@@ -184,7 +190,11 @@ impl ClientQueue {
                 }
                 self.next(effects);
             }
-            Input::Message { link, message, trusted } => self.message(link, message, trusted, effects),
+            Input::Message {
+                link,
+                message,
+                trusted,
+            } => self.message(link, message, trusted, effects),
             Input::LinkEnded(link) => {
                 self.leaves(link, effects);
             }
@@ -222,13 +232,20 @@ impl ClientQueue {
                 self.draining = on;
                 effects.push(Effect::Drain(on));
                 if on {
-                    effects.extend(self.waiting.iter().map(|client| Effect::TellDraining(client.link)));
+                    effects.extend(
+                        self.waiting
+                            .iter()
+                            .map(|client| Effect::TellDraining(client.link)),
+                    );
                 }
                 self.next(effects);
             }
             Input::Stop(reason) => {
                 self.stopped = true;
-                let close = |Waiting { link, .. }| Effect::Close { link, reason: reason.clone() };
+                let close = |Waiting { link, .. }| Effect::Close {
+                    link,
+                    reason: reason.clone(),
+                };
                 effects.extend(self.waiting.drain(..).map(close));
                 if !self.serving.is_empty() {
                     effects.push(Effect::StopSession(reason));
@@ -250,23 +267,52 @@ impl ClientQueue {
     fn arrived(&mut self, link: LinkId, key: Fingerprint) {
         let is_preferred = self.places > 1 && self.recent.contains(&key);
         let mut place = self.waiting.len();
-        for passed in self.waiting.iter_mut().rev().take_while(|client| is_preferred && client.passes > 0) {
+        for passed in self
+            .waiting
+            .iter_mut()
+            .rev()
+            .take_while(|client| is_preferred && client.passes > 0)
+        {
             passed.passes -= 1;
             place -= 1;
         }
         let passes = if is_preferred { 0 } else { MAX_PASSES };
-        self.waiting.insert(place, Waiting { link, key, passes, told: 0 });
+        self.waiting.insert(
+            place,
+            Waiting {
+                link,
+                key,
+                passes,
+                told: 0,
+            },
+        );
     }
 
     /// Handles a message that a client sends before its turn.
-    fn message(&mut self, link: LinkId, message: WorkMessage, trusted: bool, effects: &mut Vec<Effect>) {
+    fn message(
+        &mut self,
+        link: LinkId,
+        message: WorkMessage,
+        trusted: bool,
+        effects: &mut Vec<Effect>,
+    ) {
         let effect = match message {
             // This is not a client but a peer that fetches blobs.
             WorkMessage::Fetch { blobs, ticket } if trusted && blobs.len() <= MAX_FETCHED => {
-                Effect::Give { link, blobs, ticket }
+                Effect::Give {
+                    link,
+                    blobs,
+                    ticket,
+                }
             }
-            WorkMessage::Done => Effect::Refuse { link, reason: "done" },
-            _ => Effect::Refuse { link, reason: "it is not this client's turn" },
+            WorkMessage::Done => Effect::Refuse {
+                link,
+                reason: "done",
+            },
+            _ => Effect::Refuse {
+                link,
+                reason: "it is not this client's turn",
+            },
         };
         if self.leaves(link, effects) {
             effects.push(effect);
@@ -275,10 +321,18 @@ impl ClientQueue {
 
     fn distrusted(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
         let mut links = Vec::new();
-        links.extend(self.waiting.iter().filter(|client| client.key == key).map(|client| client.link));
+        links.extend(
+            self.waiting
+                .iter()
+                .filter(|client| client.key == key)
+                .map(|client| client.link),
+        );
         for link in links {
             self.leaves(link, effects);
-            effects.push(Effect::Close { link, reason: KEY_NOT_TRUSTED.to_owned() });
+            effects.push(Effect::Close {
+                link,
+                reason: KEY_NOT_TRUSTED.to_owned(),
+            });
         }
         let served = self.serving.iter().filter(|serving| serving.key == key);
         effects.extend(served.map(|serving| Effect::RefuseSession(serving.link)));
@@ -286,7 +340,9 @@ impl ClientQueue {
 
     /// Removes a waiting client. Returns false if it is not waiting.
     fn leaves(&mut self, link: LinkId, effects: &mut Vec<Effect>) -> bool {
-        let Some(place) = self.waiting.iter().position(|client| client.link == link) else { return false };
+        let Some(place) = self.waiting.iter().position(|client| client.link == link) else {
+            return false;
+        };
         self.waiting.remove(place);
         self.tell_places(effects);
         self.changed(effects);
@@ -297,12 +353,26 @@ impl ClientQueue {
     fn next(&mut self, effects: &mut Vec<Effect>) {
         while self.serving.len() < self.places && !self.stopped && !self.draining {
             // Waiting for a workspace that is almost free is faster than laying out another one.
-            let is_cleaned = |key| self.serving.iter().any(|serving| serving.ending && serving.key == key);
-            let place = self.waiting.iter().position(|client| !is_cleaned(client.key));
-            let Some(Waiting { link, key, .. }) = place.and_then(|place| self.waiting.remove(place)) else {
+            let is_cleaned = |key| {
+                self.serving
+                    .iter()
+                    .any(|serving| serving.ending && serving.key == key)
+            };
+            let place = self
+                .waiting
+                .iter()
+                .position(|client| !is_cleaned(client.key));
+            let Some(Waiting { link, key, .. }) =
+                place.and_then(|place| self.waiting.remove(place))
+            else {
                 break;
             };
-            self.serving.push(Serving { link, key, running: 0, ending: false });
+            self.serving.push(Serving {
+                link,
+                key,
+                running: 0,
+                ending: false,
+            });
             effects.push(Effect::Begin(link));
         }
         self.tell_places(effects);
@@ -316,7 +386,10 @@ impl ClientQueue {
         }
         for (client, ahead) in self.waiting.iter_mut().zip(1..=u16::MAX) {
             if std::mem::replace(&mut client.told, ahead) != ahead {
-                effects.push(Effect::TellAhead { link: client.link, ahead });
+                effects.push(Effect::TellAhead {
+                    link: client.link,
+                    ahead,
+                });
             }
         }
     }
@@ -326,8 +399,16 @@ impl ClientQueue {
         if !self.serving.is_empty() {
             effects.push(Effect::Others(!self.waiting.is_empty()));
         }
-        let running = self.serving.iter().map(|serving| serving.running).fold(0, u16::saturating_add);
-        let client_load = ClientLoad { running, clients: self.clients(), draining: self.draining };
+        let running = self
+            .serving
+            .iter()
+            .map(|serving| serving.running)
+            .fold(0, u16::saturating_add);
+        let client_load = ClientLoad {
+            running,
+            clients: self.clients(),
+            draining: self.draining,
+        };
         if client_load != self.client_load {
             self.client_load = client_load;
             effects.push(Effect::Load(client_load));

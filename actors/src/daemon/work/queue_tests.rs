@@ -33,7 +33,10 @@ struct Bench {
 
 impl Bench {
     fn serial() -> Self {
-        Self { queue: ClientQueue::new(NonZeroU16::MIN), ..Self::default() }
+        Self {
+            queue: ClientQueue::new(NonZeroU16::MIN),
+            ..Self::default()
+        }
     }
 
     fn take(&mut self, input: Input) -> Vec<Effect> {
@@ -51,7 +54,9 @@ impl Bench {
                     self.ahead.remove(link);
                     self.begun.push(*link);
                 }
-                Effect::Give { link, .. } | Effect::Refuse { link, .. } | Effect::Close { link, .. } => {
+                Effect::Give { link, .. }
+                | Effect::Refuse { link, .. }
+                | Effect::Close { link, .. } => {
                     assert_ne!(self.session, Some(*link), "its session closes its link");
                     self.ahead.remove(link);
                     self.out.insert(*link);
@@ -72,7 +77,10 @@ impl Bench {
     }
 
     fn arrive(&mut self, number: u64) -> Vec<Effect> {
-        self.take(Input::Arrived { link: link(number), key: key(number) })
+        self.take(Input::Arrived {
+            link: link(number),
+            key: key(number),
+        })
     }
 
     fn end_session(&mut self) {
@@ -87,10 +95,29 @@ impl Bench {
 fn clients_are_served_in_the_order_in_which_they_came() {
     let mut bench = Bench::serial();
     assert_eq!(bench.arrive(0)[0], Effect::Begin(link(0)));
-    assert_eq!(bench.arrive(1)[0], Effect::TellAhead { link: link(1), ahead: 1 });
-    assert_eq!(bench.arrive(2)[0], Effect::TellAhead { link: link(2), ahead: 2 });
+    assert_eq!(
+        bench.arrive(1)[0],
+        Effect::TellAhead {
+            link: link(1),
+            ahead: 1
+        }
+    );
+    assert_eq!(
+        bench.arrive(2)[0],
+        Effect::TellAhead {
+            link: link(2),
+            ahead: 2
+        }
+    );
     assert_eq!(bench.others, Some(true));
-    assert_eq!(bench.load, ClientLoad { running: 0, clients: 3, draining: false });
+    assert_eq!(
+        bench.load,
+        ClientLoad {
+            running: 0,
+            clients: 3,
+            draining: false
+        }
+    );
     bench.end_session();
     assert_eq!(bench.begun, [link(0), link(1)]);
     assert_eq!(bench.ahead, [(link(2), 1)].into());
@@ -101,23 +128,49 @@ fn one_that_fetches_leaves_the_queue_and_one_that_talks_out_of_turn_is_refused()
     let mut bench = Bench::serial();
     (0..4).for_each(|number| drop(bench.arrive(number)));
     let blobs = vec![Digest([1; 32])];
-    let fetch = || WorkMessage::Fetch { blobs: blobs.clone(), ticket: Ticket::default() };
-    let message = |number, message, trusted| Input::Message { link: link(number), message, trusted };
+    let fetch = || WorkMessage::Fetch {
+        blobs: blobs.clone(),
+        ticket: Ticket::default(),
+    };
+    let message = |number, message, trusted| Input::Message {
+        link: link(number),
+        message,
+        trusted,
+    };
     let effects = bench.take(message(1, fetch(), true));
     assert!(
-        effects.contains(&Effect::Give { link: link(1), blobs: blobs.clone(), ticket: Ticket::default() }),
+        effects.contains(&Effect::Give {
+            link: link(1),
+            blobs: blobs.clone(),
+            ticket: Ticket::default()
+        }),
         "{effects:?}"
     );
     assert_eq!(bench.ahead, [(link(2), 1), (link(3), 2)].into());
     let effects = bench.take(message(2, fetch(), false));
     let reason = "it is not this client's turn";
-    assert!(effects.contains(&Effect::Refuse { link: link(2), reason }), "{effects:?}");
+    assert!(
+        effects.contains(&Effect::Refuse {
+            link: link(2),
+            reason
+        }),
+        "{effects:?}"
+    );
     let effects = bench.take(message(
         3,
-        WorkMessage::Fetch { blobs: vec![Digest([1; 32]); MAX_FETCHED + 1], ticket: Ticket::default() },
+        WorkMessage::Fetch {
+            blobs: vec![Digest([1; 32]); MAX_FETCHED + 1],
+            ticket: Ticket::default(),
+        },
         true,
     ));
-    assert!(effects.contains(&Effect::Refuse { link: link(3), reason }), "{effects:?}");
+    assert!(
+        effects.contains(&Effect::Refuse {
+            link: link(3),
+            reason
+        }),
+        "{effects:?}"
+    );
     assert_eq!(bench.load.clients, 1);
 }
 
@@ -127,7 +180,10 @@ fn after_the_stop_nobody_is_served() {
     bench.arrive(0);
     bench.arrive(1);
     let effects = bench.take(Input::Stop("the end".into()));
-    let close = Effect::Close { link: link(1), reason: "the end".into() };
+    let close = Effect::Close {
+        link: link(1),
+        reason: "the end".into(),
+    };
     assert_eq!(effects, [close, Effect::StopSession("the end".into())]);
     assert!(matches!(&bench.arrive(2)[..], [Effect::Close { .. }]));
     bench.end_session();
@@ -138,7 +194,10 @@ fn after_the_stop_nobody_is_served() {
 fn clients_wait_until_draining_ends() {
     let mut bench = Bench::serial();
     (0..2).for_each(|number| drop(bench.arrive(number)));
-    assert_eq!(bench.take(Input::Drain(true))[..2], [Effect::Drain(true), Effect::TellDraining(link(1))]);
+    assert_eq!(
+        bench.take(Input::Drain(true))[..2],
+        [Effect::Drain(true), Effect::TellDraining(link(1))]
+    );
     bench.end_session();
     assert_eq!(bench.arrive(2)[0], Effect::TellDraining(link(2)));
     bench.take(Input::LinkEnded(link(1)));
@@ -151,30 +210,52 @@ fn clients_wait_until_draining_ends() {
 fn begun(inputs: impl IntoIterator<Item = Input>) -> Vec<LinkId> {
     let mut queue = ClientQueue::new(NonZeroU16::new(2).unwrap());
     let mut effects = Vec::new();
-    inputs.into_iter().for_each(|input| queue.handle(input, &mut effects));
+    inputs
+        .into_iter()
+        .for_each(|input| queue.handle(input, &mut effects));
     effects
         .into_iter()
-        .filter_map(|effect| if let Effect::Begin(link) = effect { Some(link) } else { None })
+        .filter_map(|effect| {
+            if let Effect::Begin(link) = effect {
+                Some(link)
+            } else {
+                None
+            }
+        })
         .collect()
 }
 
 fn arrived(number: u64, of: u64) -> Input {
-    Input::Arrived { link: link(number), key: key(of) }
+    Input::Arrived {
+        link: link(number),
+        key: key(of),
+    }
 }
 
 #[test]
 fn clients_whose_inputs_are_here_pass_another_one_but_only_a_few() {
-    let full = [arrived(0, 0), arrived(1, 0), Input::Ready(link(0)), arrived(2, 2)];
+    let full = [
+        arrived(0, 0),
+        arrived(1, 0),
+        Input::Ready(link(0)),
+        arrived(2, 2),
+    ];
     let later = (3..8).map(|number| arrived(number, 0));
     let ends = [1, 3, 4, 5, 6].map(|number| Input::SessionEnded(link(number)));
-    assert_eq!(begun(full.into_iter().chain(later).chain(ends)), [0, 1, 3, 4, 5, 6, 2].map(link));
+    assert_eq!(
+        begun(full.into_iter().chain(later).chain(ends)),
+        [0, 1, 3, 4, 5, 6, 2].map(link)
+    );
 }
 
 #[test]
 fn a_client_waits_for_its_workspace_to_be_cleaned_and_keeps_nobody_else_waiting() {
     let ending = Input::SessionEnding(link(0));
     let ended = Input::SessionEnded(link(0));
-    assert_eq!(begun([arrived(0, 0), ending, arrived(1, 0), arrived(2, 2), ended]), [0, 2, 1].map(link));
+    assert_eq!(
+        begun([arrived(0, 0), ending, arrived(1, 0), arrived(2, 2), ended]),
+        [0, 2, 1].map(link)
+    );
 }
 
 #[derive(Clone, Debug)]
@@ -274,12 +355,20 @@ fn key_of(link: LinkId) -> Fingerprint {
 
 #[test]
 fn a_daemon_that_leaves_ends_after_its_last_session_and_begins_no_other() {
-    assert!(Bench::serial().take(Input::Leave).contains(&Effect::Drained));
+    assert!(
+        Bench::serial()
+            .take(Input::Leave)
+            .contains(&Effect::Drained)
+    );
     let mut bench = Bench::serial();
     bench.arrive(0);
     bench.arrive(1);
     assert!(!bench.take(Input::Leave).contains(&Effect::Drained));
     assert_eq!(bench.take(Input::Drain(false)), []);
-    assert!(bench.take(Input::SessionEnded(link(0))).contains(&Effect::Drained));
+    assert!(
+        bench
+            .take(Input::SessionEnded(link(0)))
+            .contains(&Effect::Drained)
+    );
     assert_eq!(bench.begun, [link(0)]);
 }

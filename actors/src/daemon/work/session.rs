@@ -21,8 +21,8 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
-    WorkMessage,
+    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    Share, WorkMessage,
 };
 use flotilla_messages::{Outcome, TestName};
 
@@ -128,7 +128,11 @@ impl Session {
             rounds: 0,
             storing: 0,
             referrals: Referrals::default(),
-            share: Share { clients: 1, slots, local_run: false },
+            share: Share {
+                clients: 1,
+                slots,
+                local_run: false,
+            },
             tests: 0,
             max_heavy: 1,
             credit: 0,
@@ -152,15 +156,24 @@ impl Session {
 
     /// Returns the numbers of tests that wait, run and have run.
     pub fn tally(&self) -> TestTally {
-        let WorkDone { ran, unexpected, .. } = self.done;
+        let WorkDone {
+            ran, unexpected, ..
+        } = self.done;
         let queued = self.waiting().try_into().unwrap_or(u32::MAX);
-        TestTally { queued, running: self.running.into(), ran, unexpected }
+        TestTally {
+            queued,
+            running: self.running.into(),
+            ran,
+            unexpected,
+        }
     }
 
     /// Returns how far the job is.
     pub fn stage(&self) -> JobStage {
         match self.state {
-            SessionState::Asked | SessionState::Surveying | SessionState::Receiving => JobStage::Receiving,
+            SessionState::Asked | SessionState::Surveying | SessionState::Receiving => {
+                JobStage::Receiving
+            }
             SessionState::Preparing => JobStage::Preparing,
             SessionState::Working => JobStage::Working,
             SessionState::Over => JobStage::Ending,
@@ -187,7 +200,9 @@ impl Session {
             (Input::StoreIsEmpty, SessionState::Asked) if self.early.want() => {
                 effects.push(Effect::Send(WorkMessage::WantEarly));
             }
-            (Input::Surveyed(missing), SessionState::Surveying) => self.surveyed(now, missing, effects),
+            (Input::Surveyed(missing), SessionState::Surveying) => {
+                self.surveyed(now, missing, effects)
+            }
             (Input::LacksAll, SessionState::Surveying) => {
                 self.state = SessionState::Receiving;
                 self.until = Some(now + self.patience.pack);
@@ -215,10 +230,14 @@ impl Session {
                 self.tell_credit(0, effects);
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
-            (Input::Broken(reason), _) => self.refuse(format!("cannot run your tests: {reason}"), effects),
+            (Input::Broken(reason), _) => {
+                self.refuse(format!("cannot run your tests: {reason}"), effects)
+            }
             (Input::JobDied(reason), _) => {
                 self.flush(effects);
-                effects.push(Effect::Send(WorkMessage::JobDied { reason: reason.clone() }));
+                effects.push(Effect::Send(WorkMessage::JobDied {
+                    reason: reason.clone(),
+                }));
                 self.close(reason, effects);
             }
             (Input::Refuse(reason), _) => self.refuse(reason, effects),
@@ -227,7 +246,9 @@ impl Session {
                 self.close(reason, effects);
             }
             (Input::LinkEnded(reason), _) => self.over(reason, effects),
-            (Input::Allotted(allotment), SessionState::Working) => self.allotted(allotment, effects),
+            (Input::Allotted(allotment), SessionState::Working) => {
+                self.allotted(allotment, effects)
+            }
             (Input::Others(others), _) => self.others = others,
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
@@ -262,40 +283,55 @@ impl Session {
                 }
                 Err(reason) => self.refuse(reason.into(), effects),
             },
-            (WorkMessage::Packet(bytes), SessionState::Asked) => match admit(&bytes, &self.policy) {
-                Ok(packet) => {
-                    self.tests = packet.tests;
-                    self.max_heavy = packet.max_heavy;
-                    effects.push(Effect::Admitted(Box::new(packet)));
-                    effects.extend(self.early.take().map(Effect::Early));
-                    self.survey(effects);
+            (WorkMessage::Packet(bytes), SessionState::Asked) => {
+                match admit(&bytes, &self.policy) {
+                    Ok(packet) => {
+                        self.tests = packet.tests;
+                        self.max_heavy = packet.max_heavy;
+                        effects.push(Effect::Admitted(Box::new(packet)));
+                        effects.extend(self.early.take().map(Effect::Early));
+                        self.survey(effects);
+                    }
+                    Err(reason) => self.refuse(reason, effects),
                 }
-                Err(reason) => self.refuse(reason, effects),
-            },
+            }
             (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
             (WorkMessage::Pack(pack), SessionState::Receiving) => {
                 self.storing += 1;
                 self.until = None;
                 effects.push(Effect::Store(pack));
             }
-            (WorkMessage::Elsewhere { blobs, holder, ticket }, SessionState::Receiving) => {
-                match self.referrals.refer(&blobs) {
-                    Referral::Followed => {
-                        self.until = None;
-                        effects.push(Effect::Fetch { blobs, holder, ticket });
-                    }
-                    Referral::Declined => effects.push(Effect::Send(WorkMessage::Want(blobs))),
-                    Referral::Refused(reason) => self.refuse(reason.into(), effects),
+            (
+                WorkMessage::Elsewhere {
+                    blobs,
+                    holder,
+                    ticket,
+                },
+                SessionState::Receiving,
+            ) => match self.referrals.refer(&blobs) {
+                Referral::Followed => {
+                    self.until = None;
+                    effects.push(Effect::Fetch {
+                        blobs,
+                        holder,
+                        ticket,
+                    });
                 }
-            }
+                Referral::Declined => effects.push(Effect::Send(WorkMessage::Want(blobs))),
+                Referral::Refused(reason) => self.refuse(reason.into(), effects),
+            },
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
             }
             // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_), _) => self.refuse(UNREQUESTED.into(), effects),
-            (WorkMessage::Assign(leases), SessionState::Working) => self.assign(now, leases, effects),
-            (WorkMessage::Withdraw(leases), SessionState::Working) => self.withdraw(now, &leases, effects),
+            (WorkMessage::Assign(leases), SessionState::Working) => {
+                self.assign(now, leases, effects)
+            }
+            (WorkMessage::Withdraw(leases), SessionState::Working) => {
+                self.withdraw(now, &leases, effects)
+            }
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);
             }
@@ -348,7 +384,9 @@ impl Session {
 
     fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
         self.referrals.wanted(missing);
-        let wants = missing.chunks(MAX_WANTED).map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
+        let wants = missing
+            .chunks(MAX_WANTED)
+            .map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
         effects.extend(wants);
     }
 
@@ -359,7 +397,11 @@ impl Session {
 
     /// Sends the credit if it has changed. Small changes from `before` are ignored.
     fn tell_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
-        let credit = if self.draining { 0 } else { self.pace.credit(self.slots(), before) };
+        let credit = if self.draining {
+            0
+        } else {
+            self.pace.credit(self.slots(), before)
+        };
         if credit != self.credit {
             self.credit = credit;
             self.most_credit = self.most_credit.max(credit);
@@ -370,7 +412,10 @@ impl Session {
     fn assign(&mut self, now: Instant, leases: Vec<RemoteLease>, effects: &mut Vec<Effect>) {
         // The client may have assigned leases before it received a lower credit.
         if self.out.len() + leases.len() > self.most_credit as usize {
-            return self.refuse(format!("more than {} leases at a time", self.most_credit), effects);
+            return self.refuse(
+                format!("more than {} leases at a time", self.most_credit),
+                effects,
+            );
         }
         // Not for the first leases, before which no slot could wait.
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
@@ -399,7 +444,10 @@ impl Session {
                     self.queue.push_back(lease);
                 }
                 Err(reason) => {
-                    let ending = RemoteEnding::Failed { outcome: Outcome::Fail, reason };
+                    let ending = RemoteEnding::Failed {
+                        outcome: Outcome::Fail,
+                        reason,
+                    };
                     self.answer(now, number, ending, effects);
                 }
             }
@@ -410,7 +458,9 @@ impl Session {
         let mut begun = Vec::new();
         for &number in leases {
             // A lease that is not out was answered in the meantime.
-            let Some(out) = self.out.get_mut(&number) else { continue };
+            let Some(out) = self.out.get_mut(&number) else {
+                continue;
+            };
             out.withdrawn = true;
             let before = self.queue.len();
             self.queue.retain(|lease| lease.lease != number);
@@ -435,7 +485,11 @@ impl Session {
             Allotment::Start(number) => {
                 // A lease that is not there was answered in the meantime, which frees its slot.
                 let at = self.queue.iter().position(|lease| lease.lease == number);
-                effects.extend(at.and_then(|at| self.queue.remove(at)).map(Box::new).map(Effect::Run));
+                effects.extend(
+                    at.and_then(|at| self.queue.remove(at))
+                        .map(Box::new)
+                        .map(Effect::Run),
+                );
             }
             Allotment::Recall => effects.push(Effect::Recall),
             Allotment::Share(share) => {
@@ -448,15 +502,29 @@ impl Session {
     }
 
     fn started(&mut self, now: Instant, lease: u64, name: TestName, effects: &mut Vec<Effect>) {
-        let Some(out) = self.out.get_mut(&lease) else { return };
-        if out.queued.replace(now.saturating_duration_since(out.arrived)).is_none() {
+        let Some(out) = self.out.get_mut(&lease) else {
+            return;
+        };
+        if out
+            .queued
+            .replace(now.saturating_duration_since(out.arrived))
+            .is_none()
+        {
             self.running += 1;
             self.news(now, RemoteNews::Started { lease, name }, 0, effects);
         }
     }
 
-    fn finished(&mut self, now: Instant, lease: u64, ending: LeaseResult, effects: &mut Vec<Effect>) {
-        let Some(out) = self.out.get_mut(&lease) else { return };
+    fn finished(
+        &mut self,
+        now: Instant,
+        lease: u64,
+        ending: LeaseResult,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(out) = self.out.get_mut(&lease) else {
+            return;
+        };
         if let LeaseResult::Judged(judged) = &ending {
             // With all of its time it might have passed, so this is no TIMEOUT.
             if out.is_cut && judged.run.output.timed_out {
@@ -465,8 +533,12 @@ impl Session {
                 return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
             }
             // The job host reports a start a little late.
-            let latest = now.saturating_duration_since(out.arrived).checked_sub(judged.run.output.duration);
-            out.queued = out.queued.map(|queued| queued.min(latest.unwrap_or(queued)));
+            let latest = now
+                .saturating_duration_since(out.arrived)
+                .checked_sub(judged.run.output.duration);
+            out.queued = out
+                .queued
+                .map(|queued| queued.min(latest.unwrap_or(queued)));
             self.done.ran += 1;
             self.pace.took(judged.run.output.duration);
             self.done.unexpected += u64::from(ending.as_expected() == Some(false));
@@ -476,12 +548,22 @@ impl Session {
     }
 
     /// Sends the one answer to a lease.
-    fn answer(&mut self, now: Instant, lease: u64, ending: RemoteEnding, effects: &mut Vec<Effect>) {
-        let Some(out) = self.out.remove(&lease) else { return };
+    fn answer(
+        &mut self,
+        now: Instant,
+        lease: u64,
+        ending: RemoteEnding,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(out) = self.out.remove(&lease) else {
+            return;
+        };
         effects.push(Effect::Demand(Demand::Ended(lease)));
         self.running -= u16::from(out.queued.is_some());
         let text = match &ending {
-            RemoteEnding::Judged(JudgedRun { output, difference, .. }) => {
+            RemoteEnding::Judged(JudgedRun {
+                output, difference, ..
+            }) => {
                 let difference = difference.as_ref().map_or(0, String::len);
                 output.stdout.bytes.len() + output.stderr.bytes.len() + difference
             }
@@ -494,8 +576,19 @@ impl Session {
                 0
             }
         };
-        let queued = out.queued.unwrap_or_else(|| now.saturating_duration_since(out.arrived));
-        self.news(now, RemoteNews::Finished { lease, ending, queued }, text, effects);
+        let queued = out
+            .queued
+            .unwrap_or_else(|| now.saturating_duration_since(out.arrived));
+        self.news(
+            now,
+            RemoteNews::Finished {
+                lease,
+                ending,
+                queued,
+            },
+            text,
+            effects,
+        );
     }
 
     fn news(&mut self, now: Instant, news: RemoteNews, bytes: usize, effects: &mut Vec<Effect>) {
@@ -548,13 +641,19 @@ impl Session {
     fn watch_idleness(&mut self, now: Instant) {
         if self.state == SessionState::Working {
             let idle = self.out.is_empty() && self.others;
-            self.until = if idle { self.until.or(Some(now + self.patience.idle)) } else { None };
+            self.until = if idle {
+                self.until.or(Some(now + self.patience.idle))
+            } else {
+                None
+            };
         }
     }
 
     fn refuse(&mut self, reason: String, effects: &mut Vec<Effect>) {
         self.flush(effects);
-        effects.push(Effect::Send(WorkMessage::Refused { reason: reason.clone() }));
+        effects.push(Effect::Send(WorkMessage::Refused {
+            reason: reason.clone(),
+        }));
         self.close(reason, effects);
     }
 

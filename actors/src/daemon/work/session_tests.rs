@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_LEASES, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
-    WorkMessage,
+    JudgedRun, MAX_LEASES, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
+    RemoteNews, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Arg, Captured, Exit, Judgement, Memory, Outcome, Output};
@@ -37,7 +37,11 @@ pub(super) fn handle(
     for effect in effects {
         match effect {
             Effect::Demand(demand) => {
-                sharing.handle(now, sharing::Input::Job(LinkId::Accepted(0), demand), &mut allotted);
+                sharing.handle(
+                    now,
+                    sharing::Input::Job(LinkId::Accepted(0), demand),
+                    &mut allotted,
+                );
             }
             other => outer.push(other),
         }
@@ -60,15 +64,24 @@ fn signed() -> WorkMessage {
 }
 
 fn pack() -> Pack {
-    Pack { unpacked: 1, data: vec![1] }
+    Pack {
+        unpacked: 1,
+        data: vec![1],
+    }
 }
 
 fn lease(number: u64) -> RemoteLease {
-    RemoteLease { lease: number, case: case("a"), keep_output: false }
+    RemoteLease {
+        lease: number,
+        case: case("a"),
+        keep_output: false,
+    }
 }
 
 fn assign(numbers: impl IntoIterator<Item = u64>) -> Input {
-    Input::Said(WorkMessage::Assign(numbers.into_iter().map(lease).collect()))
+    Input::Said(WorkMessage::Assign(
+        numbers.into_iter().map(lease).collect(),
+    ))
 }
 
 fn judged(outcome: Outcome, text: usize) -> LeaseResult {
@@ -92,11 +105,17 @@ fn judged(outcome: Outcome, text: usize) -> LeaseResult {
 }
 
 fn started(lease: u64) -> Input {
-    Input::Started { lease, name: case("a").name }
+    Input::Started {
+        lease,
+        name: case("a").name,
+    }
 }
 
 fn passed(lease: u64) -> Input {
-    Input::Finished { lease, ending: judged(Outcome::Pass, 5) }
+    Input::Finished {
+        lease,
+        ending: judged(Outcome::Pass, 5),
+    }
 }
 
 /// Returns the leases that were handed to the pool.
@@ -127,7 +146,12 @@ fn ended(effects: &[Effect]) -> Vec<(u64, RemoteEnding)> {
 /// Returns the reason of the refusal that ends the session.
 fn refused(effects: &[Effect]) -> &str {
     match effects {
-        [.., Effect::Send(WorkMessage::Refused { reason }), Effect::Close(close), Effect::Over(over)] => {
+        [
+            ..,
+            Effect::Send(WorkMessage::Refused { reason }),
+            Effect::Close(close),
+            Effect::Over(over),
+        ] => {
             assert_eq!((reason, reason), (close, over));
             reason
         }
@@ -151,8 +175,12 @@ impl Bench {
 
     fn claim(&mut self, slots: u16) -> Vec<Effect> {
         let mut allotted = Vec::new();
-        self.sharing.handle(self.now, sharing::Input::Claimed(slots), &mut allotted);
-        allotted.into_iter().flat_map(|(_, allotment)| self.input(Input::Allotted(allotment))).collect()
+        self.sharing
+            .handle(self.now, sharing::Input::Claimed(slots), &mut allotted);
+        allotted
+            .into_iter()
+            .flat_map(|(_, allotment)| self.input(Input::Allotted(allotment)))
+            .collect()
     }
 
     fn said(&mut self, message: WorkMessage) -> Vec<Effect> {
@@ -168,7 +196,10 @@ impl Bench {
     fn working() -> Self {
         let mut this = Self::new();
         let admitted = this.said(signed());
-        assert!(matches!(&admitted[..], [Effect::Admitted(_), Effect::Survey]));
+        assert!(matches!(
+            &admitted[..],
+            [Effect::Admitted(_), Effect::Survey]
+        ));
         assert_eq!(this.input(Input::Surveyed(Vec::new())), [Effect::Prepare]);
         let ready = Effect::Send(WorkMessage::Ready { credit: CREDIT });
         assert_eq!(this.input(Input::Prepared), [ready]);
@@ -180,11 +211,19 @@ impl Bench {
 fn blobs_are_wanted_until_none_is_missing() {
     let mut bench = Bench::new();
     bench.said(signed());
-    let digests: Vec<_> = (0..MAX_WANTED + 1).map(|number| Digest::of(&number.to_be_bytes())).collect();
+    let digests: Vec<_> = (0..MAX_WANTED + 1)
+        .map(|number| Digest::of(&number.to_be_bytes()))
+        .collect();
     let want = |digests: &[Digest]| Effect::Send(WorkMessage::Want(digests.to_vec()));
     let (first, last) = digests.split_at(MAX_WANTED);
-    assert_eq!(bench.input(Input::Surveyed(digests.clone())), [want(first), want(last)]);
-    assert_eq!(bench.said(WorkMessage::Pack(pack())), [Effect::Store(pack())]);
+    assert_eq!(
+        bench.input(Input::Surveyed(digests.clone())),
+        [want(first), want(last)]
+    );
+    assert_eq!(
+        bench.said(WorkMessage::Pack(pack())),
+        [Effect::Store(pack())]
+    );
     assert_eq!(bench.input(Input::Stored { left: 1 }), []);
     bench.said(WorkMessage::Pack(pack()));
     assert_eq!(bench.input(Input::Stored { left: 0 }), [Effect::Survey]);
@@ -199,17 +238,39 @@ fn early_packs_need_an_empty_store_and_room_and_are_passed_on_only_with_an_admit
     let early = |packs| {
         let mut bench = Bench::new();
         assert_eq!(bench.said(WorkMessage::OfferEarly), [Effect::CheckStore]);
-        assert_eq!(bench.input(Input::StoreIsEmpty), [Effect::Send(WorkMessage::WantEarly)]);
+        assert_eq!(
+            bench.input(Input::StoreIsEmpty),
+            [Effect::Send(WorkMessage::WantEarly)]
+        );
         for _ in 0..packs {
-            assert_eq!(bench.said(WorkMessage::Pack(pack())), [Effect::Send(WorkMessage::WantEarly)]);
+            assert_eq!(
+                bench.said(WorkMessage::Pack(pack())),
+                [Effect::Send(WorkMessage::WantEarly)]
+            );
         }
         bench
     };
-    assert_eq!(early(2).said(signed())[1..], [Effect::Early(vec![pack(); 2]), Effect::Survey]);
-    assert_eq!(early(2).said(WorkMessage::Packet(vec![1].into())).len(), 3, "only the refusal");
-    assert_eq!(refused(&early(64).said(WorkMessage::Pack(pack()))), "too many blobs before the work packet");
-    assert_eq!(refused(&early(64).said(WorkMessage::OfferEarly)), "a late offer of blobs");
-    assert_eq!(refused(&early(2).pass(Patience::default().packet)), "no work packet was received in time");
+    assert_eq!(
+        early(2).said(signed())[1..],
+        [Effect::Early(vec![pack(); 2]), Effect::Survey]
+    );
+    assert_eq!(
+        early(2).said(WorkMessage::Packet(vec![1].into())).len(),
+        3,
+        "only the refusal"
+    );
+    assert_eq!(
+        refused(&early(64).said(WorkMessage::Pack(pack()))),
+        "too many blobs before the work packet"
+    );
+    assert_eq!(
+        refused(&early(64).said(WorkMessage::OfferEarly)),
+        "a late offer of blobs"
+    );
+    assert_eq!(
+        refused(&early(2).pass(Patience::default().packet)),
+        "no work packet was received in time"
+    );
 
     // Regression: behind a slow link, the time for the packet ran out while the packs before it arrived.
     let mut slow = early(0);
@@ -220,7 +281,10 @@ fn early_packs_need_an_empty_store_and_room_and_are_passed_on_only_with_an_admit
 
     let mut bench = Bench::new();
     bench.said(WorkMessage::OfferEarly);
-    assert_eq!(refused(&bench.said(WorkMessage::Pack(pack()))), "blobs that were not requested");
+    assert_eq!(
+        refused(&bench.said(WorkMessage::Pack(pack()))),
+        "blobs that were not requested"
+    );
 }
 
 #[test]
@@ -231,8 +295,16 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     bench.input(Input::Surveyed([1, 2, 3].map(blob).concat()));
     let holder = policy().own;
     let ticket = Ticket::default;
-    let elsewhere = |number| WorkMessage::Elsewhere { blobs: blob(number), holder, ticket: ticket() };
-    let fetch = |number| Effect::Fetch { blobs: blob(number), holder, ticket: ticket() };
+    let elsewhere = |number| WorkMessage::Elsewhere {
+        blobs: blob(number),
+        holder,
+        ticket: ticket(),
+    };
+    let fetch = |number| Effect::Fetch {
+        blobs: blob(number),
+        holder,
+        ticket: ticket(),
+    };
     let want = |number| Effect::Send(WorkMessage::Want(blob(number)));
     assert_eq!(bench.said(elsewhere(1)), [fetch(1)]);
     // The client has no deadline meanwhile: the fetcher has its own.
@@ -240,21 +312,42 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     // At most two fetches at a time.
     assert_eq!(bench.said(elsewhere(2)), [fetch(2)]);
     assert_eq!(bench.said(elsewhere(3)), [want(3)]);
-    assert_eq!(bench.input(Input::Fetched { left: 1, missing: blob(1) }), [want(1)]);
-    assert_eq!(bench.input(Input::Fetched { left: 1, missing: Vec::new() }), []);
+    assert_eq!(
+        bench.input(Input::Fetched {
+            left: 1,
+            missing: blob(1)
+        }),
+        [want(1)]
+    );
+    assert_eq!(
+        bench.input(Input::Fetched {
+            left: 1,
+            missing: Vec::new()
+        }),
+        []
+    );
     // From here on, the client has a deadline again from one pack to the next.
     bench.said(WorkMessage::Pack(pack()));
     bench.said(WorkMessage::Pack(pack()));
     bench.input(Input::Stored { left: 1 });
-    assert_eq!(bench.pass(Duration::from_secs(1000)), [], "the second is still being stored");
+    assert_eq!(
+        bench.pass(Duration::from_secs(1000)),
+        [],
+        "the second is still being stored"
+    );
     bench.input(Input::Stored { left: 1 });
-    assert!(refused(&bench.pass(Duration::from_secs(1000))).contains("no blobs were received in time"));
+    assert!(
+        refused(&bench.pass(Duration::from_secs(1000))).contains("no blobs were received in time")
+    );
 }
 
 #[test]
 fn nobody_fetches_blobs_in_its_own_turn() {
     for mut bench in [Bench::new(), Bench::working()] {
-        let fetch = WorkMessage::Fetch { blobs: vec![Digest::of(b"large")], ticket: Ticket::default() };
+        let fetch = WorkMessage::Fetch {
+            blobs: vec![Digest::of(b"large")],
+            ticket: Ticket::default(),
+        };
         assert!(refused(&bench.said(fetch)).contains("only with a ticket"));
     }
 }
@@ -311,20 +404,31 @@ fn unexpected_messages_are_refused_with_a_reason() {
             WorkMessage::Want(Vec::new()),
             WorkMessage::Ready { credit: 1 },
             WorkMessage::News(Vec::new()),
-            WorkMessage::Refused { reason: String::new() },
+            WorkMessage::Refused {
+                reason: String::new(),
+            },
             WorkMessage::Withdraw(vec![1; MAX_LEASES + 1]),
         ];
         for (number, message) in messages.into_iter().enumerate() {
             let effects = make().said(message);
             if legal.contains(&number) {
                 let refusal = |effect: &Effect| matches!(effect, Effect::Over(_));
-                assert!(!effects.iter().any(refusal), "state {state}, message {number}: {effects:?}");
+                assert!(
+                    !effects.iter().any(refusal),
+                    "state {state}, message {number}: {effects:?}"
+                );
             } else {
-                assert!(!refused(&effects).is_empty(), "state {state}, message {number}");
+                assert!(
+                    !refused(&effects).is_empty(),
+                    "state {state}, message {number}"
+                );
             }
         }
         let done = make().said(WorkMessage::Done);
-        assert_eq!(done, [Effect::Close("done".into()), Effect::Over("done".into())]);
+        assert_eq!(
+            done,
+            [Effect::Close("done".into()), Effect::Over("done".into())]
+        );
     }
 }
 
@@ -347,9 +451,17 @@ fn news_wait_a_little_for_more_and_credit_returns_sooner() {
     assert_eq!(bench.input(started(0)), []);
     bench.now += Duration::from_millis(7);
     assert_eq!(bench.input(passed(0)), []);
-    assert_eq!(bench.core.deadline(), Some(bench.now + NEWS_WAIT - Duration::from_millis(7)));
+    assert_eq!(
+        bench.core.deadline(),
+        Some(bench.now + NEWS_WAIT - Duration::from_millis(7))
+    );
     let told = news(&bench.pass(NEWS_WAIT));
-    let [RemoteNews::Started { lease: 0, .. }, RemoteNews::Finished { lease: 0, queued, .. }] = &told[..]
+    let [
+        RemoteNews::Started { lease: 0, .. },
+        RemoteNews::Finished {
+            lease: 0, queued, ..
+        },
+    ] = &told[..]
     else {
         panic!("{told:?}")
     };
@@ -363,7 +475,11 @@ fn news_wait_a_little_for_more_and_credit_returns_sooner() {
     bench.input(assign(0..4));
     bench.input(started(0));
     bench.input(started(1));
-    assert_eq!(ended(&bench.input(passed(0))), [], "as many wait as there are jobs");
+    assert_eq!(
+        ended(&bench.input(passed(0))),
+        [],
+        "as many wait as there are jobs"
+    );
     assert_eq!(ended(&bench.input(started(2))).len(), 1);
     assert_eq!(ended(&bench.input(passed(1))).len(), 1);
 }
@@ -373,8 +489,16 @@ fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
     let mut bench = Bench::working();
     let mut kept = lease(1);
     kept.keep_output = true;
-    bench.said(WorkMessage::Assign(vec![lease(0), kept, lease(2), lease(3)]));
-    let finished = |lease, outcome, text| Input::Finished { lease, ending: judged(outcome, text) };
+    bench.said(WorkMessage::Assign(vec![
+        lease(0),
+        kept,
+        lease(2),
+        lease(3),
+    ]));
+    let finished = |lease, outcome, text| Input::Finished {
+        lease,
+        ending: judged(outcome, text),
+    };
     let text = |effects: &[Effect]| -> Vec<(u64, usize)> {
         let text = |(lease, ending)| match ending {
             RemoteEnding::Judged(JudgedRun { output, .. }) => (lease, output.stdout.bytes.len()),
@@ -412,10 +536,16 @@ fn withdrawn_leases_that_wait_are_answered_at_once_and_others_by_the_pool() {
     bench.input(assign(0..3));
     let effects = bench.said(WorkMessage::Withdraw(vec![0, 1, 99]));
     assert_eq!(effects, [Effect::Withdraw(vec![0])]);
-    let effects = bench.input(Input::Finished { lease: 0, ending: LeaseResult::Withdrawn });
+    let effects = bench.input(Input::Finished {
+        lease: 0,
+        ending: LeaseResult::Withdrawn,
+    });
     assert_eq!(run(&effects), [2]);
     let told = ended(&bench.pass(NEWS_WAIT));
-    assert_eq!(told, [(1, RemoteEnding::Withdrawn), (0, RemoteEnding::Withdrawn)]);
+    assert_eq!(
+        told,
+        [(1, RemoteEnding::Withdrawn), (0, RemoteEnding::Withdrawn)]
+    );
 }
 
 #[test]
@@ -426,7 +556,19 @@ fn an_unconfined_case_fails_without_being_run() {
     let effects = bench.said(WorkMessage::Assign(vec![bad]));
     assert_eq!(run(&effects), [0_u64; 0]);
     let told = ended(&effects);
-    assert!(matches!(&told[..], [(1, RemoteEnding::Failed { outcome: Outcome::Fail, .. })]), "{told:?}");
+    assert!(
+        matches!(
+            &told[..],
+            [(
+                1,
+                RemoteEnding::Failed {
+                    outcome: Outcome::Fail,
+                    ..
+                }
+            )]
+        ),
+        "{told:?}"
+    );
 }
 
 #[test]
@@ -437,7 +579,11 @@ fn an_idle_client_times_out() {
     assert!(refused(&bench.pass(Duration::from_millis(1))).contains("packet"));
     let mut bench = Bench::new();
     bench.said(signed());
-    assert_eq!(bench.core.deadline(), None, "it is this machine that has to do something");
+    assert_eq!(
+        bench.core.deadline(),
+        None,
+        "it is this machine that has to do something"
+    );
     bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
     assert!(refused(&bench.pass(patience.pack)).contains("blobs"));
     let mut bench = Bench::working();
@@ -449,7 +595,10 @@ fn an_idle_client_times_out() {
     bench.pass(NEWS_WAIT);
     // Regression: it was refused, and so had no peer left when its other one was lost.
     let reason = "nothing was assigned while others waited";
-    assert_eq!(bench.pass(patience.idle), [Effect::Close(reason.into()), Effect::Over(reason.into())]);
+    assert_eq!(
+        bench.pass(patience.idle),
+        [Effect::Close(reason.into()), Effect::Over(reason.into())]
+    );
 }
 
 #[test]
@@ -466,11 +615,20 @@ fn pending_results_are_sent_before_a_refusal() {
     bench.input(passed(1));
     let effects = bench.input(Input::Stop("restart".into()));
     assert_eq!(ended(&effects).len(), 1);
-    assert_eq!(effects[1..], [Effect::Close("restart".into()), Effect::Over("restart".into())]);
+    assert_eq!(
+        effects[1..],
+        [
+            Effect::Close("restart".into()),
+            Effect::Over("restart".into())
+        ]
+    );
 }
 
 fn recalled(lease: u64) -> Input {
-    Input::Recalled { lease, case: Box::new(case("a")) }
+    Input::Recalled {
+        lease,
+        case: Box::new(case("a")),
+    }
 }
 
 #[test]
@@ -479,11 +637,28 @@ fn draining_returns_what_has_not_started_and_ends_after_the_last_result() {
     bench.input(assign(0..2));
     let told = [WorkMessage::Draining, WorkMessage::Ready { credit: 0 }].map(Effect::Send);
     assert_eq!(bench.input(Input::Drain(true))[1..], told);
-    assert_eq!(ended(&bench.input(recalled(1))), [(1, RemoteEnding::Withdrawn)]);
-    assert_eq!(ended(&bench.input(assign([2]))), [(2, RemoteEnding::Withdrawn)], "it was on its way");
+    assert_eq!(
+        ended(&bench.input(recalled(1))),
+        [(1, RemoteEnding::Withdrawn)]
+    );
+    assert_eq!(
+        ended(&bench.input(assign([2]))),
+        [(2, RemoteEnding::Withdrawn)],
+        "it was on its way"
+    );
     let effects = bench.input(passed(0));
-    assert!(matches!(&effects[..], [Effect::Send(WorkMessage::News(_)), Effect::Close(_), Effect::Over(_)]));
-    assert!(matches!(&Bench::new().input(Input::Drain(true))[..], [Effect::Close(_), Effect::Over(_)]));
+    assert!(matches!(
+        &effects[..],
+        [
+            Effect::Send(WorkMessage::News(_)),
+            Effect::Close(_),
+            Effect::Over(_)
+        ]
+    ));
+    assert!(matches!(
+        &Bench::new().input(Input::Drain(true))[..],
+        [Effect::Close(_), Effect::Over(_)]
+    ));
 }
 
 #[test]
@@ -492,7 +667,13 @@ fn a_lease_that_comes_back_after_draining_runs_unless_it_was_withdrawn() {
     bench.input(assign(0..2));
     bench.input(Input::Drain(true));
     bench.said(WorkMessage::Withdraw(vec![1]));
-    assert_eq!(bench.input(Input::Drain(false)), [Effect::Send(WorkMessage::Ready { credit: CREDIT })]);
-    assert_eq!(ended(&bench.input(recalled(1))), [(1, RemoteEnding::Withdrawn)]);
+    assert_eq!(
+        bench.input(Input::Drain(false)),
+        [Effect::Send(WorkMessage::Ready { credit: CREDIT })]
+    );
+    assert_eq!(
+        ended(&bench.input(recalled(1))),
+        [(1, RemoteEnding::Withdrawn)]
+    );
     assert_eq!(run(&bench.input(recalled(0))), [0]);
 }

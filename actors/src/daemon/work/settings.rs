@@ -59,7 +59,13 @@ impl WorkSettings {
             workspace_limit: self.workspace_limit,
             free_disk: self.limits.free_disk,
         };
-        StorePaths { blobs, work, limit: self.store_limit, retention, user }
+        StorePaths {
+            blobs,
+            work,
+            limit: self.store_limit,
+            retention,
+            user,
+        }
     }
 }
 

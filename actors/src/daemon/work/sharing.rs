@@ -105,8 +105,17 @@ impl Sharer {
 
     /// Returns the microseconds that the rest of its run would take; 0 before its first result.
     fn rest(&self) -> u128 {
-        let mean = self.spent.as_micros().checked_div(self.ended.into()).unwrap_or(0);
-        mean.saturating_mul(self.tests.saturating_sub(self.ended).max(self.waiting.len() as u64).into())
+        let mean = self
+            .spent
+            .as_micros()
+            .checked_div(self.ended.into())
+            .unwrap_or(0);
+        mean.saturating_mul(
+            self.tests
+                .saturating_sub(self.ended)
+                .max(self.waiting.len() as u64)
+                .into(),
+        )
     }
 }
 
@@ -114,7 +123,15 @@ impl Sharing {
     /// Creates the state of a machine with this many job slots. `isolated`: each job has a network namespace.
     pub fn new(slots: u16, isolated: bool) -> Self {
         let (jobs, line) = Default::default();
-        Self { slots: slots.max(1), claimed: 0, isolated, jobs, line, turn: 0, counted: None }
+        Self {
+            slots: slots.max(1),
+            claimed: 0,
+            isolated,
+            jobs,
+            line,
+            turn: 0,
+            counted: None,
+        }
     }
 
     /// Returns who uses the machine. Clients keep one slot, since they would otherwise wait for a whole local run.
@@ -128,7 +145,10 @@ impl Sharing {
 
     /// Returns the tests of a local runner that may run.
     pub fn permits(&self, link: LinkId) -> Vec<u64> {
-        self.line.of(Party::Local(link)).filter_map(|(test, permitted)| permitted.then_some(test)).collect()
+        self.line
+            .of(Party::Local(link))
+            .filter_map(|(test, permitted)| permitted.then_some(test))
+            .collect()
     }
 
     /// Handles one input and appends what sessions must be told, in order.
@@ -144,13 +164,21 @@ impl Sharing {
             Input::Claimed(claimed) => self.claimed = claimed,
             Input::Local(link, tests) => {
                 let party = Party::Local(link);
-                self.line.leave(party, |test| tests.iter().all(|(listed, _)| *listed != test));
-                tests.into_iter().for_each(|(test, exclusion)| self.line.enter(party, test, exclusion));
+                self.line.leave(party, |test| {
+                    tests.iter().all(|(listed, _)| *listed != test)
+                });
+                tests
+                    .into_iter()
+                    .for_each(|(test, exclusion)| self.line.enter(party, test, exclusion));
             }
         }
         let share = self.share();
         if share != before {
-            effects.extend(self.jobs.keys().map(|link| (*link, Allotment::Share(share))));
+            effects.extend(
+                self.jobs
+                    .keys()
+                    .map(|link| (*link, Allotment::Share(share))),
+            );
         }
         for (party, lease) in self.line.permit().into_iter().rev() {
             if let Party::Client(link) = party
@@ -184,9 +212,18 @@ impl Sharing {
         if let Demand::Ready(tests) = demand {
             // In the next turn: a stream of new jobs would otherwise keep this one from ending.
             let position = TURN * self.turn.saturating_add(1);
-            self.jobs.insert(link, Sharer { tests, position, ..Sharer::default() });
+            self.jobs.insert(
+                link,
+                Sharer {
+                    tests,
+                    position,
+                    ..Sharer::default()
+                },
+            );
         }
-        let Some(job) = self.jobs.get_mut(&link) else { return };
+        let Some(job) = self.jobs.get_mut(&link) else {
+            return;
+        };
         let party = Party::Client(link);
         match demand {
             Demand::Ready(_) => {}
@@ -222,8 +259,11 @@ impl Sharing {
     /// Gives out the free job slots.
     fn allot(&mut self, effects: &mut Vec<(LinkId, Allotment)>) {
         let is_alone = self.claimed == 0 && !self.is_contended();
-        let most =
-            if is_alone { POOL_QUEUES * least(self.slots) as usize } else { self.share().slots.into() };
+        let most = if is_alone {
+            POOL_QUEUES * least(self.slots) as usize
+        } else {
+            self.share().slots.into()
+        };
         for (link, job) in &mut self.jobs {
             if !is_alone && mem::take(&mut job.has_queue) {
                 effects.push((*link, Allotment::Recall));
@@ -231,16 +271,23 @@ impl Sharing {
         }
         let held: usize = self.jobs.values().map(|job| job.held.len()).sum();
         for _ in held..most {
-            let wanting = self.jobs.iter_mut().filter(|(_, job)| !job.waiting.is_empty());
+            let wanting = self
+                .jobs
+                .iter_mut()
+                .filter(|(_, job)| !job.waiting.is_empty());
             let next = wanting.min_by_key(|(_, job)| (job.held.len(), job.turn(), job.rest()));
             let Some((link, job)) = next else { return };
-            let Some(lease) = job.waiting.pop_front() else { return };
+            let Some(lease) = job.waiting.pop_front() else {
+                return;
+            };
             job.held.insert(lease);
             job.has_queue |= job.held.len() > self.slots.into();
             effects.push((*link, Allotment::Start(lease)));
             self.turn = job.turn();
             // Turns cannot be saved up.
-            self.jobs.values_mut().for_each(|job| job.position = job.position.max(TURN * self.turn));
+            self.jobs
+                .values_mut()
+                .for_each(|job| job.position = job.position.max(TURN * self.turn));
         }
     }
 }

@@ -19,7 +19,12 @@ struct Run {
 }
 
 fn run(begins: u64, tests: u64, length: u64) -> Run {
-    Run { begins, tests, length, ..Run::default() }
+    Run {
+        begins,
+        tests,
+        length,
+        ..Run::default()
+    }
 }
 
 fn link(number: usize) -> LinkId {
@@ -29,7 +34,10 @@ fn link(number: usize) -> LinkId {
 fn take(sharing: &mut Sharing, input: Input) -> Vec<Allotment> {
     let mut effects = Vec::new();
     sharing.handle(Instant::now(), input, &mut effects);
-    effects.into_iter().map(|(_, allotment)| allotment).collect()
+    effects
+        .into_iter()
+        .map(|(_, allotment)| allotment)
+        .collect()
 }
 
 /// Returns the times of the results of each run. Checks at each moment what runs together.
@@ -43,7 +51,8 @@ fn simulate(slots: u16, mut runs: Vec<Run>) -> Vec<Vec<u64>> {
             if run.begins == now {
                 demands.push_back((number, Demand::Ready(run.tests)));
                 demands.extend(
-                    (0..run.tests).map(|lease| (number, Demand::Waits(lease, run.exclusion.clone()))),
+                    (0..run.tests)
+                        .map(|lease| (number, Demand::Waits(lease, run.exclusion.clone()))),
                 );
             }
             for (lease, _) in run.running.extract_if(.., |(_, end)| *end == now) {
@@ -53,13 +62,22 @@ fn simulate(slots: u16, mut runs: Vec<Run>) -> Vec<Vec<u64>> {
         }
         while let Some((number, demand)) = demands.pop_front() {
             let mut effects = Vec::new();
-            sharing.handle(zero + Duration::from_millis(now), Input::Job(link(number), demand), &mut effects);
+            sharing.handle(
+                zero + Duration::from_millis(now),
+                Input::Job(link(number), demand),
+                &mut effects,
+            );
             for (to, allotment) in effects {
                 let to = (0..).find(|number| link(*number) == to).unwrap();
                 match allotment {
                     Allotment::Start(lease) => runs[to].queue.push_back(lease),
                     Allotment::Recall => {
-                        demands.extend(runs[to].queue.drain(..).map(|lease| (to, Demand::Recalled(lease))));
+                        demands.extend(
+                            runs[to]
+                                .queue
+                                .drain(..)
+                                .map(|lease| (to, Demand::Recalled(lease))),
+                        );
                     }
                     Allotment::Share(_) => {}
                 }
@@ -67,29 +85,48 @@ fn simulate(slots: u16, mut runs: Vec<Run>) -> Vec<Vec<u64>> {
         }
         for run in &mut runs {
             let count = run.queue.len().min(usize::from(slots) - run.running.len());
-            run.running.extend(run.queue.drain(..count).map(|lease| (lease, now + run.length)));
+            run.running.extend(
+                run.queue
+                    .drain(..count)
+                    .map(|lease| (lease, now + run.length)),
+            );
         }
         check(slots.into(), &runs, now);
-        let times = runs.iter().flat_map(|run| run.running.iter().map(|(_, end)| *end).chain([run.begins]));
+        let times = runs
+            .iter()
+            .flat_map(|run| run.running.iter().map(|(_, end)| *end).chain([run.begins]));
         next = times.filter(|time| *time > now).min();
     }
-    assert!(runs.iter().all(|run| run.results.len() as u64 == run.tests), "each test runs once");
+    assert!(
+        runs.iter().all(|run| run.results.len() as u64 == run.tests),
+        "each test runs once"
+    );
     runs.into_iter().map(|run| run.results).collect()
 }
 
 fn check(slots: usize, runs: &[Run], now: u64) {
-    let running: Vec<_> = runs.iter().flat_map(|run| run.running.iter().map(|_| &run.exclusion)).collect();
-    let waits = |run: &Run| run.begins <= now && run.results.len() + run.running.len() < run.tests as usize;
+    let running: Vec<_> = runs
+        .iter()
+        .flat_map(|run| run.running.iter().map(|_| &run.exclusion))
+        .collect();
+    let waits =
+        |run: &Run| run.begins <= now && run.results.len() + run.running.len() < run.tests as usize;
     assert!(running.len() <= slots);
     assert!(
         running.len() == slots || !runs.iter().any(|run| run.exclusion.is_none() && waits(run)),
         "a slot idles"
     );
     let exclusions = || running.iter().copied().flatten();
-    let heavy: Vec<_> = exclusions().filter_map(|exclusion| exclusion.max_heavy).collect();
+    let heavy: Vec<_> = exclusions()
+        .filter_map(|exclusion| exclusion.max_heavy)
+        .collect();
     assert!(heavy.iter().all(|most| heavy.len() <= usize::from(*most)));
     let mut groups = BTreeSet::new();
-    assert!(exclusions().flat_map(|exclusion| &exclusion.group).all(|group| groups.insert(group)));
+    assert!(
+        exclusions()
+            .flat_map(|exclusion| &exclusion.group)
+            .all(|group| groups.insert(group))
+    );
 }
 
 /// Regression: it waited for the whole long run.
@@ -98,7 +135,11 @@ fn a_short_run_gets_half_of_the_machine_however_long_the_other_tests_are() {
     for (slots, length) in [(2, 200), (1, 200), (1, 1000), (3, 200)] {
         let results = simulate(slots, vec![run(0, 300, length), run(2050, 30, 100)]);
         let twice_alone = 6000 / u64::from(slots);
-        assert!(results[1][29].abs_diff(twice_alone) <= 2 * length, "{slots}, {length}: {:?}", results[1]);
+        assert!(
+            results[1][29].abs_diff(twice_alone) <= 2 * length,
+            "{slots}, {length}: {:?}",
+            results[1]
+        );
     }
 }
 
@@ -123,12 +164,18 @@ fn a_stream_of_new_jobs_starves_nobody() {
 
 #[test]
 fn a_lone_job_has_a_queue_until_somebody_else_needs_a_slot() {
-    for other in [Input::Claimed(1), Input::Job(link(1), Demand::Waits(0, None))] {
+    for other in [
+        Input::Claimed(1),
+        Input::Job(link(1), Demand::Waits(0, None)),
+    ] {
         let mut sharing = Sharing::new(2, true);
         (0..2).for_each(|job| drop(take(&mut sharing, Input::Job(link(job), Demand::Ready(0)))));
         for lease in 0..50 {
             assert_eq!(
-                take(&mut sharing, Input::Job(link(0), Demand::Waits(lease, None))),
+                take(
+                    &mut sharing,
+                    Input::Job(link(0), Demand::Waits(lease, None))
+                ),
                 [Allotment::Start(lease)]
             );
         }
@@ -138,9 +185,18 @@ fn a_lone_job_has_a_queue_until_somebody_else_needs_a_slot() {
 
 #[test]
 fn a_network_namespace_frees_groups_and_serial_tests_from_the_local_run_but_not_heavy_tests() {
-    let group = Exclusion { group: Some("db".into()), ..Exclusion::default() };
-    let heavy = Exclusion { max_heavy: Some(1), ..Exclusion::default() };
-    let serial = Exclusion { serial: true, ..Exclusion::default() };
+    let group = Exclusion {
+        group: Some("db".into()),
+        ..Exclusion::default()
+    };
+    let heavy = Exclusion {
+        max_heavy: Some(1),
+        ..Exclusion::default()
+    };
+    let serial = Exclusion {
+        serial: true,
+        ..Exclusion::default()
+    };
     for (exclusion, isolated, waits) in [
         (&group, false, true),
         (&group, true, false),
@@ -150,7 +206,10 @@ fn a_network_namespace_frees_groups_and_serial_tests_from_the_local_run_but_not_
     ] {
         let mut sharing = Sharing::new(2, isolated);
         take(&mut sharing, Input::Job(link(0), Demand::Ready(0)));
-        take(&mut sharing, Input::Local(link(0), vec![(1, exclusion.clone())]));
+        take(
+            &mut sharing,
+            Input::Local(link(0), vec![(1, exclusion.clone())]),
+        );
         let lease = Input::Job(link(0), Demand::Waits(7, Some(exclusion.clone())));
         assert_eq!(take(&mut sharing, lease).is_empty(), waits);
         let next = Input::Local(link(0), vec![(2, exclusion.clone())]);
@@ -168,8 +227,16 @@ fn any_run() -> impl Strategy<Value = Run> {
         group,
         serial: false,
     });
-    (0..900_u64, 1..15_u64, 1..300_u64, prop::option::of(exclusion))
-        .prop_map(|(begins, tests, length, exclusion)| Run { exclusion, ..run(begins, tests, length) })
+    (
+        0..900_u64,
+        1..15_u64,
+        1..300_u64,
+        prop::option::of(exclusion),
+    )
+        .prop_map(|(begins, tests, length, exclusion)| Run {
+            exclusion,
+            ..run(begins, tests, length)
+        })
 }
 
 proptest! {

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use flotilla_messages::Extent;
 use landlock::{
-    ABI, Access, AccessFs, CompatLevel, Compatible, LandlockStatus, Ruleset, RulesetAttr, RulesetCreated,
-    RulesetCreatedAttr, Scope, path_beneath_rules,
+    ABI, Access, AccessFs, CompatLevel, Compatible, LandlockStatus, Ruleset, RulesetAttr,
+    RulesetCreated, RulesetCreatedAttr, Scope, path_beneath_rules,
 };
 
 use super::confinement::{ConfineError, Doing};
@@ -19,10 +19,17 @@ const VERSION: ABI = ABI::V10;
 pub(super) fn restrict(visible: &Visible, extent: Extent) -> Result<bool, ConfineError> {
     let all = AccessFs::from_all(VERSION);
     let read = AccessFs::Execute | AccessFs::ReadFile | AccessFs::ReadDir;
-    let mut paths: Vec<_> = visible.paths.iter().map(|(path, permission)| (&**path, *permission)).collect();
+    let mut paths: Vec<_> = visible
+        .paths
+        .iter()
+        .map(|(path, permission)| (&**path, *permission))
+        .collect();
     paths.push((Path::new("/proc"), Permission::Read));
     if extent == Extent::Full {
-        paths.extend([(Path::new("/"), Permission::Read), (Path::new("/dev/pts"), Permission::Device)]);
+        paths.extend([
+            (Path::new("/"), Permission::Read),
+            (Path::new("/dev/pts"), Permission::Device),
+        ]);
         paths.extend(TEMPORARY.map(|dir| (Path::new(dir), Permission::Write)));
     }
     let rules = paths.into_iter().flat_map(|(path, permission)| {

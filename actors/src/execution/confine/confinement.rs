@@ -58,6 +58,9 @@ pub(crate) trait Doing<T> {
 
 impl<T, E: Display> Doing<T> for Result<T, E> {
     fn doing(self, doing: impl Display) -> Result<T, ConfineError> {
-        self.map_err(|error| ConfineError { doing: doing.to_string(), reason: error.to_string() })
+        self.map_err(|error| ConfineError {
+            doing: doing.to_string(),
+            reason: error.to_string(),
+        })
     }
 }

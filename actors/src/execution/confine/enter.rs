@@ -16,7 +16,11 @@ impl Confinement {
     /// # Errors
     /// Namespaces are barred.
     pub(crate) fn prepare_child(&self) -> Result<(), ConfineError> {
-        if self.extent == Extent::Full { namespaces::prepare_child() } else { Ok(()) }
+        if self.extent == Extent::Full {
+            namespaces::prepare_child()
+        } else {
+            Ok(())
+        }
     }
 
     /// The steps of that child, which must have one thread. `tmpfs` is the size in bytes of `/tmp` and the like

@@ -14,7 +14,10 @@
 //! | `access` | Landlock |
 //! | `syscalls` | seccomp |
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 mod access;
 mod confinement;

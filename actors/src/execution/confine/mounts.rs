@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive, mount_change,
-    mount_remount, unmount,
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive,
+    mount_change, mount_remount, unmount,
 };
 use rustix::process::{chdir, pivot_root, umask};
 
@@ -36,7 +36,11 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
 
 /// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's `/proc/net/unix`, and
 /// `size` that of the tmpfs in bytes.
-pub(super) fn change_root(visible: &Visible, sockets: &[u8], size: Option<u64>) -> Result<(), ConfineError> {
+pub(super) fn change_root(
+    visible: &Visible,
+    sockets: &[u8],
+    size: Option<u64>,
+) -> Result<(), ConfineError> {
     // The tests may have another user, who must pass through the new directories.
     let mask = umask(Mode::from_raw_mode(0o022));
     empty_root(size).doing("mount a root directory")?;
@@ -65,10 +69,18 @@ pub(super) fn change_root(visible: &Visible, sockets: &[u8], size: Option<u64>) 
 }
 
 fn empty_root(size: Option<u64>) -> io::Result<()> {
-    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)?;
+    mount_change(
+        "/",
+        MountPropagationFlags::PRIVATE | MountPropagationFlags::REC,
+    )?;
     // An empty file takes about 1 KiB of the kernel's memory.
     let limits = size.map(|size| format!(",size={size},nr_inodes={}", (size >> 14).max(4096)));
-    mount_new("tmpfs", STAGE, MountFlags::NODEV, &format!("mode=755{}", limits.unwrap_or_default()))?;
+    mount_new(
+        "tmpfs",
+        STAGE,
+        MountFlags::NODEV,
+        &format!("mode=755{}", limits.unwrap_or_default()),
+    )?;
     let old = format!("{STAGE}{OLD}");
     fs::create_dir(&old)?;
     pivot_root(STAGE, &old)?;
@@ -81,13 +93,26 @@ fn empty_root(size: Option<u64>) -> io::Result<()> {
 
 fn devices() -> io::Result<()> {
     // All namespaces draw their terminals from one pool.
-    mount_new("devpts", "/dev/pts", MountFlags::NOEXEC, "newinstance,ptmxmode=0666,mode=600,max=512")?;
-    DEVICE_LINKS.iter().try_for_each(|(link, target)| symlink(target, link))
+    mount_new(
+        "devpts",
+        "/dev/pts",
+        MountFlags::NOEXEC,
+        "newinstance,ptmxmode=0666,mode=600,max=512",
+    )?;
+    DEVICE_LINKS
+        .iter()
+        .try_for_each(|(link, target)| symlink(target, link))
 }
 
 fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Result<()> {
     fs::create_dir_all(at)?;
-    Ok(mount(kind, at, kind, flags | MountFlags::NOSUID, CString::new(options)?.as_c_str())?)
+    Ok(mount(
+        kind,
+        at,
+        kind,
+        flags | MountFlags::NOSUID,
+        CString::new(options)?.as_c_str(),
+    )?)
 }
 
 /// Shows a path of the old root at the same place in the new one.
@@ -115,7 +140,8 @@ fn protect(visible: &Visible) -> Result<(), ConfineError> {
         }
         match read_only(&point) {
             // Another mount or a closed directory keeps tests away from it.
-            Err(Errno::ACCESS | Errno::NOENT | Errno::INVAL) if !visible.paths.contains_key(&point) => {}
+            Err(Errno::ACCESS | Errno::NOENT | Errno::INVAL)
+                if !visible.paths.contains_key(&point) => {}
             done => done.doing(format_args!("make {} read-only", point.display()))?,
         }
     }
@@ -127,14 +153,20 @@ fn read_only(point: &Path) -> Result<(), Errno> {
     let before = statvfs(point)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY | MountFlags::NOSUID;
     flags.set(MountFlags::NODEV, before.contains(StatVfsMountFlags::NODEV));
-    flags.set(MountFlags::NOEXEC, before.contains(StatVfsMountFlags::NOEXEC));
+    flags.set(
+        MountFlags::NOEXEC,
+        before.contains(StatVfsMountFlags::NOEXEC),
+    );
     mount_remount(point, flags, "")
 }
 
 /// Returns the fifth field of each line of proc_pid_mountinfo(5), in which `\040` is a blank.
 fn mount_points(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
     mounts.split(|byte| *byte == b'\n').filter_map(|line| {
-        let mut pieces = line.split(|byte| *byte == b' ').nth(4)?.split(|byte| *byte == b'\\');
+        let mut pieces = line
+            .split(|byte| *byte == b' ')
+            .nth(4)?
+            .split(|byte| *byte == b'\\');
         let mut path = pieces.next()?.to_vec();
         for piece in pieces {
             let (digits, rest) = piece.split_at_checked(3)?;
@@ -161,9 +193,15 @@ mod tests {
     fn the_kernels_lists_are_read_with_blanks_in_names() {
         let mounts =
             b"36 35 98:0 /x /opt/a\\040b\\134 rw - ext4 /dev/a rw\n37 35 0:5 / /sys ro - sysfs sysfs rw\n";
-        assert_eq!(Vec::from_iter(mount_points(mounts)), ["/opt/a b\\", "/sys"].map(PathBuf::from));
+        assert_eq!(
+            Vec::from_iter(mount_points(mounts)),
+            ["/opt/a b\\", "/sys"].map(PathBuf::from)
+        );
         let sockets = b"Num RefCount Protocol Flags Type St Inode Path\n\
             00: 02 00 00 0001 01   7 /opt/my db/sock\n00: 02 00 00 0001 01 8 @/tmp/x\n00: 02 00 00 0001 01 9\n";
-        assert_eq!(Vec::from_iter(socket_paths(sockets)), [Path::new("/opt/my db/sock")]);
+        assert_eq!(
+            Vec::from_iter(socket_paths(sockets)),
+            [Path::new("/opt/my db/sock")]
+        );
     }
 }

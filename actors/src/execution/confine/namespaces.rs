@@ -6,7 +6,9 @@ use std::io::{self, Read, Write};
 use nix::libc;
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::{DumpableBehavior, getegid, geteuid, set_dumpable_behavior};
-use rustix::thread::{CapabilitySet, capabilities, configure_capability_in_ambient_set, set_capabilities};
+use rustix::thread::{
+    CapabilitySet, capabilities, configure_capability_in_ambient_set, set_capabilities,
+};
 use socket2::{Domain, Socket, Type};
 
 use super::confinement::{ConfineError, Doing, JobNetwork};
@@ -19,7 +21,9 @@ pub(super) fn prepare_child() -> Result<(), ConfineError> {
         pass_on(CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN | CapabilitySet::SETPCAP)
             .doing("use a user namespace")?;
     }
-    unshare(CloneFlags::CLONE_NEWPID).map_err(io::Error::from).doing("create a PID namespace")
+    unshare(CloneFlags::CLONE_NEWPID)
+        .map_err(io::Error::from)
+        .doing("create a PID namespace")
 }
 
 /// Enters a new user namespace in which user and group keep their ids.
@@ -39,14 +43,18 @@ fn pass_on(wanted: CapabilitySet) -> rustix::io::Result<()> {
     let mut sets = capabilities(None)?;
     sets.inheritable = wanted;
     set_capabilities(None, sets)?;
-    wanted.iter().try_for_each(|capability| configure_capability_in_ambient_set(capability, true))
+    wanted
+        .iter()
+        .try_for_each(|capability| configure_capability_in_ambient_set(capability, true))
 }
 
 /// Enters new mount, IPC and network namespaces. The supervisor stays outside of these.
 pub(super) fn enter(network: JobNetwork) -> Result<(), ConfineError> {
     let mut flags = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
     flags.set(CloneFlags::CLONE_NEWNET, network != JobNetwork::Host);
-    unshare(flags).map_err(io::Error::from).doing("create mount, IPC and network namespaces")?;
+    unshare(flags)
+        .map_err(io::Error::from)
+        .doing("create mount, IPC and network namespaces")?;
     if network == JobNetwork::Loopback {
         loopback_up().doing("bring up the loopback interface")?;
     }
@@ -74,7 +82,12 @@ fn loopback_up() -> io::Result<()> {
     let up = libc::IFF_UP.to_ne_bytes();
     let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
     // nlmsghdr: length, type, flags, sequence and port. ifinfomsg: family and type, index, flags, their mask.
-    let header = [&32_u32.to_ne_bytes()[..], &libc::RTM_SETLINK.to_ne_bytes(), &flags.to_ne_bytes(), &[0; 8]];
+    let header = [
+        &32_u32.to_ne_bytes()[..],
+        &libc::RTM_SETLINK.to_ne_bytes(),
+        &flags.to_ne_bytes(),
+        &[0; 8],
+    ];
     let link = [[0; 4], LOOPBACK.to_ne_bytes(), up, up];
     let mut socket = Socket::new(Domain::from(libc::AF_NETLINK), Type::DGRAM, None)?;
     socket.write_all(&[header.concat(), link.concat()].concat())?;

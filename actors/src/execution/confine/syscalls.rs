@@ -9,8 +9,8 @@ use flotilla_messages::Extent;
 use nix::libc::{self, c_int, c_long};
 use seccompiler::SeccompCmpOp::{self, Eq, MaskedEq, Ne};
 use seccompiler::{
-    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter, SeccompRule,
-    apply_filter, sock_filter,
+    BackendError, BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCondition, SeccompFilter,
+    SeccompRule, apply_filter, sock_filter,
 };
 
 use super::confinement::{ConfineError, Confinement, Doing, JobNetwork};
@@ -91,7 +91,12 @@ const OPENS: &[(c_long, u8)] = &[
 ];
 /// Refused ioctls: typing into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which do what
 /// `fallocate` does.
-const IOCTLS: [c_int; 4] = [libc::TIOCSTI as c_int, 0x4030_5828, 0x4030_582a, 0x4030_5839];
+const IOCTLS: [c_int; 4] = [
+    libc::TIOCSTI as c_int,
+    0x4030_5828,
+    0x4030_582a,
+    0x4030_5839,
+];
 /// The first argument of ioprio_set(2) for a single process, and that of setpriority(2).
 const IOPRIO_WHO_PROCESS: c_int = 1;
 const PRIO_PROCESS: c_int = 0;
@@ -114,7 +119,10 @@ pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), Conf
         ])
     };
     let programs = programs().doing("build a seccomp filter")?;
-    programs.iter().try_for_each(|program| apply_filter(program)).doing("install a seccomp filter")
+    programs
+        .iter()
+        .try_for_each(|program| apply_filter(program))
+        .doing("install a seccomp filter")
 }
 
 fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, BackendError> {
@@ -123,8 +131,10 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
     for call in ONLY_ON_ITSELF {
         calls.insert(*call, vec![when([(0, Ne, 0)])?]);
     }
-    for (call, process) in [(libc::SYS_setpriority, PRIO_PROCESS), (libc::SYS_ioprio_set, IOPRIO_WHO_PROCESS)]
-    {
+    for (call, process) in [
+        (libc::SYS_setpriority, PRIO_PROCESS),
+        (libc::SYS_ioprio_set, IOPRIO_WHO_PROCESS),
+    ] {
         calls.insert(call, vec![when([(0, Ne, process)])?, when([(1, Ne, 0)])?]);
     }
     // A user namespace of its own would give a test capabilities, and with them much more of the kernel.
@@ -133,13 +143,19 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
     }
     calls.insert(
         libc::SYS_ioctl,
-        IOCTLS.iter().map(|ioctl| when([(1, Eq, *ioctl)])).collect::<Result<_, _>>()?,
+        IOCTLS
+            .iter()
+            .map(|ioctl| when([(1, Eq, *ioctl)]))
+            .collect::<Result<_, _>>()?,
     );
     // With this option, a tracer can keep a killed process from ending. LeakSanitizer traces without it.
     let holds = |request| when([(0, Eq, request), has_bits(3, libc::PTRACE_O_TRACEEXIT)]);
     calls.insert(
         libc::SYS_ptrace,
-        vec![holds(libc::PTRACE_SEIZE as c_int)?, holds(libc::PTRACE_SETOPTIONS as c_int)?],
+        vec![
+            holds(libc::PTRACE_SEIZE as c_int)?,
+            holds(libc::PTRACE_SETOPTIONS as c_int)?,
+        ],
     );
     let (unix, internet) = match confinement.network {
         JobNetwork::None => (full, false),
@@ -155,11 +171,18 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
         (libc::AF_INET6, internet),
         (libc::AF_NETLINK, routes),
     ];
-    let others = families.into_iter().filter(|(_, allowed)| *allowed).map(|(family, _)| (0, Ne, family));
+    let others = families
+        .into_iter()
+        .filter(|(_, allowed)| *allowed)
+        .map(|(family, _)| (0, Ne, family));
     let other_netlink = when([(0, Eq, libc::AF_NETLINK), (2, Ne, libc::NETLINK_ROUTE)])?;
     calls.insert(
         libc::SYS_socket,
-        if unix || internet { vec![when(others)?, other_netlink] } else { Vec::new() },
+        if unix || internet {
+            vec![when(others)?, other_netlink]
+        } else {
+            Vec::new()
+        },
     );
     let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
     if !unix {
@@ -173,7 +196,10 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
         calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
         // Landlock allows opening any file for neither reading nor writing, which is enough for `fchmod`.
         for (call, flags) in OPENS {
-            calls.insert(*call, vec![when([has_bits(*flags, libc::O_WRONLY | libc::O_RDWR)])?]);
+            calls.insert(
+                *call,
+                vec![when([has_bits(*flags, libc::O_WRONLY | libc::O_RDWR)])?],
+            );
         }
         let has_path = SeccompCondition::new(1, SeccompCmpArgLen::Qword, Ne, 0)?;
         calls.insert(libc::SYS_utimensat, vec![SeccompRule::new(vec![has_path])?]);
@@ -187,9 +213,16 @@ fn always(calls: &[c_long]) -> RefusedCalls {
 
 /// The case that all of these hold: the index of an argument, a comparison, and a value. Like the kernel, it ignores the
 /// upper half of the argument.
-fn when(all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>) -> Result<SeccompRule, BackendError> {
+fn when(
+    all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>,
+) -> Result<SeccompRule, BackendError> {
     let condition = |(index, comparison, value): (u8, SeccompCmpOp, c_int)| {
-        SeccompCondition::new(index, SeccompCmpArgLen::Dword, comparison, value.cast_unsigned().into())
+        SeccompCondition::new(
+            index,
+            SeccompCmpArgLen::Dword,
+            comparison,
+            value.cast_unsigned().into(),
+        )
     };
     SeccompRule::new(all.into_iter().map(condition).collect::<Result<_, _>>()?)
 }
@@ -200,15 +233,30 @@ fn has_bits(index: u8, bits: c_int) -> (u8, SeccompCmpOp, c_int) {
 
 fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError> {
     let refusal = SeccompAction::Errno(errno.cast_unsigned());
-    SeccompFilter::new(calls, SeccompAction::Allow, refusal, std::env::consts::ARCH.try_into()?)?.try_into()
+    SeccompFilter::new(
+        calls,
+        SeccompAction::Allow,
+        refusal,
+        std::env::consts::ARCH.try_into()?,
+    )?
+    .try_into()
 }
 
 /// The start of a program that refuses all x32 calls; seccompiler has no rule for a range of numbers.
 fn without_x32() -> [sock_filter; 3] {
-    let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
+    let instruction = |code: u32, k, jf| sock_filter {
+        code: code as u16,
+        jt: 0,
+        jf,
+        k,
+    };
     [
         instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
         instruction(libc::BPF_JMP | libc::BPF_JGE | libc::BPF_K, X32, 1),
-        instruction(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned(), 0),
+        instruction(
+            libc::BPF_RET | libc::BPF_K,
+            libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned(),
+            0,
+        ),
     ]
 }

@@ -4,8 +4,8 @@ use std::fs;
 
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{
-    CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities, set_no_new_privs,
-    set_thread_groups, set_thread_res_gid, set_thread_res_uid,
+    CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities,
+    set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
 };
 
 use super::confinement::{ConfineError, Doing};
@@ -17,13 +17,17 @@ const NOBODY: u32 = 65534;
 /// users, and in a user namespace without that id, such as that of `unshare -r`.
 pub fn guest_user() -> Option<u32> {
     let exists = |map| fs::read_to_string(map).map_or(true, |map| maps(&map, NOBODY));
-    (geteuid().is_root() && exists("/proc/self/uid_map") && exists("/proc/self/gid_map")).then_some(NOBODY)
+    (geteuid().is_root() && exists("/proc/self/uid_map") && exists("/proc/self/gid_map"))
+        .then_some(NOBODY)
 }
 
 /// Whether an id is in a map of user_namespaces(7).
 fn maps(map: &str, id: u32) -> bool {
     map.lines().any(|line| {
-        let numbers: Vec<u64> = line.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+        let numbers: Vec<u64> = line
+            .split_whitespace()
+            .filter_map(|word| word.parse().ok())
+            .collect();
         matches!(numbers[..], [first, _, count] if (first..first + count).contains(&id.into()))
     })
 }
@@ -41,12 +45,20 @@ pub(super) fn change_to(id: u32) -> Result<(), ConfineError> {
 /// Drops all capabilities. No program can bring one back, not even for root.
 pub(super) fn drop_capabilities() -> Result<(), ConfineError> {
     // This fails after the last capability, or at once without CAP_SETPCAP. no_new_privs is enough by itself.
-    let _ = (0..u64::BITS)
-        .try_for_each(|bit| remove_capability_from_bounding_set(CapabilitySet::from_bits_retain(1 << bit)));
+    let _ = (0..u64::BITS).try_for_each(|bit| {
+        remove_capability_from_bounding_set(CapabilitySet::from_bits_retain(1 << bit))
+    });
     let none = CapabilitySet::empty();
-    set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })
-        .and_then(|()| set_no_new_privs(true))
-        .doing("drop capabilities")
+    set_capabilities(
+        None,
+        CapabilitySets {
+            effective: none,
+            permitted: none,
+            inheritable: none,
+        },
+    )
+    .and_then(|()| set_no_new_privs(true))
+    .doing("drop capabilities")
 }
 
 #[cfg(test)]

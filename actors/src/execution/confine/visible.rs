@@ -23,14 +23,24 @@ const INSTALLED: [&str; 13] = [
     "/sys",
 ];
 /// The devices that tests may use. A job has no terminal, unless a test creates one.
-const DEVICES: [&str; 6] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"];
+const DEVICES: [&str; 6] = [
+    "/dev/null",
+    "/dev/zero",
+    "/dev/full",
+    "/dev/random",
+    "/dev/urandom",
+    "/dev/tty",
+];
 /// The directories that are empty and writable in a job's own root.
 pub(super) const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
 
 /// Whether a path without links is in the installed system, which tests can read unless it is
 /// [hidden](Confinement::hide).
 pub fn is_installed(path: &Path) -> bool {
-    INSTALLED.iter().filter_map(|dir| fs::canonicalize(dir).ok()).any(|dir| path.starts_with(dir))
+    INSTALLED
+        .iter()
+        .filter_map(|dir| fs::canonicalize(dir).ok())
+        .any(|dir| path.starts_with(dir))
 }
 
 /// What tests may do with a path and everything below it.
@@ -55,19 +65,34 @@ impl Visible {
     /// Looks the paths up.
     pub fn of(confinement: &Confinement) -> Result<Self, ConfineError> {
         let mut visible = Self::default();
-        let hidden: Vec<_> = confinement.hide.iter().filter_map(|dir| fs::canonicalize(dir).ok()).collect();
+        let hidden: Vec<_> = confinement
+            .hide
+            .iter()
+            .filter_map(|dir| fs::canonicalize(dir).ok())
+            .collect();
         for path in INSTALLED {
-            let Ok(real) = visible.resolve(path.as_ref()) else { continue };
+            let Ok(real) = visible.resolve(path.as_ref()) else {
+                continue;
+            };
             visible.add_without(real, &hidden);
         }
-        let devices = DEVICES.iter().map(|path| (Path::new(path), Permission::Device));
-        let read = confinement.read.iter().map(|path| (Path::new(path), Permission::Read));
+        let devices = DEVICES
+            .iter()
+            .map(|path| (Path::new(path), Permission::Device));
+        let read = confinement
+            .read
+            .iter()
+            .map(|path| (Path::new(path), Permission::Read));
         for (path, permission) in devices.chain(read) {
-            let Ok(real) = visible.resolve(path) else { continue };
+            let Ok(real) = visible.resolve(path) else {
+                continue;
+            };
             visible.paths.insert(real, permission);
         }
         for path in &confinement.write {
-            let real = visible.resolve(path.as_ref()).doing(format_args!("find {}", path.display()))?;
+            let real = visible
+                .resolve(path.as_ref())
+                .doing(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, Permission::Write);
         }
         Ok(visible)
@@ -75,16 +100,18 @@ impl Visible {
 
     /// Returns what tests may do with a path without links; `None` if they do not get it.
     pub fn permission(&self, path: &Path) -> Option<Permission> {
-        path.ancestors().find_map(|above| self.paths.get(above)).copied()
+        path.ancestors()
+            .find_map(|above| self.paths.get(above))
+            .copied()
     }
 
     /// Checks that the current user, who has this id, may pass through the directories above all paths.
     pub fn check_reachable(&self, user: u32) -> Result<(), ConfineError> {
         self.paths.keys().try_for_each(|path| {
             let path_shown = path.display();
-            fs::metadata(path)
-                .map(drop)
-                .doing(format_args!("reach {path_shown} as user {user}, who runs the tests"))
+            fs::metadata(path).map(drop).doing(format_args!(
+                "reach {path_shown} as user {user}, who runs the tests"
+            ))
         })
     }
 
@@ -99,7 +126,10 @@ impl Visible {
     /// Adds a path for reading, but not the hidden directories below it. Landlock knows no exceptions, so their siblings
     /// are added one by one.
     fn add_without(&mut self, path: PathBuf, hidden: &[PathBuf]) {
-        if !hidden.iter().any(|dir| dir.starts_with(&path) && *dir != path) {
+        if !hidden
+            .iter()
+            .any(|dir| dir.starts_with(&path) && *dir != path)
+        {
             self.paths.insert(path, Permission::Read);
             return;
         }
@@ -129,8 +159,14 @@ mod tests {
         std::os::unix::fs::symlink("flotilla/home", opt.join("link")).unwrap();
         let mut visible = Visible::default();
         visible.add_without(opt.clone(), &[opt.join("flotilla/home"), "/".into()]);
-        assert_eq!(Vec::from_iter(visible.paths.keys()), [&opt.join("flotilla/bin"), &opt.join("node")]);
-        assert_eq!(visible.permission(&opt.join("node/bin")), Some(Permission::Read));
+        assert_eq!(
+            Vec::from_iter(visible.paths.keys()),
+            [&opt.join("flotilla/bin"), &opt.join("node")]
+        );
+        assert_eq!(
+            visible.permission(&opt.join("node/bin")),
+            Some(Permission::Read)
+        );
         assert_eq!(visible.permission(&opt.join("flotilla/home/data")), None);
     }
 }

@@ -31,12 +31,23 @@ pub struct BestConfinement {
 /// Why not even that works; begins with "cannot".
 pub async fn detect(command: &[OsString], least: Confinement) -> Result<BestConfinement, String> {
     let mut obstacle = String::new();
-    for extent in [Extent::Full, Extent::Partial, Extent::Off].into_iter().filter(|it| *it >= least.extent) {
-        let setup = HostSetup::bare(Confinement { extent, ..least.clone() });
+    for extent in [Extent::Full, Extent::Partial, Extent::Off]
+        .into_iter()
+        .filter(|it| *it >= least.extent)
+    {
+        let setup = HostSetup::bare(Confinement {
+            extent,
+            ..least.clone()
+        });
         match try_host(command, &setup).await {
             Ok(()) => {
-                let warning = extent.caveat().map(|caveat| format!("{caveat} ({obstacle})"));
-                return Ok(BestConfinement { confinement: setup.confinement, warning });
+                let warning = extent
+                    .caveat()
+                    .map(|caveat| format!("{caveat} ({obstacle})"));
+                return Ok(BestConfinement {
+                    confinement: setup.confinement,
+                    warning,
+                });
             }
             Err(reason) => obstacle = reason,
         }
@@ -47,8 +58,8 @@ pub async fn detect(command: &[OsString], least: Confinement) -> Result<BestConf
 async fn try_host(command: &[OsString], setup: &HostSetup) -> Result<(), String> {
     let (events, mut incoming) = unbounded_channel();
     let owner = HostOwner::of(move |event| drop(events.send(event)));
-    let host =
-        JobHost::start(command, setup, owner).map_err(|error| format!("cannot start a job host: {error}"))?;
+    let host = JobHost::start(command, setup, owner)
+        .map_err(|error| format!("cannot start a job host: {error}"))?;
     let first = tokio::time::timeout(START_TIMEOUT, incoming.recv()).await;
     host.end().await;
     match first {

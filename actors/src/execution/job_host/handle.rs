@@ -53,7 +53,12 @@ impl HostOwner {
     pub fn of(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
         let trial_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
-        Self { events: Box::new(events), trial_failed, recalled: Box::new(|_, _| ()), viewer: None }
+        Self {
+            events: Box::new(events),
+            trial_failed,
+            recalled: Box::new(|_, _| ()),
+            viewer: None,
+        }
     }
 }
 
@@ -84,9 +89,17 @@ impl JobHost {
     /// # Errors
     /// The process cannot be started. Later failures are reported as `Lost`.
     pub fn start(command: &[OsString], setup: &HostSetup, owner: HostOwner) -> io::Result<Self> {
-        let (program, args) = command.split_first().ok_or_else(|| io::Error::other("no command is set"))?;
+        let (program, args) = command
+            .split_first()
+            .ok_or_else(|| io::Error::other("no command is set"))?;
         let (orders, ordered, open, asking) = Default::default();
-        let shared = Rc::new(HostChannel { owner, orders, ordered, open, asking });
+        let shared = Rc::new(HostChannel {
+            owner,
+            orders,
+            ordered,
+            open,
+            asking,
+        });
         // One for the supervisor, and one for the job host.
         shared.send(setup)?;
         shared.send(setup)?;
@@ -104,7 +117,11 @@ impl JobHost {
             .spawn()?;
         let writer = actix_rt::spawn(Rc::clone(&shared).write_orders(orders)).abort_handle();
         let (ending, ended) = watch::channel(());
-        let host = Self { shared: Rc::clone(&shared), writer: writer.clone(), ended };
+        let host = Self {
+            shared: Rc::clone(&shared),
+            writer: writer.clone(),
+            ended,
+        };
         let codec = setup.event_codec();
         let credit = LocalPool::credit(setup.jobs);
         actix_rt::spawn(async move {
@@ -115,7 +132,9 @@ impl JobHost {
             };
             let closer = writer.clone();
             // If the supervisor is killed, the job must not go on without limits.
-            let exit = actix_rt::task::spawn_blocking(move || supervisor.wait().inspect(|_| closer.abort()));
+            let exit = actix_rt::task::spawn_blocking(move || {
+                supervisor.wait().inspect(|_| closer.abort())
+            });
             let (read, said, exit) = tokio::join!(read, last_words(errors), exit);
             let reason = said.unwrap_or_else(|| match read {
                 Ok(()) => "the job host has ended".to_owned(),
@@ -131,12 +150,25 @@ impl JobHost {
 
     /// Runs a test; if it is urgent, before those that wait. The caller limits the number of waiting leases.
     pub fn run(&self, lease: RemoteLease, urgent: bool) {
-        let order = HostOrder::Run { lease: Box::new(lease), urgent };
+        let order = HostOrder::Run {
+            lease: Box::new(lease),
+            urgent,
+        };
         let sent = self.shared.send(&order);
-        let HostOrder::Run { lease, .. } = order else { return };
-        self.shared.open.borrow_mut().insert(lease.lease, (lease.case, false));
+        let HostOrder::Run { lease, .. } = order else {
+            return;
+        };
+        self.shared
+            .open
+            .borrow_mut()
+            .insert(lease.lease, (lease.case, false));
         if let Err(error) = sent {
-            self.shared.finish(lease.lease, RemoteEnding::Unable { reason: error.to_string() });
+            self.shared.finish(
+                lease.lease,
+                RemoteEnding::Unable {
+                    reason: error.to_string(),
+                },
+            );
         }
     }
 
@@ -173,8 +205,13 @@ impl JobHost {
     /// Kills every process of the job and waits for their end, for some seconds if one does not die.
     pub async fn end(&self) {
         self.writer.abort();
-        if timeout(END_TIMEOUT, self.ended.clone().changed()).await.is_err() {
-            log::warn!("some processes of tests do not exit; their supervisor keeps trying to kill them");
+        if timeout(END_TIMEOUT, self.ended.clone().changed())
+            .await
+            .is_err()
+        {
+            log::warn!(
+                "some processes of tests do not exit; their supervisor keeps trying to kill them"
+            );
         }
     }
 
@@ -187,7 +224,11 @@ impl JobHost {
         let (asking, answer) = oneshot::channel();
         self.shared.asking.replace(Some(asking));
         self.order(order);
-        timeout(ANSWER_TIMEOUT, answer).await.ok().and_then(Result::ok).unwrap_or_default()
+        timeout(ANSWER_TIMEOUT, answer)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default()
     }
 }
 
@@ -200,7 +241,9 @@ impl Drop for JobHost {
 impl HostChannel {
     fn send(&self, frame: &impl Serialize) -> io::Result<()> {
         self.ordered.notify_one();
-        Codec::new(LARGE).encode(frame, &mut self.orders.borrow_mut()).map_err(io::Error::other)
+        Codec::new(LARGE)
+            .encode(frame, &mut self.orders.borrow_mut())
+            .map_err(io::Error::other)
     }
 
     async fn write_orders(self: Rc<Self>, mut pipe: pipe::Sender) -> io::Result<()> {
@@ -210,7 +253,12 @@ impl HostChannel {
         }
     }
 
-    async fn read_events(&self, mut pipe: pipe::Receiver, mut codec: Codec, credit: usize) -> io::Result<()> {
+    async fn read_events(
+        &self,
+        mut pipe: pipe::Receiver,
+        mut codec: Codec,
+        credit: usize,
+    ) -> io::Result<()> {
         let mut frames = BytesMut::new();
         let mut ready = Some(ExecutorEventKind::Ready { credit });
         loop {
@@ -226,7 +274,12 @@ impl HostChannel {
 
     /// Passes an event on. Repeated ones are dropped, so that a job host cannot fill its owner's mailbox.
     fn handle(&self, event: HostEvent, ready: &mut Option<ExecutorEventKind>) {
-        let HostOwner { events, trial_failed, recalled, viewer } = &self.owner;
+        let HostOwner {
+            events,
+            trial_failed,
+            recalled,
+            viewer,
+        } = &self.owner;
         match event {
             HostEvent::Ready => ready.take().into_iter().for_each(events),
             HostEvent::Started(lease) => {
@@ -234,10 +287,18 @@ impl HostChannel {
                     *started = true;
                     let name = case.name.clone();
                     let timeout = case.timeout;
-                    events(ExecutorEventKind::Started { lease: LeaseId(lease), name, timeout });
+                    events(ExecutorEventKind::Started {
+                        lease: LeaseId(lease),
+                        name,
+                        timeout,
+                    });
                 }
             }
-            HostEvent::Finished { lease, mut ending, started } => {
+            HostEvent::Finished {
+                lease,
+                mut ending,
+                started,
+            } => {
                 if let RemoteEnding::Judged(run) = &mut *ending {
                     run.output.started = started;
                 }
@@ -253,22 +314,33 @@ impl HostChannel {
                 }
             }
             HostEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
-            HostEvent::Printed(to, bytes) => viewer.iter().for_each(|viewer| viewer.prints(to, &bytes)),
+            HostEvent::Printed(to, bytes) => {
+                viewer.iter().for_each(|viewer| viewer.prints(to, &bytes))
+            }
             HostEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
             HostEvent::TrialFailed(reason) => trial_failed(reason),
             HostEvent::Answer(outputs) => {
                 if let Some(asking) = self.asking.take() {
-                    let _ =
-                        asking.send(outputs.into_iter().map(|(id, text)| (LeaseId(id.0), text)).collect());
+                    let _ = asking.send(
+                        outputs
+                            .into_iter()
+                            .map(|(id, text)| (LeaseId(id.0), text))
+                            .collect(),
+                    );
                 }
             }
         }
     }
 
     fn finish(&self, lease: u64, ending: RemoteEnding) {
-        let Some((case, _)) = self.open.borrow_mut().remove(&lease) else { return };
+        let Some((case, _)) = self.open.borrow_mut().remove(&lease) else {
+            return;
+        };
         let ending = LeaseResult::of_ending(case, ending);
-        (self.owner.events)(ExecutorEventKind::Finished { lease: LeaseId(lease), ending });
+        (self.owner.events)(ExecutorEventKind::Finished {
+            lease: LeaseId(lease),
+            ending,
+        });
     }
 }
 

@@ -33,7 +33,15 @@ pub fn list_confined(
     let result = actix_rt::System::new().block_on(async {
         let confinement = detect(host, least).await?.confinement;
         let setup = HostSetup::of_sandbox(confinement, launcher, &tmp);
-        run_alone(host, &HostSetup { output_cap: command.max_output, ..setup }, case).await
+        run_alone(
+            host,
+            &HostSetup {
+                output_cap: command.max_output,
+                ..setup
+            },
+            case,
+        )
+        .await
     });
     scratch::remove(&tmp);
     let output = match result? {
@@ -52,7 +60,12 @@ fn case_of(command: &ListCommand, root: &Path) -> Option<TestCase> {
         Err(_) => Arg::Text(word.to_string_lossy().into_owned()),
     };
     let (program, args) = command.argv.split_first()?;
-    let name = TestName { suite: "list".into(), name: "tests".into(), variant: String::new(), detail: None };
+    let name = TestName {
+        suite: "list".into(),
+        name: "tests".into(),
+        variant: String::new(),
+        detail: None,
+    };
     Some(TestCase {
         args: args.iter().map(|word| arg(word)).collect(),
         env: command.env.clone(),
@@ -61,12 +74,23 @@ fn case_of(command: &ListCommand, root: &Path) -> Option<TestCase> {
     })
 }
 
-async fn run_alone(host: &[OsString], setup: &HostSetup, case: TestCase) -> Result<LeaseResult, String> {
+async fn run_alone(
+    host: &[OsString],
+    setup: &HostSetup,
+    case: TestCase,
+) -> Result<LeaseResult, String> {
     let (events, mut incoming) = unbounded_channel();
     let owner = HostOwner::of(move |event| drop(events.send(event)));
-    let host =
-        JobHost::start(host, setup, owner).map_err(|error| format!("cannot start a job host: {error}"))?;
-    host.run(RemoteLease { lease: 0, case, keep_output: true }, false);
+    let host = JobHost::start(host, setup, owner)
+        .map_err(|error| format!("cannot start a job host: {error}"))?;
+    host.run(
+        RemoteLease {
+            lease: 0,
+            case,
+            keep_output: true,
+        },
+        false,
+    );
     let result = loop {
         match incoming.recv().await {
             Some(ExecutorEventKind::Finished { ending, .. }) => break Ok(ending),

@@ -26,8 +26,14 @@ pub fn main(words: &[OsString]) -> ExitCode {
         Err(reason) => {
             // Nobody reads it if the owner is gone.
             let _ = writeln!(io::stderr(), "{reason}");
-            let of_a_test = reason.downcast_ref().is_some_and(JobError::may_be_of_a_test);
-            if of_a_test { ExitCode::FAILURE } else { ExitCode::from(UNFIT) }
+            let of_a_test = reason
+                .downcast_ref()
+                .is_some_and(JobError::may_be_of_a_test);
+            if of_a_test {
+                ExitCode::FAILURE
+            } else {
+                ExitCode::from(UNFIT)
+            }
         }
     }
 }
@@ -56,7 +62,9 @@ fn confine(setup: &HostSetup) -> Result<(), ConfineError> {
     if limits.is_some() {
         JobLimits::lower_priority();
     }
-    let own_users = setup.confinement.enter(limits.map(|limits| limits.memory))?;
+    let own_users = setup
+        .confinement
+        .enter(limits.map(|limits| limits.memory))?;
     if setup.confinement.extent == Extent::Full {
         // The kernel then kills the whole namespace. A change of user would clear this.
         set_parent_process_death_signal(Some(Signal::KILL)).doing("follow the supervisor")?;

@@ -23,13 +23,18 @@ const PROBE_OUTPUT: usize = 500;
 /// Runs the job's probes. The error says why this machine cannot run the client's engine.
 pub(super) fn run(setup: &HostSetup) -> Result<(), String> {
     let begun = Instant::now();
-    setup.probes.iter().try_for_each(|words| probe(setup, words, begun))
+    setup
+        .probes
+        .iter()
+        .try_for_each(|words| probe(setup, words, begun))
 }
 
 /// Checks that a program starts and ends by itself. Its exit code does not matter, except for the codes by which
 /// loaders and shells report that something is missing (POSIX.1-2024, 2.8.2; ld.so).
 fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), String> {
-    let Some((program, args)) = probe.split_first() else { return Ok(()) };
+    let Some((program, args)) = probe.split_first() else {
+        return Ok(());
+    };
     let launcher = Launcher::new(setup.root.clone().into(), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let mut argv = vec![launcher.root().join(program).into_os_string()];
@@ -43,14 +48,29 @@ fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), Stri
         abort: false,
         cap: PROBE_OUTPUT,
     };
-    let failed = |why: String| format!("the engine does not work here: {}", client.rewrite_text(why));
+    let failed = |why: String| {
+        format!(
+            "the engine does not work here: {}",
+            client.rewrite_text(why)
+        )
+    };
     let mut worker = Worker::new().map_err(|error| failed(error.to_string()))?;
     let never = StopSignal::new().map_err(|error| failed(error.to_string()))?;
     let Ended { output, .. } = worker
-        .run(&launcher, launch, limits, [&mut |_| {}, &mut |_| {}], &never)
+        .run(
+            &launcher,
+            launch,
+            limits,
+            [&mut |_| {}, &mut |_| {}],
+            &never,
+        )
         .map_err(|error| failed(error.to_string()))?;
     // As typed in a shell. `failed` replaces the paths by those that the client knows.
-    let typed = argv.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
+    let typed = argv
+        .iter()
+        .map(|word| word.to_string_lossy())
+        .collect::<Vec<_>>()
+        .join(" ");
     probe_failure(&typed, &output).map_or(Ok(()), |why| Err(failed(why)))
 }
 
@@ -59,7 +79,10 @@ pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
     let words = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let words = words.iter().find(|words| !words.is_empty());
     let loads = !words.is_some_and(|words| words.contains(UNDEFINED));
-    if matches!(output.exit, Exit::Code(code) if !MISSING.contains(&code)) && !output.timed_out && loads {
+    if matches!(output.exit, Exit::Code(code) if !MISSING.contains(&code))
+        && !output.timed_out
+        && loads
+    {
         return None;
     }
     let words = words.map(|words| format!(": {words}")).unwrap_or_default();

@@ -23,7 +23,10 @@ use crate::execution::process::{Launcher, PrintedTo};
 /// The capacity of a pipe in bytes.
 pub(super) const PIPE: usize = 64 << 10;
 /// The size limits of frames that no other machine has a say in.
-pub(super) const LARGE: Limits = Limits { wire: 1 << 30, body: 1 << 30 };
+pub(super) const LARGE: Limits = Limits {
+    wire: 1 << 30,
+    body: 1 << 30,
+};
 
 /// The supervisor's exit code if the job cannot go on whichever tests run. After any other end, a new job may succeed.
 pub(super) const UNFIT: u8 = 3;
@@ -86,11 +89,20 @@ impl HostSetup {
     }
 
     /// Returns the setup of a job host for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
-    pub(crate) fn of_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
+    pub(crate) fn of_sandbox(
+        mut confinement: Confinement,
+        launcher: &Launcher,
+        tmp: &Path,
+    ) -> Self {
         confinement.write.push(tmp.into());
         let mut env = launcher.env().to_vec();
         env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.into())));
-        Self { root: launcher.root().as_os_str().into(), scratch: tmp.into(), env, ..Self::bare(confinement) }
+        Self {
+            root: launcher.root().as_os_str().into(),
+            scratch: tmp.into(),
+            env,
+            ..Self::bare(confinement)
+        }
     }
 
     /// Returns the job's cgroup, if it gets one.
@@ -100,7 +112,11 @@ impl HostSetup {
 
     /// Returns the codec for events. A result for a client has to fit into a frame of its link anyway.
     pub(super) fn event_codec(&self) -> Codec {
-        Codec::new(if self.client.is_some() { Limits::ESTABLISHED } else { LARGE })
+        Codec::new(if self.client.is_some() {
+            Limits::ESTABLISHED
+        } else {
+            LARGE
+        })
     }
 }
 
@@ -155,7 +171,10 @@ pub(super) fn read_frame<T: DeserializeOwned>(mut pipe: impl Read) -> io::Result
     let mut length = [0; 4];
     pipe.read_exact(&mut length)?;
     let mut frame = length.to_vec();
-    pipe.take(u32::from_be_bytes(length).into()).read_to_end(&mut frame)?;
-    let decoded = Codec::new(LARGE).decode(&mut BytesMut::from(&frame[..])).map_err(io::Error::other)?;
+    pipe.take(u32::from_be_bytes(length).into())
+        .read_to_end(&mut frame)?;
+    let decoded = Codec::new(LARGE)
+        .decode(&mut BytesMut::from(&frame[..]))
+        .map_err(io::Error::other)?;
     decoded.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }

@@ -16,7 +16,9 @@ use flotilla_roots::ReadRoot;
 use tokio::sync::Notify;
 
 use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
-use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
+use crate::execution::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
+};
 use crate::execution::limits::Excess;
 use crate::execution::orphans::Orphans;
 use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
@@ -39,9 +41,18 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         results: 0,
         open: BTreeMap::new(),
     });
-    let outbox = Arc::new(Outbox { state, jobs: setup.jobs.get(), unsent: Notify::new() });
+    let outbox = Arc::new(Outbox {
+        state,
+        jobs: setup.jobs.get(),
+        unsent: Notify::new(),
+    });
     let for_trials = Arc::clone(&outbox);
-    let disk = setup.confinement.write.first().cloned().zip(setup.limits.map(|limits| limits.free_disk));
+    let disk = setup
+        .confinement
+        .write
+        .first()
+        .cloned()
+        .zip(setup.limits.map(|limits| limits.free_disk));
     let root = match setup.client {
         Some(_) => ReadRoot::confined(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
         // The sandbox hides what a link may not lead to.
@@ -61,8 +72,12 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         permits: None,
         isolates_serial: false,
         review: None,
-        trials: Trials::new(setup.trials, move |reason| for_trials.send(&HostEvent::TrialFailed(reason))),
-        viewer: setup.viewed.then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
+        trials: Trials::new(setup.trials, move |reason| {
+            for_trials.send(&HostEvent::TrialFailed(reason))
+        }),
+        viewer: setup
+            .viewed
+            .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
     };
     actix_rt::System::new().block_on(async {
         actix_rt::spawn(Arc::clone(&outbox).flush_in_time());
@@ -92,7 +107,9 @@ fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
         && let Some(disk) = DiskSpace::of(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
-        *result = LeaseResult::Unable { reason: Excess::FreeDisk(disk.floor.max(1)).to_string() };
+        *result = LeaseResult::Unable {
+            reason: Excess::FreeDisk(disk.floor.max(1)).to_string(),
+        };
     }
 }
 
@@ -109,16 +126,27 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
         }
         match order {
             HostOrder::Run { lease, urgent } => {
-                let RemoteLease { lease, case, keep_output } = *lease;
+                let RemoteLease {
+                    lease,
+                    case,
+                    keep_output,
+                } = *lease;
                 outbox.state().open.insert(lease, keep_output);
                 let test = LeasedTest::Case(Box::new(case));
-                batch.push(QueuedTest { lease: LeaseId(lease), test, urgent, alone: false });
+                batch.push(QueuedTest {
+                    lease: LeaseId(lease),
+                    test,
+                    urgent,
+                    alone: false,
+                });
                 // Leases that came together wake the pool once.
                 if orders.buffer().is_empty() {
                     pool.run(std::mem::take(&mut batch));
                 }
             }
-            HostOrder::Withdraw(leases) => control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId))),
+            HostOrder::Withdraw(leases) => {
+                control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)))
+            }
             HostOrder::Recall => {
                 let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
                 for lease in &leases {
@@ -173,7 +201,9 @@ impl Outbox {
         let mut state = self.state();
         let is_first = state.frames.is_empty();
         match event.kind {
-            ExecutorEventKind::Started { lease, .. } => drop(state.push(&HostEvent::Started(lease.0))),
+            ExecutorEventKind::Started { lease, .. } => {
+                drop(state.push(&HostEvent::Started(lease.0)))
+            }
             ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
             _ => return,
         }
@@ -208,11 +238,24 @@ impl OutboxState {
 
     fn push_result(&mut self, lease: u64, result: LeaseResult) {
         let ending = result.into_ending(self.open.remove(&lease).unwrap_or(true));
-        let started = if let RemoteEnding::Judged(run) = &ending { run.output.started } else { None };
-        if let Err(error) = self.push(&HostEvent::Finished { lease, ending: Box::new(ending), started }) {
-            let ending =
-                Box::new(RemoteEnding::Unable { reason: format!("cannot send the result: {error}") });
-            let _ = self.push(&HostEvent::Finished { lease, ending, started });
+        let started = if let RemoteEnding::Judged(run) = &ending {
+            run.output.started
+        } else {
+            None
+        };
+        if let Err(error) = self.push(&HostEvent::Finished {
+            lease,
+            ending: Box::new(ending),
+            started,
+        }) {
+            let ending = Box::new(RemoteEnding::Unable {
+                reason: format!("cannot send the result: {error}"),
+            });
+            let _ = self.push(&HostEvent::Finished {
+                lease,
+                ending,
+                started,
+            });
         }
         self.results += 1;
     }

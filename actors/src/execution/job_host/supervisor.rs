@@ -64,16 +64,24 @@ pub(super) fn supervise(setup: &HostSetup, orders: &File) -> Result<(), JobError
 }
 
 fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
-    let mut limits = setup.limits.as_ref().map(|limits| LimitWatch::new(limits, &setup.confinement.write));
+    let mut limits = setup
+        .limits
+        .as_ref()
+        .map(|limits| LimitWatch::new(limits, &setup.confinement.write));
     let mut check = |root| limits.as_mut().map_or(Ok(()), |limits| limits.check(root));
     check(None)?;
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
-        cgroup.create(limits.memory, limits.processes).doing("create the job's cgroup")?;
+        cgroup
+            .create(limits.memory, limits.processes)
+            .doing("create the job's cgroup")?;
     }
     setup.confinement.prepare_child()?;
     let mut words = std::env::args_os();
     let mut command = Command::new("/proc/self/exe");
-    command.arg0(words.next().unwrap_or_default()).args(words).arg(INSIDE);
+    command
+        .arg0(words.next().unwrap_or_default())
+        .args(words)
+        .arg(INSIDE);
     let mut host = command.spawn().doing("start the job host")?;
     // Without it, the end is noticed at the next check.
     let end = pidfd_open(Pid::from_child(&host), PidfdFlags::empty()).ok();
@@ -93,11 +101,15 @@ fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
         }
         // Without a PID namespace a test can do that, and would keep the job slots beyond every deadline.
         let stopped = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
-        if matches!(waitid(WaitId::Pid(Pid::from_child(&host)), stopped), Ok(Some(_))) {
+        if matches!(
+            waitid(WaitId::Pid(Pid::from_child(&host)), stopped),
+            Ok(Some(_))
+        ) {
             return Err(JobError::Stopped);
         }
         check(
-            (setup.confinement.extent == Extent::Full).then(|| format!("/proc/{}/root", host.id()).into()),
+            (setup.confinement.extent == Extent::Full)
+                .then(|| format!("/proc/{}/root", host.id()).into()),
         )?;
     }
 }
@@ -121,7 +133,9 @@ pub(super) fn kill_descendants() {
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
         let before = dead.len();
         dead.extend(
-            living.into_iter().filter(|child| !matches!(waitid(WaitId::Pid(*child), look), Ok(None))),
+            living
+                .into_iter()
+                .filter(|child| !matches!(waitid(WaitId::Pid(*child), look), Ok(None))),
         );
         if dead.len() == before {
             std::thread::sleep(std::time::Duration::from_millis(1));

@@ -20,21 +20,43 @@ impl MemoryBoard {
 
     /// Publishes the bytes that this job uses.
     pub fn post(&self, bytes: u64) {
-        let file = File::options().write(true).create(true).truncate(false).open(&self.0);
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&self.0);
         let _ = file.and_then(|file| file.write_all_at(&bytes.to_le_bytes(), 0));
     }
 
     /// Returns the bytes that each other job uses.
     pub fn others(&self) -> Vec<u64> {
         let read = |entry: DirEntry| {
-            if entry.metadata().ok()?.modified().ok()?.elapsed().is_ok_and(|age| age > STALE) {
+            if entry
+                .metadata()
+                .ok()?
+                .modified()
+                .ok()?
+                .elapsed()
+                .is_ok_and(|age| age > STALE)
+            {
                 let _ = fs::remove_file(entry.path());
                 return None;
             }
-            Some(u64::from_le_bytes(flotilla_roots::read(&entry.path()).ok()?.try_into().ok()?))
+            Some(u64::from_le_bytes(
+                flotilla_roots::read(&entry.path()).ok()?.try_into().ok()?,
+            ))
         };
-        let entries = self.0.parent().into_iter().flat_map(fs::read_dir).flatten().flatten();
-        entries.filter(|entry| entry.path() != self.0).filter_map(read).collect()
+        let entries = self
+            .0
+            .parent()
+            .into_iter()
+            .flat_map(fs::read_dir)
+            .flatten()
+            .flatten();
+        entries
+            .filter(|entry| entry.path() != self.0)
+            .filter_map(read)
+            .collect()
     }
 }
 

@@ -31,11 +31,18 @@ pub fn delegated_cgroup() -> io::Result<Cgroup> {
 
 impl Cgroup {
     fn take_over(mount: &Path, membership: &str, pid: u32) -> io::Result<Self> {
-        let path = membership.lines().find_map(|line| line.strip_prefix("0::/"));
+        let path = membership
+            .lines()
+            .find_map(|line| line.strip_prefix("0::/"));
         let own = Self(mount.join(path.ok_or_else(|| io::Error::other("there is no cgroup v2"))?));
         let controllers = own.read("cgroup.controllers").unwrap_or_default();
-        if !CONTROLLERS.iter().all(|needed| controllers.split_whitespace().any(|has| has == *needed)) {
-            return Err(io::Error::other("the controllers for memory and processes are not delegated"));
+        if !CONTROLLERS
+            .iter()
+            .all(|needed| controllers.split_whitespace().any(|has| has == *needed))
+        {
+            return Err(io::Error::other(
+                "the controllers for memory and processes are not delegated",
+            ));
         }
         if own.read("cgroup.procs")?.trim() != pid.to_string() {
             return Err(io::Error::other("the cgroup has other processes"));
@@ -46,7 +53,10 @@ impl Cgroup {
         let jobs = Self(own.0.join("jobs"));
         fs::create_dir_all(&jobs.0)?;
         for parent in [&own, &jobs] {
-            parent.write("cgroup.subtree_control", &CONTROLLERS.map(|name| format!("+{name}")).join(" "))?;
+            parent.write(
+                "cgroup.subtree_control",
+                &CONTROLLERS.map(|name| format!("+{name}")).join(" "),
+            )?;
         }
         Ok(jobs)
     }
@@ -80,12 +90,15 @@ impl Cgroup {
 
     /// Whether its processes were killed, and all jobs together have run out of memory.
     pub(crate) fn gave_way(&self) -> bool {
-        self.has_event("memory.events", "oom_kill ") && self.has_event("../memory.events.local", "oom ")
+        self.has_event("memory.events", "oom_kill ")
+            && self.has_event("../memory.events.local", "oom ")
     }
 
     fn has_event(&self, file: &str, event: &str) -> bool {
         let events = self.read(file).unwrap_or_default();
-        events.lines().any(|line| line.strip_prefix(event).is_some_and(|count| count != "0"))
+        events
+            .lines()
+            .any(|line| line.strip_prefix(event).is_some_and(|count| count != "0"))
     }
 
     /// Removes the cgroup, if it exists and has no processes.
@@ -134,9 +147,11 @@ mod tests {
         ] {
             assert_eq!(own.read(file).unwrap(), value, "{file}");
         }
-        job.write("memory.events", "max 9\noom 0\noom_kill 2\n").unwrap();
+        job.write("memory.events", "max 9\noom 0\noom_kill 2\n")
+            .unwrap();
         assert!(!job.ran_out_of_memory(), "it was the machine that ran out");
-        job.write("memory.events", "max 9\noom 1\noom_kill 2\n").unwrap();
+        job.write("memory.events", "max 9\noom 1\noom_kill 2\n")
+            .unwrap();
         assert!(job.ran_out_of_memory());
         job.write("memory.events", "oom 0\noom_kill 2\n").unwrap();
         assert!(!job.gave_way());
@@ -146,13 +161,19 @@ mod tests {
 
     #[test]
     fn a_cgroup_that_is_shared_or_lacks_a_controller_is_left_alone() {
-        for (controllers, processes, why) in
-            [("cpu pids\n", "7\n", "not delegated"), ("memory pids\n", "7\n8\n", "other processes")]
-        {
+        for (controllers, processes, why) in [
+            ("cpu pids\n", "7\n", "not delegated"),
+            ("memory pids\n", "7\n8\n", "other processes"),
+        ] {
             let mount = tempfile::tempdir().unwrap();
             let error = taken(mount.path(), controllers, processes).unwrap_err();
             assert!(error.to_string().contains(why), "{error}");
-            assert!(!mount.path().join("system.slice/peerd.service/daemon").exists());
+            assert!(
+                !mount
+                    .path()
+                    .join("system.slice/peerd.service/daemon")
+                    .exists()
+            );
         }
     }
 }

@@ -61,8 +61,10 @@ impl JobLimits {
     pub(crate) fn lower_priority() {
         const FILE: &str = "/proc/self/oom_score_adj";
         let _ = nice(NICE);
-        let inherited: i32 =
-            fs::read_to_string(FILE).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0);
+        let inherited: i32 = fs::read_to_string(FILE)
+            .ok()
+            .and_then(|text| text.trim().parse().ok())
+            .unwrap_or(0);
         let _ = fs::write(FILE, (inherited.max(0) + OOM_SCORE).min(1000).to_string());
     }
 
@@ -72,20 +74,41 @@ impl JobLimits {
     /// # Errors
     /// The system refuses to lower a limit.
     pub(crate) fn impose(&self, slots: usize, own_users: bool) -> Result<(), ConfineError> {
-        let others = if own_users { 0 } else { rustix::system::sysinfo().procs.into() };
+        let others = if own_users {
+            0
+        } else {
+            rustix::system::sysinfo().procs.into()
+        };
         let of_user = getrlimit(Resource::Nproc).current.unwrap_or(u64::MAX);
         let spare = of_user - RESERVED.min(of_user / RESERVED_PART);
         let limits = [
             (Resource::Core, 0),
             (Resource::Fsize, self.disk),
-            (Resource::Nofile, DESCRIPTORS.max(DESCRIPTORS_PER_SLOT * slots as u64)),
-            (Resource::Nproc, self.processes.saturating_add(others).min(spare)),
+            (
+                Resource::Nofile,
+                DESCRIPTORS.max(DESCRIPTORS_PER_SLOT * slots as u64),
+            ),
+            (
+                Resource::Nproc,
+                self.processes.saturating_add(others).min(spare),
+            ),
             (Resource::Nice, 0),
             (Resource::Rtprio, 0),
         ];
         limits.into_iter().try_for_each(|(resource, most)| {
-            let most = Some(getrlimit(resource).maximum.map_or(most, |inherited| inherited.min(most)));
-            setrlimit(resource, Rlimit { current: most, maximum: most }).doing("set resource limits")
+            let most = Some(
+                getrlimit(resource)
+                    .maximum
+                    .map_or(most, |inherited| inherited.min(most)),
+            );
+            setrlimit(
+                resource,
+                Rlimit {
+                    current: most,
+                    maximum: most,
+                },
+            )
+            .doing("set resource limits")
         })
     }
 }
@@ -95,6 +118,10 @@ impl std::fmt::Display for JobLimits {
         let memory = self.memory >> 20;
         let disk = self.disk >> 20;
         let seconds = self.time.as_secs();
-        write!(f, "{memory} MiB of memory, {} processes, {disk} MiB of files, {seconds} s", self.processes)
+        write!(
+            f,
+            "{memory} MiB of memory, {} processes, {disk} MiB of files, {seconds} s",
+            self.processes
+        )
     }
 }

@@ -20,7 +20,11 @@ pub(super) fn used(limit: u64) -> u64 {
             .unwrap_or(0)
     };
     let most = files + processes.iter().map(|(_, resident)| resident).sum::<u64>();
-    if most <= limit { most } else { files + processes.iter().map(proportional).sum::<u64>() }
+    if most <= limit {
+        most
+    } else {
+        files + processes.iter().map(proportional).sum::<u64>()
+    }
 }
 
 /// Returns, for each descendant, the directory of one of its threads and its resident and swapped bytes.
@@ -28,7 +32,10 @@ fn descendants() -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
     let mut open = procfs::own_children();
     while let Some(pid) = open.pop() {
-        let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+        let threads = fs::read_dir(format!("/proc/{pid}/task"))
+            .into_iter()
+            .flatten()
+            .flatten();
         let threads: Vec<_> = threads.map(|entry| entry.path()).collect();
         open.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
         // The main thread shows nothing if it has ended before the others.
@@ -41,10 +48,22 @@ fn descendants() -> Vec<(PathBuf, u64)> {
 
 /// Returns the bytes in open files of memfd_create(2), which take memory without being mapped.
 fn memory_files(processes: &[(PathBuf, u64)]) -> u64 {
-    let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else { return 0 };
-    let open = processes.iter().flat_map(|(thread, _)| fs::read_dir(thread.join("fd"))).flatten().flatten();
-    let files = open.flat_map(|entry| fs::metadata(entry.path())).filter(|file| file.dev() == sample.st_dev);
-    files.map(|file| (file.ino(), file.blocks() * 512)).collect::<BTreeMap<_, _>>().values().sum()
+    let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else {
+        return 0;
+    };
+    let open = processes
+        .iter()
+        .flat_map(|(thread, _)| fs::read_dir(thread.join("fd")))
+        .flatten()
+        .flatten();
+    let files = open
+        .flat_map(|entry| fs::metadata(entry.path()))
+        .filter(|file| file.dev() == sample.st_dev);
+    files
+        .map(|file| (file.ino(), file.blocks() * 512))
+        .collect::<BTreeMap<_, _>>()
+        .values()
+        .sum()
 }
 
 /// Adds up lines such as `Pss:  12 kB`, in bytes. `None` if the file has no such line.
@@ -55,5 +74,9 @@ fn sum(file: &Path, keys: &[&str]) -> Option<u64> {
         let rest = keys.iter().find_map(|key| line.strip_prefix(key))?;
         rest.split_whitespace().next()?.parse::<u64>().ok()
     };
-    String::from_utf8_lossy(&bytes).lines().filter_map(value).reduce(|a, b| a + b).map(|kib| kib << 10)
+    String::from_utf8_lossy(&bytes)
+        .lines()
+        .filter_map(value)
+        .reduce(|a, b| a + b)
+        .map(|kib| kib << 10)
 }

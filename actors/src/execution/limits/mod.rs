@@ -10,7 +10,10 @@
 //! | `board` | adds up the memory of all jobs without a cgroup |
 //! | `watch` | the supervisor's periodic check |
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, or the daemon's own")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, or the daemon's own"
+)]
 
 mod board;
 mod cgroup;

@@ -54,7 +54,16 @@ impl<'a> LimitWatch<'a> {
         // The clock of files lags by up to 10 ms.
         let begun_at = unix_nanos() - 10_000_000;
         let board = limits.board.as_deref().map(MemoryBoard::new);
-        Self { limits, dirs, begun: Instant::now(), begun_at, written: 0, free: 0, board, largest: 0 }
+        Self {
+            limits,
+            dirs,
+            begun: Instant::now(),
+            begun_at,
+            written: 0,
+            free: 0,
+            board,
+            largest: 0,
+        }
     }
 
     /// Checks all limits. `root` is a path of the job's own root directory, if it has one.
@@ -66,8 +75,9 @@ impl<'a> LimitWatch<'a> {
         if self.limits.cgroups.is_none() {
             // Until the job host has changed its root, the path leads to that of the machine.
             let device = |path: &std::path::Path| path.metadata().map(|meta| meta.dev()).ok();
-            let tmpfs =
-                root.filter(|root| device(root) != device("/".as_ref())).and_then(|root| statvfs(root).ok());
+            let tmpfs = root
+                .filter(|root| device(root) != device("/".as_ref()))
+                .and_then(|root| statvfs(root).ok());
             let files = tmpfs.map_or(0, |tmpfs| (tmpfs.f_blocks - tmpfs.f_bfree) * tmpfs.f_frsize);
             self.check_memory(files)?;
         }
@@ -77,7 +87,11 @@ impl<'a> LimitWatch<'a> {
     /// `files` is the number of bytes in the job's own `/tmp`.
     fn check_memory(&mut self, files: u64) -> Result<(), Excess> {
         let limit = self.limits.memory;
-        let others = self.board.as_ref().map(MemoryBoard::others).unwrap_or_default();
+        let others = self
+            .board
+            .as_ref()
+            .map(MemoryBoard::others)
+            .unwrap_or_default();
         let left = others.iter().copied().fold(limit, u64::saturating_sub);
         let used = files + memory::used(left.saturating_sub(files));
         if used > limit {
@@ -87,12 +101,21 @@ impl<'a> LimitWatch<'a> {
         let is_largest = used > left && others.iter().all(|other| *other <= used);
         self.largest = if is_largest { self.largest + 1 } else { 0 };
         // The others measure exactly only once they have seen that memory is short.
-        if self.largest > 2 { Err(Excess::SharedMemory(limit)) } else { Ok(()) }
+        if self.largest > 2 {
+            Err(Excess::SharedMemory(limit))
+        } else {
+            Ok(())
+        }
     }
 
     fn check_disk(&mut self) -> Result<(), Excess> {
-        let disk = self.dirs.first().and_then(|dir| DiskSpace::of(dir, self.limits.free_disk));
-        let Some(DiskSpace { free, floor }) = disk else { return Ok(()) };
+        let disk = self
+            .dirs
+            .first()
+            .and_then(|dir| DiskSpace::of(dir, self.limits.free_disk));
+        let Some(DiskSpace { free, floor }) = disk else {
+            return Ok(());
+        };
         if free < floor {
             return Err(Excess::FreeDisk(floor));
         }
@@ -102,13 +125,23 @@ impl<'a> LimitWatch<'a> {
         if self.written > self.limits.disk {
             self.written = self.count_written();
         }
-        if self.written > self.limits.disk { Err(Excess::Disk(self.limits.disk)) } else { Ok(()) }
+        if self.written > self.limits.disk {
+            Err(Excess::Disk(self.limits.disk))
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the bytes on disk of all files that have changed since the job began.
     fn count_written(&self) -> u64 {
-        let files = self.dirs.iter().flat_map(WalkDir::new).flatten().flat_map(|entry| entry.metadata());
-        let changed = files.filter(|file| file.ctime() * 1_000_000_000 + file.ctime_nsec() >= self.begun_at);
+        let files = self
+            .dirs
+            .iter()
+            .flat_map(WalkDir::new)
+            .flatten()
+            .flat_map(|entry| entry.metadata());
+        let changed =
+            files.filter(|file| file.ctime() * 1_000_000_000 + file.ctime_nsec() >= self.begun_at);
         changed.map(|file| file.blocks() * 512).sum()
     }
 }

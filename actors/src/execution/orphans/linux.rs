@@ -1,6 +1,9 @@
 //! Finds orphans through /proc and ends them.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +18,8 @@ use flotilla_messages::{LeftBehind, untrusted_text};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::pread;
 use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, pidfd_open, set_child_subreaper, waitpid,
+    Pid, PidfdFlags, Signal, WaitOptions, getpid, kill_process, pidfd_open, set_child_subreaper,
+    waitpid,
 };
 
 use crate::execution::executor::LeaseId;
@@ -59,7 +63,9 @@ struct Settled {
 
 impl fmt::Debug for Orphans {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Orphans").field("spared", &self.spared).finish_non_exhaustive()
+        f.debug_struct("Orphans")
+            .field("spared", &self.spared)
+            .finish_non_exhaustive()
     }
 }
 
@@ -74,7 +80,13 @@ impl Orphans {
         let spared: Vec<Pid> = pids(&list(&children)?).collect();
         set_child_subreaper(Some(own))?;
         let all_ours = spared.is_empty() && own != Pid::INIT;
-        let this = Self { needle: run.needle(), children, spared, all_ours, settled: Mutex::default() };
+        let this = Self {
+            needle: run.needle(),
+            children,
+            spared,
+            all_ours,
+            settled: Mutex::default(),
+        };
         Ok(this)
     }
 
@@ -99,10 +111,14 @@ impl Orphans {
         }
         let all = list(&self.children).unwrap_or_default();
         let known = Instant::now() + EXEC_TIMEOUT;
-        let of_lease = |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, known) == Mark::Of(lease);
+        let of_lease =
+            |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, known) == Mark::Of(lease);
         let left: Vec<Pid> = pids(&all).filter(of_lease).take(MAX_LEFT_BEHIND).collect();
         let until = Instant::now() + ENDING;
-        left.into_iter().filter(|pid| !ends_until(*pid, until)).filter_map(left_behind).collect()
+        left.into_iter()
+            .filter(|pid| !ends_until(*pid, until))
+            .filter_map(left_behind)
+            .collect()
     }
 
     /// Looks for the run in a process's environment. If the process is in the middle of an exec, looks again until this
@@ -111,7 +127,8 @@ impl Orphans {
         loop {
             let mark = procfs::mark(pid, &self.needle);
             let now = Instant::now();
-            if mark != Mark::Unknown || now >= until || ends_until(pid, now + EXEC.min(until - now)) {
+            if mark != Mark::Unknown || now >= until || ends_until(pid, now + EXEC.min(until - now))
+            {
                 return mark;
             }
         }
@@ -120,9 +137,15 @@ impl Orphans {
     /// Reaps the orphans that have ended, as init would: a test that waits for the end of one takes a zombie for alive.
     pub fn reap_ended(&self) {
         // If another thread is scanning, it does the same.
-        let Ok(mut settled) = self.settled.try_lock() else { return };
+        let Ok(mut settled) = self.settled.try_lock() else {
+            return;
+        };
         let all = list(&self.children).unwrap_or_default();
-        if pids(&all).filter(|pid| !self.spared.contains(pid) && reap(*pid)).count() > 0 {
+        if pids(&all)
+            .filter(|pid| !self.spared.contains(pid) && reap(*pid))
+            .count()
+            > 0
+        {
             settled.list.clear();
         }
     }
@@ -144,7 +167,9 @@ impl Orphans {
         let until = Instant::now() + SCAN_TIMEOUT;
         while Instant::now() < until {
             match self.scan(Some(is_over)) {
-                Ok(Scan { left, killed, of, .. }) if killed.is_empty() => {
+                Ok(Scan {
+                    left, killed, of, ..
+                }) if killed.is_empty() => {
                     *settled = Settled { list: left, of };
                     return;
                 }
@@ -177,7 +202,10 @@ impl Orphans {
     /// Goes through the list once. `is_over` is `None` when all leases are over.
     fn scan(&self, is_over: Option<&dyn Fn(LeaseId) -> bool>) -> io::Result<Scan> {
         let left = list(&self.children)?;
-        let mut scan = Scan { left, ..Scan::default() };
+        let mut scan = Scan {
+            left,
+            ..Scan::default()
+        };
         for pid in pids(&scan.left).filter(|pid| !self.spared.contains(pid)) {
             // Nothing else reaps the main thread's children, so the number still belongs to this process.
             if reap(pid) {
@@ -185,7 +213,9 @@ impl Orphans {
                 continue;
             }
             match procfs::mark(pid, &self.needle) {
-                Mark::Of(lease) if is_over.is_none_or(|is_over| is_over(lease)) => scan.killed.push(pid),
+                Mark::Of(lease) if is_over.is_none_or(|is_over| is_over(lease)) => {
+                    scan.killed.push(pid)
+                }
                 Mark::Of(lease) => {
                     scan.of.insert(lease);
                 }
@@ -210,7 +240,10 @@ impl Orphans {
 fn left_behind(pid: Pid) -> Option<LeftBehind> {
     let name = fs::read(format!("/proc/{pid}/comm")).ok()?;
     let name = untrusted_text(name.trim_ascii_end(), NAME);
-    Some(LeftBehind { name, pid: pid.as_raw_nonzero().get().cast_unsigned() })
+    Some(LeftBehind {
+        name,
+        pid: pid.as_raw_nonzero().get().cast_unsigned(),
+    })
 }
 
 /// What one scan found and did.
@@ -237,7 +270,9 @@ fn await_end(killed: &[Pid]) {
 
 /// Waits for the end of a process, at most until this time. Returns whether it has ended; true if that is not known.
 fn ends_until(pid: Pid, until: Instant) -> bool {
-    let Ok(held) = pidfd_open(pid, PidfdFlags::empty()) else { return true };
+    let Ok(held) = pidfd_open(pid, PidfdFlags::empty()) else {
+        return true;
+    };
     let rest = Timespec::try_from(until.saturating_duration_since(Instant::now())).ok();
     poll(&mut [PollFd::new(&held, PollFlags::IN)], rest.as_ref()).is_ok_and(|ready| ready > 0)
 }

@@ -23,9 +23,16 @@ impl ClientPaths {
     /// Returns the client's names for a tree at `root` and for the directory `tmp`. Directories that are in the tree here
     /// but elsewhere on the client's machine come first, because they are below it.
     pub fn of(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
-        let pair = |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
-        let elsewhere = elsewhere.iter().map(|elsewhere| pair(&root.join(&elsewhere.place), &elsewhere.path));
-        Self { rewrite: elsewhere.chain([pair(root, client_root), pair(tmp, "$TMPDIR")]).collect() }
+        let pair =
+            |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
+        let elsewhere = elsewhere
+            .iter()
+            .map(|elsewhere| pair(&root.join(&elsewhere.place), &elsewhere.path));
+        Self {
+            rewrite: elsewhere
+                .chain([pair(root, client_root), pair(tmp, "$TMPDIR")])
+                .collect(),
+        }
     }
 
     /// Replaces local paths in a text about a test with the client's.
@@ -52,7 +59,11 @@ impl ClientPaths {
         }
         let bytes = [&*head, &*tail].concat();
         let tail = tail.len();
-        *stream = Captured { total: cut.saturating_add(bytes.len() as u64), bytes, tail };
+        *stream = Captured {
+            total: cut.saturating_add(bytes.len() as u64),
+            bytes,
+            tail,
+        };
     }
 
     /// Replaces the paths that begin before `until`. Returns the text up to the end of the last one, at least up to
@@ -63,7 +74,13 @@ impl ClientPaths {
             .rewrite
             .iter()
             .filter(|(from, _)| (1..=bytes.len()).contains(&from.len()))
-            .map(|(from, to)| (memchr::memmem::find_iter(bytes, from).peekable(), from.len(), to))
+            .map(|(from, to)| {
+                (
+                    memchr::memmem::find_iter(bytes, from).peekable(),
+                    from.len(),
+                    to,
+                )
+            })
             .collect();
         let mut written: Option<Vec<u8>> = None;
         let mut at = 0;
@@ -76,7 +93,9 @@ impl ClientPaths {
                 })
                 .min_by_key(|(place, ..)| *place)
                 .filter(|(place, ..)| *place < until);
-            let Some((place, length, to)) = found else { break };
+            let Some((place, length, to)) = found else {
+                break;
+            };
             let written = written.get_or_insert_with(Vec::new);
             written.extend_from_slice(&bytes[at..place]);
             written.extend_from_slice(to);
@@ -103,15 +122,28 @@ pub(super) struct Rewriter<'s> {
 
 impl<'s> Rewriter<'s> {
     pub(super) fn new(client: Option<&'s ClientPaths>) -> Self {
-        Self { client, held: Vec::new() }
+        Self {
+            client,
+            held: Vec::new(),
+        }
     }
 
     /// Takes the next piece, and gives what can be decided to `reader`.
     pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
-        let Some(client) = self.client else { return reader(piece) };
+        let Some(client) = self.client else {
+            return reader(piece);
+        };
         self.held.extend_from_slice(piece);
-        let longest = client.rewrite.iter().map(|(from, _)| from.len()).max().unwrap_or_default();
-        let (text, end) = client.replaced(&self.held, (self.held.len() + 1).saturating_sub(longest.max(1)));
+        let longest = client
+            .rewrite
+            .iter()
+            .map(|(from, _)| from.len())
+            .max()
+            .unwrap_or_default();
+        let (text, end) = client.replaced(
+            &self.held,
+            (self.held.len() + 1).saturating_sub(longest.max(1)),
+        );
         reader(&text);
         self.held.drain(..end);
     }
@@ -128,7 +160,9 @@ impl<'s> Rewriter<'s> {
 /// the cause is something that the client has sent.
 pub(super) fn is_machines_fault(error: &ProcessError, root: &Path) -> bool {
     match error {
-        ProcessError::Spawn { source, program, .. } => match Errno::from_io_error(source) {
+        ProcessError::Spawn {
+            source, program, ..
+        } => match Errno::from_io_error(source) {
             Some(Errno::TOOBIG) => false,
             Some(Errno::ACCESS) => has_execute_bit(program),
             Some(Errno::NOENT) => program.exists() || !program.starts_with(root),
@@ -166,7 +200,11 @@ mod tests {
     fn client() -> ClientPaths {
         let pair = |from: &str, to: &str| (from.as_bytes().to_vec(), to.as_bytes().to_vec());
         ClientPaths {
-            rewrite: vec![pair("/w/root", "/home/ada/v8"), pair("/w/tmp", "$TMPDIR"), pair("", "never")],
+            rewrite: vec![
+                pair("/w/root", "/home/ada/v8"),
+                pair("/w/tmp", "$TMPDIR"),
+                pair("", "never"),
+            ],
         }
     }
 
@@ -190,7 +228,10 @@ mod tests {
     #[test]
     fn the_path_that_begins_first_is_replaced_and_then_the_first_in_the_list() {
         let client = ClientPaths::of(Path::new("/t/root"), Path::new("/t"), "/v8", &[]);
-        assert_eq!(client.rewrite_text("/t/root/t /t/roo /t/root".into()), "/v8$TMPDIR $TMPDIR/roo /v8");
+        assert_eq!(
+            client.rewrite_text("/t/root/t /t/roo /t/root".into()),
+            "/v8$TMPDIR $TMPDIR/roo /v8"
+        );
     }
 
     /// After each match, the other paths were searched for in all the rest. This would have taken hours.
@@ -205,15 +246,25 @@ mod tests {
     #[test]
     fn reasons_name_the_clients_paths() {
         let reason = "cannot read the expected output /w/root/a.out: gone".to_owned();
-        assert_eq!(client().rewrite_text(reason), "cannot read the expected output /home/ada/v8/a.out: gone");
+        assert_eq!(
+            client().rewrite_text(reason),
+            "cannot read the expected output /home/ada/v8/a.out: gone"
+        );
         assert_eq!(client().rewrite_text("gone".to_owned()), "gone");
     }
 
     #[test]
     fn what_the_cap_has_cut_stays_cut() {
-        let mut stream = Captured { bytes: b"/w/tmp/w/root".to_vec(), total: 100, tail: 7 };
+        let mut stream = Captured {
+            bytes: b"/w/tmp/w/root".to_vec(),
+            total: 100,
+            tail: 7,
+        };
         client().rewrite_stream(&mut stream);
-        assert_eq!((stream.parts(), stream.cut()), ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87));
+        assert_eq!(
+            (stream.parts(), stream.cut()),
+            ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87)
+        );
     }
 
     proptest! {
@@ -250,7 +301,10 @@ mod tests {
         assert!(is_machines(spawn("/", Errno::NOEXEC)));
         assert!(is_machines(spawn("/", Errno::NOMEM)));
         assert!(!is_machines(spawn("/", Errno::ACCESS)));
-        assert!(is_machines(spawn("/bin/sh", Errno::ACCESS)), "as on a file system that is mounted noexec");
+        assert!(
+            is_machines(spawn("/bin/sh", Errno::ACCESS)),
+            "as on a file system that is mounted noexec"
+        );
         assert!(!is_machines(ProcessError::Empty));
     }
 }

@@ -96,7 +96,9 @@ impl Control {
     /// No descriptors are left.
     pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
         let stop_signal = |_| Ok(StopSignal::new()?.viewed_by(setup.viewer.clone()));
-        let stop_signals = (0..threads.get()).map(stop_signal).collect::<io::Result<_>>()?;
+        let stop_signals = (0..threads.get())
+            .map(stop_signal)
+            .collect::<io::Result<_>>()?;
         Ok(Self {
             setup,
             setups: Setups::default(),
@@ -146,8 +148,9 @@ impl Control {
         // The switch first: a withdrawal that no longer finds the lease queued then finds it there.
         let stage = stop_signal.begin(lease);
         let mut state = self.state();
-        let wanted =
-            state.queued.remove(&lease) && stage == StopStage::Run && state.stopped == StopStage::Run;
+        let wanted = state.queued.remove(&lease)
+            && stage == StopStage::Run
+            && state.stopped == StopStage::Run;
         if wanted {
             state.running.insert(lease);
         } else {
@@ -176,7 +179,9 @@ impl Control {
         for &lease in leases {
             let queued = self.state().queued.remove(&lease);
             if !queued {
-                self.stop_signals.iter().any(|stop_signal| stop_signal.withdraw(lease));
+                self.stop_signals
+                    .iter()
+                    .any(|stop_signal| stop_signal.withdraw(lease));
             }
         }
     }
@@ -193,7 +198,11 @@ impl Control {
 
     /// Ends all running tests; no more are begun.
     pub fn stop(&self, kill: bool) {
-        let stage = if kill { StopStage::Kill } else { StopStage::Terminate };
+        let stage = if kill {
+            StopStage::Kill
+        } else {
+            StopStage::Terminate
+        };
         let mut state = self.state();
         state.stopped = state.stopped.max(stage);
         drop(state);
@@ -210,7 +219,10 @@ impl Control {
 
     /// Returns the last part of what each thread's test has printed so far. The test may have ended meanwhile.
     pub fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
-        self.stop_signals.iter().filter_map(|stop_signal| stop_signal.output.look()).collect()
+        self.stop_signals
+            .iter()
+            .filter_map(|stop_signal| stop_signal.output.look())
+            .collect()
     }
 
     /// Returns the number of running tests.
@@ -220,7 +232,9 @@ impl Control {
 
     /// Blocks until no test is running, for at most `patience`; returns whether none is.
     pub fn await_idle(&self, patience: Duration) -> bool {
-        let waited = self.idle.wait_timeout_while(self.state(), patience, |state| !state.running.is_empty());
+        let waited = self
+            .idle
+            .wait_timeout_while(self.state(), patience, |state| !state.running.is_empty());
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.running.is_empty()
     }
@@ -272,7 +286,12 @@ mod tests {
 
     fn queued(lease: u64, urgent: bool) -> QueuedTest {
         let test = LeasedTest::Case(Box::new(TestCase::for_tests("a")));
-        QueuedTest { lease: LeaseId(lease), test, urgent, alone: false }
+        QueuedTest {
+            lease: LeaseId(lease),
+            test,
+            urgent,
+            alone: false,
+        }
     }
 
     #[test]
@@ -280,7 +299,9 @@ mod tests {
         let control = control();
         control.enqueue([queued(1, false), queued(2, true), queued(3, false)]);
         control.enqueue([queued(4, true), queued(5, false)]);
-        let order: Vec<u64> = std::iter::from_fn(|| control.take()).map(|test| test.lease.0).collect();
+        let order: Vec<u64> = std::iter::from_fn(|| control.take())
+            .map(|test| test.lease.0)
+            .collect();
         assert_eq!(order, [2, 4, 1, 3, 5]);
     }
 
@@ -309,6 +330,9 @@ mod tests {
     #[test]
     fn there_is_one_seat_a_thread() {
         let control = control();
-        assert_eq!((control.worker_index(), control.worker_index()), (Some(0), None));
+        assert_eq!(
+            (control.worker_index(), control.worker_index()),
+            (Some(0), None)
+        );
     }
 }

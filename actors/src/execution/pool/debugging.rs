@@ -63,15 +63,20 @@ pub fn debug(
     let scratch = scratch::of(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     let recipe = case.recipe.take();
-    let compiled = recipe.map(|recipe| scratch_dir.put(&recipe, launcher.root())).transpose()?;
+    let compiled = recipe
+        .map(|recipe| scratch_dir.put(&recipe, launcher.root()))
+        .transpose()?;
     case.prefix.splice(..0, debugger.iter().cloned());
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {
         let argv = setup.argv(launcher.root(), builtin);
         let launch = Launch::plain(&argv, &setup.env, &setup.unset_env, &marker);
         let mut command = launcher.command(launch)?;
-        let status = command.process_group(getpgrp().as_raw_nonzero().get()).status();
-        let status = status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+        let status = command
+            .process_group(getpgrp().as_raw_nonzero().get())
+            .status();
+        let status =
+            status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
         if !status.success() {
             return Err(DebuggingError::Setup(status));
         }
@@ -84,8 +89,9 @@ pub fn debug(
         // A handler that does nothing. Unlike an ignored signal, it does not pass to the debugger.
         let _ = signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)));
     }
-    let mut child =
-        command.spawn().map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+    let mut child = command
+        .spawn()
+        .map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
     let status = child.wait().map_err(DebuggingError::Wait);
     scratch::remove(&scratch);
     drop(guard);

@@ -36,14 +36,27 @@ pub struct RunEvidence<'a> {
 impl RunEvidence<'_> {
     /// Names the origins of made files in the output, adds the difference from the expected output, and cuts it.
     pub fn of(&self, mut output: Output, judgement: Judgement) -> JudgedRun {
-        let Self { case, expected, root, compiled, client, cap } = *self;
+        let Self {
+            case,
+            expected,
+            root,
+            compiled,
+            client,
+            cap,
+        } = *self;
         judge::remove_reports(&case.judge, &mut output);
         if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
             name_origins(&mut output, recipe, compiled, root, client);
         }
         let difference = difference(case, &output, &judgement, expected);
-        [&mut output.stdout, &mut output.stderr].into_iter().for_each(|it| it.cut_to(cap));
-        JudgedRun { output, judgement, difference }
+        [&mut output.stdout, &mut output.stderr]
+            .into_iter()
+            .for_each(|it| it.cut_to(cap));
+        JudgedRun {
+            output,
+            judgement,
+            difference,
+        }
     }
 }
 
@@ -64,19 +77,28 @@ pub fn setup_failure(command: &SetupCommand, output: &Output) -> String {
     let texts = [&output.stdout, &output.stderr].map(|stream| last_lines(&stream.text()));
     setup_failed(
         command,
-        &texts.into_iter().filter(|it| !it.is_empty()).fold(how, |all, it| format!("{all}\n{it}")),
+        &texts
+            .into_iter()
+            .filter(|it| !it.is_empty())
+            .fold(how, |all, it| format!("{all}\n{it}")),
     )
 }
 
 pub(super) fn setup_failed(command: &SetupCommand, why: &str) -> String {
     let words = shell_words::words(command.relative_argv());
-    format!("the setup command `{}` failed: {why}", String::from_utf8_lossy(&words))
+    format!(
+        "the setup command `{}` failed: {why}",
+        String::from_utf8_lossy(&words)
+    )
 }
 
 /// Returns the end of a text: what a program prints last usually explains its failure.
 fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text.trim_end().lines().collect();
-    untrusted_lines(lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"), LONG / 2)
+    untrusted_lines(
+        lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"),
+        LONG / 2,
+    )
 }
 
 /// Returns how an output differs from the expected one, if that explains an unexpected outcome.
@@ -104,14 +126,25 @@ pub(super) fn expected(
     root: &ReadRoot,
     may_lack_it: bool,
 ) -> Result<Option<Vec<u8>>, String> {
-    let Some(file) = &case.expected_file else { return Ok(None) };
+    let Some(file) = &case.expected_file else {
+        return Ok(None);
+    };
     let path = file.resolve(root);
     match read_tree_file(root, path.as_ref()) {
         Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => Ok(Some(Vec::new())),
+        Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => {
+            Ok(Some(Vec::new()))
+        }
         Err(error) => {
-            let hint = if error.kind() == io::ErrorKind::NotFound { "; --update writes it" } else { "" };
-            Err(format!("cannot read the expected output {}: {error}{hint}", Path::new(&path).display()))
+            let hint = if error.kind() == io::ErrorKind::NotFound {
+                "; --update writes it"
+            } else {
+                ""
+            };
+            Err(format!(
+                "cannot read the expected output {}: {error}{hint}",
+                Path::new(&path).display()
+            ))
         }
     }
 }

@@ -32,7 +32,10 @@ impl LocalPool {
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
         let answers = Arc::new(move |event| scheduler.do_send(event));
-        Ok(Self { threads: PoolThreads::start(executor, jobs, setup, answers)?, cases })
+        Ok(Self {
+            threads: PoolThreads::start(executor, jobs, setup, answers)?,
+            cases,
+        })
     }
 
     /// Returns the means to stop the pool from outside.
@@ -60,7 +63,10 @@ impl Handler<Order> for LocalPool {
             Order::Assign(leases) => {
                 let queued = |lease: Lease| QueuedTest {
                     lease: lease.id,
-                    test: LeasedTest::Id { id: lease.test, cases: Arc::clone(&self.cases) },
+                    test: LeasedTest::Id {
+                        id: lease.test,
+                        cases: Arc::clone(&self.cases),
+                    },
                     urgent: lease.urgent,
                     alone: lease.alone,
                 };

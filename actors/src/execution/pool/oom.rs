@@ -1,6 +1,9 @@
 //! Tells a test that was killed for lack of memory from one that crashed.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -22,8 +25,9 @@ impl OomKills {
     /// Adds the lack of memory to the reason of a failure, if the OOM killer has struck. The kernel does not say whom it
     /// has killed, but SIGKILL has few other senders.
     pub(super) fn explain(&self, output: &Output, judgement: &mut Judgement) {
-        let is_killed =
-            KILLED.contains(&output.exit) && !output.timed_out && judgement.outcome != Outcome::Pass;
+        let is_killed = KILLED.contains(&output.exit)
+            && !output.timed_out
+            && judgement.outcome != Outcome::Pass;
         if is_killed && count().is_some_and(|kills| self.claim(kills)) {
             judgement.why = Some(format!(
                 "ended by {}: out of memory (the OOM killer has struck; try fewer tests at a time with -j)",
@@ -35,14 +39,18 @@ impl OomKills {
     /// Takes one of the `kills` so far, unless each is accounted for.
     fn claim(&self, kills: u64) -> bool {
         let next = |known| (known < kills).then(|| known + 1);
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
+        self.0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+            .is_ok()
     }
 }
 
 /// Returns the number of kills since the system started, including those at the memory limit of a cgroup.
 fn count() -> Option<u64> {
     let statistics = std::fs::read_to_string("/proc/vmstat").ok()?;
-    statistics.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+    statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 #[cfg(test)]
@@ -52,6 +60,9 @@ mod tests {
     #[test]
     fn each_new_kill_explains_one_test() {
         let kills = OomKills(5.into());
-        assert_eq!([5, 7, 7, 7].map(|count| kills.claim(count)), [false, true, true, false]);
+        assert_eq!(
+            [5, 7, 7, 7].map(|count| kills.claim(count)),
+            [false, true, true, false]
+        );
     }
 }

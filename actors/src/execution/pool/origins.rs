@@ -43,7 +43,11 @@ pub(super) fn name_origins(
         }
         let bytes = [&*head, &*tail].concat();
         let tail = tail.len();
-        *stream = Captured { total: stream.cut().saturating_add(bytes.len() as u64), bytes, tail };
+        *stream = Captured {
+            total: stream.cut().saturating_add(bytes.len() as u64),
+            bytes,
+            tail,
+        };
     }
 }
 
@@ -57,7 +61,10 @@ fn renamed<'t>(
     let mut copied = 0;
     for start in memchr::memmem::find_iter(text, name) {
         let after = &text[start + name.len()..];
-        let (in_harness, after) = match (after.strip_prefix(b".harness.js"), after.strip_prefix(b".js")) {
+        let (in_harness, after) = match (
+            after.strip_prefix(b".harness.js"),
+            after.strip_prefix(b".js"),
+        ) {
             (Some(after), _) => (true, after),
             (None, Some(after)) => (false, after),
             (None, None) => continue,
@@ -66,9 +73,16 @@ fn renamed<'t>(
             continue;
         }
         let digits = after.strip_prefix(b":").unwrap_or_default();
-        let digits = &digits[..digits.iter().take_while(|byte| byte.is_ascii_digit()).count()];
-        let line = std::str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok());
-        let Some(place) = origin(in_harness, line) else { continue };
+        let digits = &digits[..digits
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count()];
+        let line = std::str::from_utf8(digits)
+            .ok()
+            .and_then(|digits| digits.parse().ok());
+        let Some(place) = origin(in_harness, line) else {
+            continue;
+        };
         written.extend_from_slice(&text[copied..start]);
         written.extend_from_slice(place.as_bytes());
         let length = line.map_or(0, |_| 1 + digits.len());
@@ -93,7 +107,8 @@ mod tests {
             (false, Some(line)) => Some(format!("/t/a.js:{}", line - 1)),
             (false, None) => Some("/t/a.js".into()),
         };
-        let text = "at /x/c.js:12:3\nat f (/x/c.harness.js:7)\n/x/c.js:1: /x/c.js, /x/c.json /x/c.js";
+        let text =
+            "at /x/c.js:12:3\nat f (/x/c.harness.js:7)\n/x/c.js:1: /x/c.js, /x/c.json /x/c.js";
         let named = renamed(text.as_bytes(), b"/x/c", origin).into_owned();
         assert_eq!(
             String::from_utf8(named).unwrap(),

@@ -45,7 +45,10 @@ impl Permits {
 
     /// Creates the permits of a run that allows this many HEAVY tests at a time.
     pub(crate) fn new(max_heavy: usize) -> Self {
-        Self { max_heavy: max_heavy.try_into().unwrap_or(u16::MAX), ..Self::default() }
+        Self {
+            max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
+            ..Self::default()
+        }
     }
 
     /// Claims the permit of a test; `None` if it needs none. `isolated`: it gets a network namespace.
@@ -56,7 +59,10 @@ impl Permits {
         let number = state.last;
         state.claimed.insert(number, exclusion);
         self.changed.notify_one();
-        Some(Permit { of: Arc::clone(self), number })
+        Some(Permit {
+            of: Arc::clone(self),
+            number,
+        })
     }
 
     /// Whether a test waits for its permit.
@@ -94,9 +100,16 @@ impl Permits {
 impl Permit {
     /// Blocks until the test may run, for at most `patience`; returns whether it may.
     pub(crate) fn wait(&self, patience: Duration) -> bool {
-        let waited =
-            self.of.granted.wait_timeout_while(self.of.state(), patience, |state| !state.allows(self.number));
-        waited.unwrap_or_else(PoisonError::into_inner).0.allows(self.number)
+        let waited = self
+            .of
+            .granted
+            .wait_timeout_while(self.of.state(), patience, |state| {
+                !state.allows(self.number)
+            });
+        waited
+            .unwrap_or_else(PoisonError::into_inner)
+            .0
+            .allows(self.number)
     }
 }
 

@@ -48,7 +48,8 @@ impl Residents {
             self.failures.fetch_add(1, Relaxed);
         }
         let resident = resident.filter(|_| result.is_some());
-        self.kept().extend(resident.map(|resident| (slot, resident)));
+        self.kept()
+            .extend(resident.map(|resident| (slot, resident)));
         result
     }
 
@@ -60,9 +61,18 @@ impl Residents {
         work: impl FnOnce(&mut Resident, &[OsString]) -> Option<T>,
     ) -> Option<T> {
         let argv = [builtin, &[FORK_SERVER.into()]].concat();
-        self.with((slot, launcher, Launch { argv: &argv, ..launch }), FORKS, |server| {
-            work(server, &launch.argv[builtin.len()..])
-        })
+        self.with(
+            (
+                slot,
+                launcher,
+                Launch {
+                    argv: &argv,
+                    ..launch
+                },
+            ),
+            FORKS,
+            |server| work(server, &launch.argv[builtin.len()..]),
+        )
     }
 
     pub(super) fn are_used(&self) -> bool {

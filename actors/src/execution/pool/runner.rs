@@ -44,7 +44,12 @@ impl Handler<RunNext> for ProcessRunner {
     type Result = ();
 
     fn handle(&mut self, _: RunNext, _: &mut Self::Context) {
-        let Some(QueuedTest { lease, test, alone, .. }) = self.control.take() else { return };
+        let Some(QueuedTest {
+            lease, test, alone, ..
+        }) = self.control.take()
+        else {
+            return;
+        };
         let id = test.id(lease);
         let mut ending = self.answer(lease, test, alone);
         if let Some(review) = &self.control.setup.review {
@@ -59,7 +64,9 @@ impl ProcessRunner {
     fn answer(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
         let nameless = test.id(lease);
         let control = Arc::clone(&self.control);
-        let Some(stop_signal) = self.worker_index.and_then(|worker_index| control.stop_signal(worker_index))
+        let Some(stop_signal) = self
+            .worker_index
+            .and_then(|worker_index| control.stop_signal(worker_index))
         else {
             let reason = "internal error: a worker thread without an index".to_owned();
             return LeaseResult::Failed(Box::new(Failed::nameless(nameless, reason)));
@@ -72,8 +79,10 @@ impl ProcessRunner {
         let new = || Worker::new().map(|worker| worker.measuring(control.setup.memory));
         let worker = self.worker.take().map_or_else(new, Ok);
         let worker_index = self.worker_index.unwrap_or_default();
-        let mut scratch_dir =
-            self.scratch_dir.take().unwrap_or_else(|| ScratchDir::new(&control.setup.scratch, worker_index));
+        let mut scratch_dir = self
+            .scratch_dir
+            .take()
+            .unwrap_or_else(|| ScratchDir::new(&control.setup.scratch, worker_index));
         let mut serial_lock = None;
         let ending = match worker {
             Ok(mut worker) => {
@@ -84,14 +93,25 @@ impl ProcessRunner {
                         let timeout = case.timeout;
                         known = Some(name.clone());
                         stop_signal.output.starts(&name);
-                        self.report(ExecutorEventKind::Started { lease, name, timeout });
+                        self.report(ExecutorEventKind::Started {
+                            lease,
+                            name,
+                            timeout,
+                        });
                     };
                     let state = WorkerState {
                         worker: &mut worker,
                         scratch_dir: &mut scratch_dir,
                         serial_lock: &mut serial_lock,
                     };
-                    let ending = attempt(state, &control, (lease, alone), test, stop_signal, &mut started);
+                    let ending = attempt(
+                        state,
+                        &control,
+                        (lease, alone),
+                        test,
+                        stop_signal,
+                        &mut started,
+                    );
                     (worker, scratch_dir, ending)
                 }));
                 match attempted {
@@ -132,12 +152,16 @@ impl ProcessRunner {
     fn report(&self, what: ExecutorEventKind) {
         // At most two messages for each lease that the scheduler assigned, so they cannot pile up. If the scheduler has
         // ended, they are dropped.
-        (self.answers)(ExecutorEvent { executor: self.executor, kind: what });
+        (self.answers)(ExecutorEvent {
+            executor: self.executor,
+            kind: what,
+        });
     }
 }
 
 /// Returns the message of a panic.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no explanation")
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("no explanation")
 }

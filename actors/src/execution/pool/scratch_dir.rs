@@ -1,6 +1,9 @@
 //! The directories of files that are put together for tests: one for each thread of the pool, reused from test to test.
 
-#![allow(clippy::disallowed_methods, reason = "files are created anew, which follows no link")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "files are created anew, which follows no link"
+)]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -103,8 +106,10 @@ impl ScratchDir {
 
     /// Removes what a test has left in the directory that it was given.
     pub(super) fn clear(&mut self) {
-        if let Some(dir) =
-            self.given.take().filter(|dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_some()))
+        if let Some(dir) = self
+            .given
+            .take()
+            .filter(|dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_some()))
         {
             scratch::remove(&dir);
         }
@@ -115,10 +120,18 @@ impl ScratchDir {
     ///
     /// # Errors
     /// [`ScratchError`] if a file cannot be read or written.
-    pub(super) fn put(&mut self, recipe: &Recipe, root: &ReadRoot) -> Result<PathBuf, ScratchError> {
-        let Assembled { file, harness } = recipe.assemble(root, |path| read_tree_file(root, path))?;
+    pub(super) fn put(
+        &mut self,
+        recipe: &Recipe,
+        root: &ReadRoot,
+    ) -> Result<PathBuf, ScratchError> {
+        let Assembled { file, harness } =
+            recipe.assemble(root, |path| read_tree_file(root, path))?;
         let path = self.dir.join(NAME);
-        match self.write(&path, &file, harness.as_deref()).and_then(|()| self.lay_beside(recipe, root)) {
+        match self
+            .write(&path, &file, harness.as_deref())
+            .and_then(|()| self.lay_beside(recipe, root))
+        {
             Ok(()) => Ok(path),
             Err(source) => {
                 self.file = ReusedFile::default();
@@ -147,7 +160,9 @@ impl ScratchDir {
             let _ = fs::remove_file(link);
         }
         for path in &recipe.beside {
-            let Some(name) = Path::new(path).file_name().filter(|name| *name != NAME) else { continue };
+            let Some(name) = Path::new(path).file_name().filter(|name| *name != NAME) else {
+                continue;
+            };
             let link = self.dir.join(name);
             let _ = fs::remove_file(&link);
             symlink(root.join(path), &link)?;
@@ -160,12 +175,19 @@ impl ScratchDir {
 impl ReusedFile {
     /// Overwrites the file in place. A file that is truncated to nothing and written again is taken by file systems for
     /// one that must not be lost, and written to disk at once (ext4's auto_da_alloc). `make` creates the directory.
-    fn write(&mut self, path: &Path, bytes: &[u8], make: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    fn write(
+        &mut self,
+        path: &Path,
+        bytes: &[u8],
+        make: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
         let length = bytes.len() as u64;
         // A test may have removed the file.
         let same = |file: &File| {
             use std::os::unix::fs::MetadataExt;
-            let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else { return false };
+            let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else {
+                return false;
+            };
             (own.dev(), own.ino()) == (there.dev(), there.ino())
         };
         match &mut self.0 {
@@ -200,19 +222,27 @@ mod tests {
 
     fn text(text: &str, beside: &[&str]) -> Recipe {
         let beside = beside.iter().map(|path| (*path).to_owned()).collect();
-        Recipe { parts: vec![Part::Text(text.into())], beside, ..Recipe::default() }
+        Recipe {
+            parts: vec![Part::Text(text.into())],
+            beside,
+            ..Recipe::default()
+        }
     }
 
     #[test]
     fn a_file_takes_the_place_of_the_one_before() {
         let dir = tempfile::tempdir().unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 3);
-        let mut content =
-            |text_: &str| fs::read_to_string(bench.put(&text(text_, &[]), &own(dir.path())).unwrap());
+        let mut content = |text_: &str| {
+            fs::read_to_string(bench.put(&text(text_, &[]), &own(dir.path())).unwrap())
+        };
         assert_eq!(content("long text").unwrap(), "long text");
         assert_eq!(content("short").unwrap(), "short");
         fs::remove_dir_all(dir.path().join("run")).unwrap();
-        assert_eq!(content("a test has removed it").unwrap(), "a test has removed it");
+        assert_eq!(
+            content("a test has removed it").unwrap(),
+            "a test has removed it"
+        );
     }
 
     #[test]
@@ -221,11 +251,26 @@ mod tests {
         let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
         let mut put = |harness: &str| {
             let harness = Some(vec![Part::Text(harness.into())]);
-            let path = bench.put(&Recipe { harness, ..text("test", &[]) }, &own(dir.path())).unwrap();
-            (fs::read_to_string(&path).unwrap(), fs::read_to_string(harness_path(&path)).unwrap())
+            let path = bench
+                .put(
+                    &Recipe {
+                        harness,
+                        ..text("test", &[])
+                    },
+                    &own(dir.path()),
+                )
+                .unwrap();
+            (
+                fs::read_to_string(&path).unwrap(),
+                fs::read_to_string(harness_path(&path)).unwrap(),
+            )
         };
         assert_eq!(put("the harness"), ("test".into(), "the harness".into()));
-        assert_eq!(put(""), ("test".into(), "".into()), "nothing is left of the one before");
+        assert_eq!(
+            put(""),
+            ("test".into(), "".into()),
+            "nothing is left of the one before"
+        );
     }
 
     #[test]
@@ -233,7 +278,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("x_FIXTURE.js"), "fixture").unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
-        let path = bench.put(&text("a", &["x_FIXTURE.js"]), &own(dir.path())).unwrap();
+        let path = bench
+            .put(&text("a", &["x_FIXTURE.js"]), &own(dir.path()))
+            .unwrap();
         let beside = path.with_file_name("x_FIXTURE.js");
         assert_eq!(fs::read_to_string(&beside).unwrap(), "fixture");
         bench.put(&text("a", &[]), &own(dir.path())).unwrap();
@@ -245,7 +292,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("file");
         fs::write(&file, "").unwrap();
-        let error = ScratchDir::new(&file, 0).put(&text("a", &[]), &own(dir.path())).unwrap_err();
+        let error = ScratchDir::new(&file, 0)
+            .put(&text("a", &[]), &own(dir.path()))
+            .unwrap_err();
         assert!(error.to_string().starts_with("cannot write "), "{error}");
         assert!(error.of_system().is_some());
     }

@@ -45,7 +45,9 @@ impl SerialLock {
             }
         };
         let _next = wait(NEXT)?;
-        Some(Self { _socket: wait(RUNNING)? })
+        Some(Self {
+            _socket: wait(RUNNING)?,
+        })
     }
 }
 

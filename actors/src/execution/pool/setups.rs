@@ -17,7 +17,11 @@ pub(super) struct Setups {
 impl Setups {
     /// Returns the result of a command, and gets it from `run` if there is none yet. Blocks while another thread runs the
     /// same command. `None` if it was stopped: the next test that needs it runs it again.
-    pub(super) fn result(&self, command: &SetupCommand, run: impl FnOnce() -> SetupResult) -> SetupResult {
+    pub(super) fn result(
+        &self,
+        command: &SetupCommand,
+        run: impl FnOnce() -> SetupResult,
+    ) -> SetupResult {
         let result = {
             let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
             match done.get(command) {
@@ -52,8 +56,18 @@ mod tests {
         };
         let setups = Setups::default();
         assert_eq!(setups.result(&command(1), || None), None);
-        assert_eq!(setups.result(&command(1), || Some(Err("no".into()))), Some(Err("no".into())));
-        assert_eq!(setups.result(&command(1), || panic!("it has run")), Some(Err("no".into())));
-        assert_eq!(setups.result(&command(2), || Some(Ok(()))), Some(Ok(())), "another command");
+        assert_eq!(
+            setups.result(&command(1), || Some(Err("no".into()))),
+            Some(Err("no".into()))
+        );
+        assert_eq!(
+            setups.result(&command(1), || panic!("it has run")),
+            Some(Err("no".into()))
+        );
+        assert_eq!(
+            setups.result(&command(2), || Some(Ok(()))),
+            Some(Ok(())),
+            "another command"
+        );
     }
 }

@@ -39,8 +39,15 @@ impl<'a> Surroundings<'a> {
         root: &ReadRoot,
     ) -> Result<Self, ScratchError> {
         let steps = Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork));
-        let mut new = Self { env: Cow::Borrowed(&case.env), steps, output_file: None, input: None };
-        let Some(process) = case.process.as_deref() else { return Ok(new) };
+        let mut new = Self {
+            env: Cow::Borrowed(&case.env),
+            steps,
+            output_file: None,
+            input: None,
+        };
+        let Some(process) = case.process.as_deref() else {
+            return Ok(new);
+        };
         new.steps.extend(steps_of(process, setup.launcher.umask()));
         for (name, supplied) in &process.supplied {
             let value = match supplied {
@@ -56,8 +63,10 @@ impl<'a> Surroundings<'a> {
             Streams::Terminal { input: None } => new.input = Some(Vec::new()),
             Streams::Terminal { input: Some(file) } => {
                 let path = PathBuf::from(file.resolve(root));
-                new.input =
-                    Some(read_tree_file(root, &path).map_err(|source| ScratchError::Read { path, source })?);
+                new.input = Some(
+                    read_tree_file(root, &path)
+                        .map_err(|source| ScratchError::Read { path, source })?,
+                );
             }
         }
         Ok(new)
@@ -65,15 +74,25 @@ impl<'a> Surroundings<'a> {
 
     /// Turns the result into an error if the preparation failed or its output may be lost, so that it is not taken for
     /// the test's own result.
-    pub(super) fn checked<T>(&self, ran: Option<(Output, T)>) -> Result<Option<(Output, T)>, ProcessError> {
-        if let Some(dir) = self.output_file.as_deref().and_then(Path::parent).filter(|dir| is_full(dir)) {
+    pub(super) fn checked<T>(
+        &self,
+        ran: Option<(Output, T)>,
+    ) -> Result<Option<(Output, T)>, ProcessError> {
+        if let Some(dir) = self
+            .output_file
+            .as_deref()
+            .and_then(Path::parent)
+            .filter(|dir| is_full(dir))
+        {
             return Err(ProcessError::Prepare(format!(
                 "no space is left for its output in {}",
                 dir.display()
             )));
         }
-        let failure =
-            ran.as_ref().filter(|_| !self.steps.is_empty()).and_then(|(it, _)| preparation::failure(it));
+        let failure = ran
+            .as_ref()
+            .filter(|_| !self.steps.is_empty())
+            .and_then(|(it, _)| preparation::failure(it));
         failure.map_or(Ok(ran), |reason| Err(ProcessError::Prepare(reason)))
     }
 
@@ -108,7 +127,10 @@ fn steps_of(process: &ProcessSetup, umask: Option<u32>) -> impl Iterator<Item = 
     let steps = [
         matches!(process.streams, Streams::Terminal { .. }).then_some(PrepareStep::Terminal),
         process.no_core.then_some(PrepareStep::NoCore),
-        process.umask.filter(|wanted| Some(*wanted) != umask).map(PrepareStep::Umask),
+        process
+            .umask
+            .filter(|wanted| Some(*wanted) != umask)
+            .map(PrepareStep::Umask),
         // Last: the steps themselves may need more.
         process.address_space.map(PrepareStep::AddressSpace),
     ];

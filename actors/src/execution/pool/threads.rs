@@ -44,7 +44,12 @@ impl PoolThreads {
             answers: Arc::clone(&sink),
         };
         let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
-        Ok(Self { executor, runners, control, answers })
+        Ok(Self {
+            executor,
+            runners,
+            control,
+            answers,
+        })
     }
 
     /// Returns the means to stop the threads from outside.
@@ -66,7 +71,12 @@ impl Drop for PoolThreads {
     /// Kills what is running and sends [`ExecutorEventKind::Lost`], however the pool ends.
     fn drop(&mut self) {
         self.control.stop(true);
-        let what = ExecutorEventKind::Lost { reason: "the local pool has stopped".into() };
-        (self.answers)(ExecutorEvent { executor: self.executor, kind: what });
+        let what = ExecutorEventKind::Lost {
+            reason: "the local pool has stopped".into(),
+        };
+        (self.answers)(ExecutorEvent {
+            executor: self.executor,
+            kind: what,
+        });
     }
 }

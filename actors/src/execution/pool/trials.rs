@@ -17,8 +17,14 @@ pub struct Trials {
 impl Trials {
     /// Creates the trials of a run. `report` is told why an engine cannot run any test; the run should end then.
     pub fn new(trials: Vec<Trial>, report: impl Fn(String) + Send + Sync + 'static) -> Self {
-        let trials = trials.into_iter().map(|trial| (trial, Mutex::new(None))).collect();
-        Self { trials, report: Some(Box::new(report)) }
+        let trials = trials
+            .into_iter()
+            .map(|trial| (trial, Mutex::new(None)))
+            .collect();
+        Self {
+            trials,
+            report: Some(Box::new(report)),
+        }
     }
 
     /// Returns the trials, for a pool in another process.
@@ -40,7 +46,10 @@ impl Trials {
         case: &TestCase,
         run: impl FnOnce(&TestCase) -> Result<Option<Output>, String>,
     ) -> bool {
-        let Some((trial, passed)) = self.trials.iter().find(|(trial, _)| trial.program == case.program)
+        let Some((trial, passed)) = self
+            .trials
+            .iter()
+            .find(|(trial, _)| trial.program == case.program)
         else {
             return true;
         };
@@ -71,7 +80,9 @@ impl fmt::Debug for Trials {
 pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
     let texts = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let is_marker = |line: &str| Some(line) == trial.marker.as_deref();
-    let said = texts.iter().find(|text| !text.is_empty() && !is_marker(text));
+    let said = texts
+        .iter()
+        .find(|text| !text.is_empty() && !is_marker(text));
     let said = said.map(|text| untrusted_lines(text, LONG));
     let what = if output.timed_out {
         "an empty test timed out"
@@ -122,7 +133,10 @@ mod tests {
         };
         let (report, reports) = mpsc::channel();
         let trials = Trials::new(vec![trial], move |reason| report.send(reason).unwrap());
-        let answers = ends.into_iter().map(|end| trials.confirm(&case, |_| end)).collect();
+        let answers = ends
+            .into_iter()
+            .map(|end| trials.confirm(&case, |_| end))
+            .collect();
         (answers, reports.try_iter().collect())
     }
 
@@ -136,15 +150,33 @@ mod tests {
     #[test]
     fn an_engine_that_fails_its_trial_is_reported_once_with_the_reason() {
         for (end, reason) in [
-            (Ok(ended(Exit::Code(1), "host.js:1: no\n\n")), "host.js:1: no"),
-            (Ok(ended(Exit::Code(3), "loaded\n")), "it ended with exit code 3"),
-            (Ok(ended(Exit::Code(0), "print('loaded')")), "it ended with exit code 0, but did not run"),
-            (Ok(Output { timed_out: true, ..ended(Exit::Signal(9), "") }), "an empty test timed out"),
+            (
+                Ok(ended(Exit::Code(1), "host.js:1: no\n\n")),
+                "host.js:1: no",
+            ),
+            (
+                Ok(ended(Exit::Code(3), "loaded\n")),
+                "it ended with exit code 3",
+            ),
+            (
+                Ok(ended(Exit::Code(0), "print('loaded')")),
+                "it ended with exit code 0, but did not run",
+            ),
+            (
+                Ok(Output {
+                    timed_out: true,
+                    ..ended(Exit::Signal(9), "")
+                }),
+                "an empty test timed out",
+            ),
             (Err("no space".to_owned()), "no space"),
         ] {
             let (answers, reports) = tried(vec![end.map(Some); 2]);
             assert_eq!((answers, reports.len()), (vec![false; 2], 1));
-            assert!(reports[0].starts_with(&format!("it does not load: {reason}")), "{reports:?}");
+            assert!(
+                reports[0].starts_with(&format!("it does not load: {reason}")),
+                "{reports:?}"
+            );
         }
     }
 }

@@ -36,10 +36,18 @@ pub(super) fn pass(
     let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
     let marker = setup.run.value(lease);
     let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
-    let limits = Limits { timeout: case.timeout.min(MAX_TIME), grace: None, abort: false, cap: MAX_OUTPUT };
+    let limits = Limits {
+        timeout: case.timeout.min(MAX_TIME),
+        grace: None,
+        abort: false,
+        cap: MAX_OUTPUT,
+    };
     let run = |engine: &mut _| worker.run_warm(engine, &file, limits, stop_signal);
-    let mut output =
-        control.engines.with((scratch_dir.slot(), &setup.launcher, launch), warm.tests.get(), run)?;
+    let mut output = control.engines.with(
+        (scratch_dir.slot(), &setup.launcher, launch),
+        warm.tests.get(),
+        run,
+    )?;
     if let Some(client) = &setup.client {
         client.rewrite(&mut output);
     }

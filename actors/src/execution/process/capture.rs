@@ -38,7 +38,12 @@ struct KeptOutput {
 
 impl KeptOutput {
     fn new(cap: usize) -> Self {
-        Self { bytes: Vec::new(), total: 0, cap, next: cap - cap / 2 }
+        Self {
+            bytes: Vec::new(),
+            total: 0,
+            cap,
+            next: cap - cap / 2,
+        }
     }
 
     fn add(&mut self, piece: &[u8], long: &mut dyn FnMut(&[u8])) {
@@ -73,7 +78,11 @@ impl KeptOutput {
             let start = self.cap - tail;
             self.bytes[start..].rotate_left(self.next - start);
         }
-        Captured { bytes: self.bytes, total: self.total, tail }
+        Captured {
+            bytes: self.bytes,
+            total: self.total,
+            tail,
+        }
     }
 }
 
@@ -100,12 +109,21 @@ pub(super) struct Stream<'a> {
 impl<'a> Stream<'a> {
     /// Creates a stream that keeps at most `cap` bytes.
     pub(super) fn new(source: OutputSource, cap: usize, long: LongReader<'a>) -> Self {
-        Self { source, kept: KeptOutput::new(cap), long, live: None, non_blocking: false }
+        Self {
+            source,
+            kept: KeptOutput::new(cap),
+            long,
+            live: None,
+            non_blocking: false,
+        }
     }
 
     /// Lets others look at the output.
     pub(super) fn live(self, output: &'a LiveOutput, to: PrintedTo) -> Self {
-        Self { live: Some((output, to)), ..self }
+        Self {
+            live: Some((output, to)),
+            ..self
+        }
     }
 
     /// Returns the pipe, until its end has been reached.
@@ -129,7 +147,9 @@ impl<'a> Stream<'a> {
     /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that
     /// their pipes are never made non-blocking.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> PipeRead {
-        let OutputSource::Pipe(pipe) = &self.source else { return PipeRead::End };
+        let OutputSource::Pipe(pipe) = &self.source else {
+            return PipeRead::End;
+        };
         // This affects only our end: the process has its own open file description.
         if !self.non_blocking && ioctl_fionbio(pipe, true).is_ok() {
             self.non_blocking = true;
@@ -153,7 +173,9 @@ impl<'a> Stream<'a> {
     /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
     /// bytes in between are counted but not read, so that reading never delays the deadline for long.
     pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
-        let OutputSource::File(file) = &self.source else { return };
+        let OutputSource::File(file) = &self.source else {
+            return;
+        };
         let size = file.metadata().map_or(0, |metadata| metadata.len());
         if size <= self.kept.total {
             return;
@@ -161,7 +183,10 @@ impl<'a> Stream<'a> {
         let cap = self.kept.cap as u64;
         self.read_file_until(size.min(cap.saturating_add(1)), buffer);
         if self.kept.total > cap {
-            self.kept.total = self.kept.total.max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
+            self.kept.total = self
+                .kept
+                .total
+                .max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
             self.read_file_until(size, buffer);
         }
         if let OutputSource::File(file) = &self.source
@@ -198,7 +223,12 @@ fn free_space(file: &File, bytes: u64) {
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{FallocateFlags, fallocate};
-        let _ = fallocate(file, FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE, 0, bytes);
+        let _ = fallocate(
+            file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            0,
+            bytes,
+        );
     }
 }
 
@@ -220,12 +250,24 @@ mod tests {
         let mut buffer = [0; 3];
         assert_eq!(
             [(); 4].map(|()| stream.read(&mut buffer)),
-            [PipeRead::Some, PipeRead::Some, PipeRead::Some, PipeRead::Nothing]
+            [
+                PipeRead::Some,
+                PipeRead::Some,
+                PipeRead::Some,
+                PipeRead::Nothing
+            ]
         );
         drop(writer);
         assert_eq!(stream.read(&mut buffer), PipeRead::End);
         assert!(stream.pipe().is_none());
-        assert_eq!(stream.finish(), Captured { bytes: b"abcgh".to_vec(), total: 8, tail: 2 });
+        assert_eq!(
+            stream.finish(),
+            Captured {
+                bytes: b"abcgh".to_vec(),
+                total: 8,
+                tail: 2
+            }
+        );
         assert_eq!(long, b"abcdefgh");
     }
 
@@ -239,7 +281,14 @@ mod tests {
         let mut read = |bytes: &[u8]| count += bytes.len() as u64;
         let mut stream = Stream::new(OutputSource::File(file), 4, &mut read);
         stream.read_file(&mut [0; 4096]);
-        assert_eq!(stream.finish(), Captured { bytes: b"abyz".to_vec(), total: (1 << 30) + 2, tail: 2 });
+        assert_eq!(
+            stream.finish(),
+            Captured {
+                bytes: b"abyz".to_vec(),
+                total: (1 << 30) + 2,
+                tail: 2
+            }
+        );
         assert!(count < 2 * MAX_BEHIND, "{count}");
     }
 

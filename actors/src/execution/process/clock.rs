@@ -46,8 +46,12 @@ impl ProcessClock {
     }
 
     /// Starts a process, and returns the time just before.
-    pub(super) fn start(&self, spawn: impl FnOnce() -> io::Result<Pid>) -> io::Result<(Pid, Instant)> {
-        self.thread.get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
+    pub(super) fn start(
+        &self,
+        spawn: impl FnOnce() -> io::Result<Pid>,
+    ) -> io::Result<(Pid, Instant)> {
+        self.thread
+            .get_or_init(|| Path::new("/proc/thread-self").canonicalize().ok());
         let mut state = self.state();
         let begun = state.now();
         let child = spawn()?;
@@ -75,13 +79,19 @@ impl ProcessClock {
         if let Some(leader) = stopped {
             signal(leader, Signal::STOP);
         }
-        PausedProcess { state, stopped, since: Instant::now() }
+        PausedProcess {
+            state,
+            stopped,
+            since: Instant::now(),
+        }
     }
 
     /// Resumes a child that Ctrl-Z reached before it had a process group of its own. It is stopped before its exec, for
     /// which [`start`](Self::start) waits.
     fn resume_starting(&self) {
-        let Some(Some(thread)) = self.thread.get() else { return };
+        let Some(Some(thread)) = self.thread.get() else {
+            return;
+        };
         for child in procfs::children(thread) {
             if stopped_by(child) == Some(SIGTSTP) {
                 let _ = kill_process(child, Signal::CONT);
@@ -123,7 +133,11 @@ pub(super) struct Suspension {
 impl Suspension {
     /// Watches a process that was started at `begun`.
     pub(super) fn new(begun: Instant) -> Self {
-        Self { next: begun + EVERY, seen: None, found: None }
+        Self {
+            next: begun + EVERY,
+            seen: None,
+            found: None,
+        }
     }
 
     /// Returns the time until the next look.
@@ -157,7 +171,10 @@ impl Suspension {
 /// Returns the number of the signal that has stopped this child; `None` if it runs or has ended.
 fn stopped_by(child: Pid) -> Option<i32> {
     let look = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    waitid(WaitId::Pid(child), look).ok().flatten()?.stopping_signal()
+    waitid(WaitId::Pid(child), look)
+        .ok()
+        .flatten()?
+        .stopping_signal()
 }
 
 /// Signals the group of this leader, and the leader too if it has joined another group. Never signals it twice: a
@@ -178,7 +195,10 @@ mod tests {
     use crate::execution::process::spawn::reap;
 
     fn start(clock: &ProcessClock, command: &mut Command) -> Pid {
-        clock.start(|| command.spawn().map(|child| Pid::from_child(&child))).unwrap().0
+        clock
+            .start(|| command.spawn().map(|child| Pid::from_child(&child)))
+            .unwrap()
+            .0
     }
 
     /// A process that does nothing, and its clock.
@@ -222,7 +242,10 @@ mod tests {
         assert!(!look());
         idle.signal(Signal::STOP, true);
         assert_eq!((look(), look()), (false, true));
-        assert_eq!(suspension.reason().unwrap(), "it was stopped by SIGSTOP: nothing resumed it");
+        assert_eq!(
+            suspension.reason().unwrap(),
+            "it was stopped by SIGSTOP: nothing resumed it"
+        );
     }
 
     /// Regression: Ctrl-Z during the start of a test froze the runner, and the shell never got the terminal back.
@@ -230,7 +253,10 @@ mod tests {
     fn a_pause_does_not_wait_for_a_start_that_ctrl_z_has_stopped() {
         let clock = ProcessClock::default();
         let mut command = Command::new("/bin/sh");
-        let child = start(&clock, command.args(["-c", "kill -TSTP $$"]).process_group(0));
+        let child = start(
+            &clock,
+            command.args(["-c", "kill -TSTP $$"]).process_group(0),
+        );
         // As in `start`, the lock is held until the child goes on.
         let starting = clock.state();
         std::thread::scope(|scope| {

@@ -56,7 +56,9 @@ impl ForkServer {
         self.socket.read_exact(&mut bytes)?;
         self.last.take().map(spawn::reap).transpose()?;
         let words = bytes.split_inclusive(|byte| *byte == 0);
-        Ok(words.map(|word| OsString::from_vec(word[..word.len() - 1].to_vec())).collect())
+        Ok(words
+            .map(|word| OsString::from_vec(word[..word.len() - 1].to_vec()))
+            .collect())
     }
 
     /// Forks. Returns `None` in the fork, and itself in the server once the fork has ended.
@@ -68,7 +70,9 @@ impl ForkServer {
         let Forked::Parent(raw) = flotilla_os::fork()? else {
             // If the server is killed before it has sent this process's id, the worker cannot end this process.
             #[cfg(target_os = "linux")]
-            let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL));
+            let _ = rustix::process::set_parent_process_death_signal(Some(
+                rustix::process::Signal::KILL,
+            ));
             if getppid() != Some(server) {
                 return Err(io::Error::other("the server has ended"));
             }
@@ -80,10 +84,19 @@ impl ForkServer {
         // It may have ended already.
         let _ = setpgid(Some(child), Some(child));
         self.socket.write_all(&raw.to_ne_bytes())?;
-        let ended =
-            retry_on_intr(|| waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT))?;
-        let status = ended.and_then(|it| it.exit_status().map(|code| code << 8).or(it.terminating_signal()));
-        self.socket.write_all(&status.ok_or(io::ErrorKind::InvalidData)?.to_ne_bytes())?;
+        let ended = retry_on_intr(|| {
+            waitid(
+                WaitId::Pid(child),
+                WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
+            )
+        })?;
+        let status = ended.and_then(|it| {
+            it.exit_status()
+                .map(|code| code << 8)
+                .or(it.terminating_signal())
+        });
+        self.socket
+            .write_all(&status.ok_or(io::ErrorKind::InvalidData)?.to_ne_bytes())?;
         self.last = Some(child);
         Ok(Some(self))
     }
@@ -91,19 +104,31 @@ impl ForkServer {
 
 fn number(mut socket: &UnixStream) -> io::Result<i32> {
     let mut bytes = [0; 4];
-    socket.read_exact(&mut bytes).map(|()| i32::from_ne_bytes(bytes))
+    socket
+        .read_exact(&mut bytes)
+        .map(|()| i32::from_ne_bytes(bytes))
 }
 
 impl Resident {
     /// Has the server fork. No argument may contain NUL. An error has no code of the system: it must not be retried.
     pub(super) fn fork(&self, args: &[OsString]) -> io::Result<Pid> {
-        let words: Vec<u8> =
-            args.iter().flat_map(|arg| arg.as_encoded_bytes().iter().chain(&[0])).copied().collect();
-        let length = i32::try_from(words.len()).map_err(io::Error::other)?.to_ne_bytes();
+        let words: Vec<u8> = args
+            .iter()
+            .flat_map(|arg| arg.as_encoded_bytes().iter().chain(&[0]))
+            .copied()
+            .collect();
+        let length = i32::try_from(words.len())
+            .map_err(io::Error::other)?
+            .to_ne_bytes();
         let asked = (&self.socket).write_all(&[&length[..], &words].concat());
-        let raw = asked.and_then(|()| number(&self.socket)).map_err(io::Error::other)?;
+        let raw = asked
+            .and_then(|()| number(&self.socket))
+            .map_err(io::Error::other)?;
         // To signal the group 1 would be to signal all processes.
-        Some(raw).filter(|raw| *raw > 1).and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData.into())
+        Some(raw)
+            .filter(|raw| *raw > 1)
+            .and_then(Pid::from_raw)
+            .ok_or(io::ErrorKind::InvalidData.into())
     }
 
     pub(super) fn status_of_fork(&self) -> io::Result<ExitStatus> {

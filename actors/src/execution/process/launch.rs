@@ -44,7 +44,14 @@ impl<'a> Launch<'a> {
         unset: &'a [String],
         marker: &'a str,
     ) -> Self {
-        Self { argv, env, unset, marker, orphans: None, wiring: Wiring::Pipes }
+        Self {
+            argv,
+            env,
+            unset,
+            marker,
+            orphans: None,
+            wiring: Wiring::Pipes,
+        }
     }
 }
 
@@ -109,8 +116,17 @@ impl Launcher {
     pub fn new(root: ReadRoot, mut env: Vec<(OsString, OsString)>) -> Self {
         // A runner that is itself a test has a marker, which must not be passed on.
         env.retain(|(name, _)| name != marker::VARIABLE);
-        let path = env.iter().find(|(name, _)| name == "PATH").map(|(_, value)| value.clone());
-        Self { root, env, path, entered: false, umask: OnceLock::new() }
+        let path = env
+            .iter()
+            .find(|(name, _)| name == "PATH")
+            .map(|(_, value)| value.clone());
+        Self {
+            root,
+            env,
+            path,
+            entered: false,
+            umask: OnceLock::new(),
+        }
     }
 
     /// Makes the root the working directory of this process, which must not change it again. Commands then start faster,
@@ -120,7 +136,10 @@ impl Launcher {
     /// The root cannot be entered.
     pub fn enter_root(self) -> io::Result<Self> {
         std::env::set_current_dir(&self.root)?;
-        Ok(Self { entered: true, ..self })
+        Ok(Self {
+            entered: true,
+            ..self
+        })
     }
 
     /// Returns the first word of a command if it can be started [in place](super::spawn::in_place). A `Command` hides
@@ -128,8 +147,15 @@ impl Launcher {
     pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
         let in_place = self.entered
             && !matches!(launch.wiring, Wiring::Terminal(_))
-            && !launch.argv.iter().any(|word| word.as_encoded_bytes().contains(&0));
-        launch.argv.first().filter(|_| in_place).map(OsString::as_os_str)
+            && !launch
+                .argv
+                .iter()
+                .any(|word| word.as_encoded_bytes().contains(&0));
+        launch
+            .argv
+            .first()
+            .filter(|_| in_place)
+            .map(OsString::as_os_str)
     }
 
     /// Returns the directory that commands run in, through which the files of tests are read.
@@ -141,7 +167,9 @@ impl Launcher {
     pub fn umask(&self) -> Option<u32> {
         *self.umask.get_or_init(|| {
             let status = std::fs::read_to_string("/proc/self/status").ok()?;
-            let mask = status.lines().find_map(|line| line.strip_prefix("Umask:"))?;
+            let mask = status
+                .lines()
+                .find_map(|line| line.strip_prefix("Umask:"))?;
             u32::from_str_radix(mask.trim(), 8).ok()
         })
     }
@@ -158,7 +186,11 @@ impl Launcher {
     pub fn command(&self, launch: Launch<'_>) -> Result<Command, ProcessError> {
         let (word, args) = launch.argv.split_first().ok_or(ProcessError::Empty)?;
         let mut command = Command::new(self.program(word)?);
-        command.arg0(word).args(args).current_dir(&self.root).env_clear();
+        command
+            .arg0(word)
+            .args(args)
+            .current_dir(&self.root)
+            .env_clear();
         if !matches!(launch.wiring, Wiring::Terminal(_)) {
             command.process_group(0);
         }
@@ -167,7 +199,9 @@ impl Launcher {
                 command.env(name, value);
             }
         }
-        command.envs(launch.env).env(marker::VARIABLE, launch.marker);
+        command
+            .envs(launch.env)
+            .env(marker::VARIABLE, launch.marker);
         Ok(command)
     }
 
@@ -180,7 +214,10 @@ impl Launcher {
         if word.as_encoded_bytes().contains(&b'/') {
             return Ok(self.root.join(path));
         }
-        let found = self.path.as_deref().and_then(|dirs| which::which_in(path, Some(dirs), &self.root).ok());
+        let found = self
+            .path
+            .as_deref()
+            .and_then(|dirs| which::which_in(path, Some(dirs), &self.root).ok());
         found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))
     }
 
@@ -189,21 +226,32 @@ impl Launcher {
         let exists = program.exists();
         let hint = match Errno::from_io_error(&source) {
             Some(Errno::NOENT) if !self.root.is_dir() => " (the working directory does not exist)",
-            Some(Errno::NOENT) if exists => " (the file exists, but its interpreter or loader does not)",
-            Some(Errno::NOEXEC) => " (neither a program for this machine nor a script with a `#!` line)",
-            Some(Errno::ACCESS) if has_execute_bit(program) => " (its file system may be mounted noexec)",
+            Some(Errno::NOENT) if exists => {
+                " (the file exists, but its interpreter or loader does not)"
+            }
+            Some(Errno::NOEXEC) => {
+                " (neither a program for this machine nor a script with a `#!` line)"
+            }
+            Some(Errno::ACCESS) if has_execute_bit(program) => {
+                " (its file system may be mounted noexec)"
+            }
             Some(Errno::ACCESS) if exists => " (not executable)",
             Some(Errno::AGAIN) => THREAD_LIMIT,
             Some(Errno::TOOBIG) => " (arguments and environment are too long)",
             _ => "",
         };
-        ProcessError::Spawn { program: program.to_owned(), source, hint }
+        ProcessError::Spawn {
+            program: program.to_owned(),
+            source,
+            hint,
+        }
     }
 }
 
 /// Whether a path leads to a file that is marked as a program, whatever its file system allows.
 pub fn has_execute_bit(path: &Path) -> bool {
-    path.metadata().is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
+    path.metadata()
+        .is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
 }
 
 #[cfg(test)]
@@ -211,12 +259,24 @@ mod tests {
     use super::*;
 
     fn words(command: &Command) -> Vec<(OsString, OsString)> {
-        command.get_envs().filter_map(|(name, value)| Some((name.into(), value?.into()))).collect()
+        command
+            .get_envs()
+            .filter_map(|(name, value)| Some((name.into(), value?.into())))
+            .collect()
     }
 
     fn launcher() -> Launcher {
-        let env = [("PATH", "/nowhere:/bin"), ("A", "1"), ("FLOTILLA_RUN", "outer")];
-        Launcher::new("/".into(), env.iter().map(|(name, value)| (name.into(), value.into())).collect())
+        let env = [
+            ("PATH", "/nowhere:/bin"),
+            ("A", "1"),
+            ("FLOTILLA_RUN", "outer"),
+        ];
+        Launcher::new(
+            "/".into(),
+            env.iter()
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+        )
     }
 
     #[test]
@@ -232,17 +292,29 @@ mod tests {
         };
         let command = launcher().command(launch).unwrap();
         let expected = [("B", "2"), ("FLOTILLA_RUN", "m"), ("PATH", "/nowhere:/bin")];
-        assert_eq!(words(&command), expected.map(|(name, value)| (name.into(), value.into())));
+        assert_eq!(
+            words(&command),
+            expected.map(|(name, value)| (name.into(), value.into()))
+        );
         assert_eq!(command.get_program(), "/bin/sh");
     }
 
     #[test]
     fn programs_become_absolute_or_an_error_that_names_them() {
         let launcher = launcher();
-        assert_eq!(launcher.program("/x/d8".as_ref()).unwrap(), Path::new("/x/d8"));
-        assert_eq!(launcher.program("./d8".as_ref()).unwrap(), Path::new("/./d8"));
+        assert_eq!(
+            launcher.program("/x/d8".as_ref()).unwrap(),
+            Path::new("/x/d8")
+        );
+        assert_eq!(
+            launcher.program("./d8".as_ref()).unwrap(),
+            Path::new("/./d8")
+        );
         let error = launcher.program("no-such-program".as_ref()).unwrap_err();
-        assert_eq!(error.to_string(), "cannot start `no-such-program`: no such program in PATH");
+        assert_eq!(
+            error.to_string(),
+            "cannot start `no-such-program`: no such program in PATH"
+        );
     }
 
     #[test]

@@ -17,7 +17,9 @@ pub(super) struct Pidfd(Option<OwnedFd>);
 impl Pidfd {
     /// Returns `None` if the kernel, or a sandbox around this process, does not support pidfds.
     pub(super) fn if_supported() -> Option<Self> {
-        pidfd_open(getpid(), PidfdFlags::empty()).ok().map(|_| Self(None))
+        pidfd_open(getpid(), PidfdFlags::empty())
+            .ok()
+            .map(|_| Self(None))
     }
 }
 
@@ -28,7 +30,10 @@ impl EndWatch for Pidfd {
     }
 
     fn descriptor(&self) -> io::Result<BorrowedFd<'_>> {
-        self.0.as_ref().map(AsFd::as_fd).ok_or_else(|| io::Error::other("no child is being watched"))
+        self.0
+            .as_ref()
+            .map(AsFd::as_fd)
+            .ok_or_else(|| io::Error::other("no child is being watched"))
     }
 
     fn disarm(&mut self) -> io::Result<()> {

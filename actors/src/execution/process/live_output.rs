@@ -48,7 +48,10 @@ struct LatestOutput {
 impl LiveOutput {
     /// Creates the output of a worker whose processes `viewer` shows.
     pub(super) fn viewed_by(viewer: Option<Arc<dyn OutputViewer>>) -> Self {
-        Self { latest: Mutex::default(), viewer }
+        Self {
+            latest: Mutex::default(),
+            viewer,
+        }
     }
 
     /// Begins the output of this test's process.
@@ -78,7 +81,9 @@ impl LiveOutput {
             viewer.prints(to, bytes);
         }
         let mut latest = self.latest();
-        latest.bytes.extend_from_slice(&bytes[bytes.len().saturating_sub(KEPT)..]);
+        latest
+            .bytes
+            .extend_from_slice(&bytes[bytes.len().saturating_sub(KEPT)..]);
         if latest.bytes.len() > 2 * KEPT {
             let before = latest.bytes.len() - KEPT;
             latest.bytes.drain(..before);

@@ -36,7 +36,13 @@ impl Meter {
     pub(super) fn new(pid: Pid, begun: Instant, wanted: bool) -> Self {
         let source = wanted.then(|| MemorySource::new(pid));
         let seen = Memory::default();
-        Self { source, begun, last: begun, next: begun + FIRST, seen }
+        Self {
+            source,
+            begun,
+            last: begun,
+            next: begun + FIRST,
+            seen,
+        }
     }
 
     /// Returns the time until the next reading; `None` if none is planned.
@@ -58,7 +64,10 @@ impl Meter {
             self.seen = self.seen.max(found);
         }
         self.last = now;
-        self.next = now + now.saturating_duration_since(self.begun).clamp(FIRST, EVERY);
+        self.next = now
+            + now
+                .saturating_duration_since(self.begun)
+                .clamp(FIRST, EVERY);
     }
 
     /// Returns the highest values seen.
@@ -90,7 +99,11 @@ mod linux {
 
     impl MemorySource {
         pub(super) fn new(pid: Pid) -> Self {
-            Self { pid, file: None, useful: true }
+            Self {
+                pid,
+                file: None,
+                useful: true,
+            }
         }
 
         pub(super) fn is_useful(&self) -> bool {
@@ -107,7 +120,9 @@ mod linux {
         fn try_read(&mut self, buffer: &mut [u8]) -> Option<Memory> {
             let file = match &self.file {
                 Some(file) => file,
-                None => self.file.insert(File::open(format!("/proc/{}/status", self.pid)).ok()?),
+                None => self
+                    .file
+                    .insert(File::open(format!("/proc/{}/status", self.pid)).ok()?),
             };
             let length = file.read_at(buffer, 0).ok()?;
             of_status(buffer.get(..length)?)
@@ -117,11 +132,22 @@ mod linux {
     /// Parses the two lines `VmPeak:    6228 kB` and `VmHWM:    3952 kB`.
     fn of_status(status: &[u8]) -> Option<Memory> {
         let bytes = |name: &[u8]| {
-            let line = status.split(|byte| *byte == b'\n').find_map(|line| line.strip_prefix(name))?;
-            let kib: u64 = std::str::from_utf8(line).ok()?.trim().strip_suffix(" kB")?.trim().parse().ok()?;
+            let line = status
+                .split(|byte| *byte == b'\n')
+                .find_map(|line| line.strip_prefix(name))?;
+            let kib: u64 = std::str::from_utf8(line)
+                .ok()?
+                .trim()
+                .strip_suffix(" kB")?
+                .trim()
+                .parse()
+                .ok()?;
             kib.checked_mul(1024)
         };
-        Some(Memory { max_rss: bytes(b"VmHWM:")?, max_vms: bytes(b"VmPeak:")? })
+        Some(Memory {
+            max_rss: bytes(b"VmHWM:")?,
+            max_vms: bytes(b"VmPeak:")?,
+        })
     }
 
     #[cfg(test)]
@@ -132,13 +158,25 @@ mod linux {
         fn both_lines_are_read_in_bytes() {
             let status =
                 b"Name:\tsh\nVmPeak:\t    2808 kB\nVmSize:\t 2800 kB\nVmHWM:\t    1640 kB\nVmRSS:\t 9 kB\n";
-            assert_eq!(of_status(status), Some(Memory { max_rss: 1640 << 10, max_vms: 2808 << 10 }));
+            assert_eq!(
+                of_status(status),
+                Some(Memory {
+                    max_rss: 1640 << 10,
+                    max_vms: 2808 << 10
+                })
+            );
         }
 
         #[test]
         fn a_zombie_has_none_and_nonsense_is_none() {
-            assert_eq!(of_status(b"Name:\tsh\nState:\tZ (zombie)\nThreads:\t1\n"), None);
-            assert_eq!(of_status(b"VmPeak:\tx kB\nVmHWM:\t 99999999999999999999 kB\n"), None);
+            assert_eq!(
+                of_status(b"Name:\tsh\nState:\tZ (zombie)\nThreads:\t1\n"),
+                None
+            );
+            assert_eq!(
+                of_status(b"VmPeak:\tx kB\nVmHWM:\t 99999999999999999999 kB\n"),
+                None
+            );
             assert_eq!(of_status(b""), None);
         }
 
@@ -146,7 +184,10 @@ mod linux {
         fn this_process_takes_something() {
             let mut source = MemorySource::new(rustix::process::getpid());
             let found = source.read(&mut [0; 4096]).unwrap();
-            assert!(found.max_rss > 1 << 20 && found.max_vms >= found.max_rss, "{found:?}");
+            assert!(
+                found.max_rss > 1 << 20 && found.max_vms >= found.max_rss,
+                "{found:?}"
+            );
             assert_eq!(source.read(&mut [0; 20]), None, "cut before the lines");
             assert!(!source.is_useful());
         }

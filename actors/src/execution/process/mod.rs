@@ -27,7 +27,10 @@
 //! | `linux` | by a pidfd |
 //! | `portable` | by a thread that waits |
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, or are created anew")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, or are created anew"
+)]
 
 mod capture;
 mod clock;

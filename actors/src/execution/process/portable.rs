@@ -22,7 +22,9 @@ impl WaitThread {
     pub(super) fn start() -> io::Result<Self> {
         let (ended, notify) = io::pipe()?;
         let (children, awaited) = mpsc::channel();
-        thread::Builder::new().name("wait".into()).spawn(move || wait_for(&awaited, notify))?;
+        thread::Builder::new()
+            .name("wait".into())
+            .spawn(move || wait_for(&awaited, notify))?;
         Ok(Self { children, ended })
     }
 }
@@ -40,7 +42,9 @@ fn wait_for(awaited: &Receiver<Pid>, mut notify: PipeWriter) {
 
 impl EndWatch for WaitThread {
     fn arm(&mut self, child: Pid) -> io::Result<()> {
-        self.children.send(child).map_err(|_| io::Error::other("the thread that waits for processes is gone"))
+        self.children
+            .send(child)
+            .map_err(|_| io::Error::other("the thread that waits for processes is gone"))
     }
 
     fn descriptor(&self) -> io::Result<BorrowedFd<'_>> {

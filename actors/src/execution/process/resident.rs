@@ -36,7 +36,12 @@ impl Resident {
     ///
     /// # Errors
     /// The command cannot be started.
-    pub fn reuse(kept: Option<Self>, launcher: &Launcher, launch: Launch<'_>, most: u32) -> io::Result<Self> {
+    pub fn reuse(
+        kept: Option<Self>,
+        launcher: &Launcher,
+        launch: Launch<'_>,
+        most: u32,
+    ) -> io::Result<Self> {
         let fits = |kept: &Self| {
             let (argv, env, unset) = &kept.command;
             kept.tests < most && argv == launch.argv && env == launch.env && unset == launch.unset
@@ -50,8 +55,16 @@ impl Resident {
         let (out, out_end) = io::pipe()?;
         let (err, err_end) = io::pipe()?;
         let mut command = launcher.command(launch).map_err(io::Error::other)?;
-        let child = command.stdin(OwnedFd::from(theirs)).stdout(out_end).stderr(err_end).spawn()?;
-        let command = (launch.argv.to_vec(), launch.env.clone(), launch.unset.to_vec());
+        let child = command
+            .stdin(OwnedFd::from(theirs))
+            .stdout(out_end)
+            .stderr(err_end)
+            .spawn()?;
+        let command = (
+            launch.argv.to_vec(),
+            launch.env.clone(),
+            launch.unset.to_vec(),
+        );
         Ok(Self {
             child,
             socket,

@@ -17,11 +17,18 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 
 /// Starts the program of `command` with its arguments and no variables but its own, in the current directory and in a
 /// new process group. `streams` become its descriptors 0, 1 and 2, and must be none of these here.
-pub(super) fn in_place(command: &Command, arg0: &OsStr, streams: [BorrowedFd<'_>; 3]) -> io::Result<Pid> {
-    let args =
-        std::iter::once(arg0).chain(command.get_args()).map(|arg| CString::new(arg.as_encoded_bytes()));
+pub(super) fn in_place(
+    command: &Command,
+    arg0: &OsStr,
+    streams: [BorrowedFd<'_>; 3],
+) -> io::Result<Pid> {
+    let args = std::iter::once(arg0)
+        .chain(command.get_args())
+        .map(|arg| CString::new(arg.as_encoded_bytes()));
     let env = command.get_envs().filter_map(|(name, value)| {
-        Some(CString::new([name.as_encoded_bytes(), b"=", value?.as_encoded_bytes()].concat()))
+        Some(CString::new(
+            [name.as_encoded_bytes(), b"=", value?.as_encoded_bytes()].concat(),
+        ))
     });
     let args = args.collect::<Result<Vec<_>, _>>()?;
     let env = env.collect::<Result<Vec<_>, _>>()?;
@@ -31,7 +38,9 @@ pub(super) fn in_place(command: &Command, arg0: &OsStr, streams: [BorrowedFd<'_>
     }
     let mut attributes = PosixSpawnAttr::init()?;
     attributes.set_sigdefault(&SigSet::all())?;
-    attributes.set_flags(PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETPGROUP)?;
+    attributes.set_flags(
+        PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETPGROUP,
+    )?;
     let child = posix_spawn(command.get_program(), &actions, &attributes, &args, &env)?;
     Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("the process has no number"))
 }
@@ -53,8 +62,7 @@ mod tests {
     #[test]
     fn a_process_gets_its_name_its_variables_and_a_group_of_its_own() {
         let mut command = Command::new("/bin/sh");
-        let script =
-            "read -r _ _ _ _ group _ </proc/$$/stat; echo $0 $A$HOME $((group - $$)); echo no >&2; exit 3";
+        let script = "read -r _ _ _ _ group _ </proc/$$/stat; echo $0 $A$HOME $((group - $$)); echo no >&2; exit 3";
         command.args(["-c", script]).env("A", "1");
         let null = File::open("/dev/null").unwrap();
         let (out, end) = io::pipe().unwrap();
@@ -63,6 +71,9 @@ mod tests {
         let missing = in_place(&Command::new("/nowhere"), "sh".as_ref(), streams).unwrap_err();
         drop(end);
         assert_eq!(io::read_to_string(out).unwrap(), "sh 1 0\n");
-        assert_eq!((reap(child).unwrap().code(), missing.kind()), (Some(3), io::ErrorKind::NotFound));
+        assert_eq!(
+            (reap(child).unwrap().code(), missing.kind()),
+            (Some(3), io::ErrorKind::NotFound)
+        );
     }
 }

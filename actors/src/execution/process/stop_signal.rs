@@ -52,13 +52,22 @@ impl StopSignal {
         let (waiting, waking) = io::pipe()?;
         let clock = ProcessClock::default();
         let output = LiveOutput::default();
-        Ok(Self { clock, output, state: Mutex::default(), waiting, waking })
+        Ok(Self {
+            clock,
+            output,
+            state: Mutex::default(),
+            waiting,
+            waking,
+        })
     }
 
     /// Lets this viewer show what the worker's processes print.
     #[must_use]
     pub(crate) fn viewed_by(self, viewer: Option<Arc<dyn OutputViewer>>) -> Self {
-        Self { output: LiveOutput::viewed_by(viewer), ..self }
+        Self {
+            output: LiveOutput::viewed_by(viewer),
+            ..self
+        }
     }
 
     /// Begins this lease and discards what an earlier lease left in the pipe. Returns the stage to start with.
@@ -166,7 +175,10 @@ mod tests {
         stop_signal.begin(LeaseId(1));
         stop_signal.withdraw(LeaseId(1));
         stop_signal.begin(LeaseId(2));
-        let mut list = [PollFd::from_borrowed_fd(stop_signal.descriptor(), PollFlags::IN)];
+        let mut list = [PollFd::from_borrowed_fd(
+            stop_signal.descriptor(),
+            PollFlags::IN,
+        )];
         assert_eq!(poll(&mut list, Some(&Timespec::default())), Ok(0));
     }
 

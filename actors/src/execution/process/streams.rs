@@ -72,7 +72,12 @@ pub(super) struct Spawner<'a> {
 
 impl<'a> Spawner<'a> {
     pub(super) fn new(command: Command, wiring: Wiring<'a>, in_place: Option<&'a OsStr>) -> Self {
-        Self { command, wiring, in_place, write_ends: None }
+        Self {
+            command,
+            wiring,
+            in_place,
+            write_ends: None,
+        }
     }
 
     /// Creates what standard output and standard error go to, and returns our side of it.
@@ -82,30 +87,41 @@ impl<'a> Spawner<'a> {
             Wiring::Files(path) => [nameless_file(path)?, nameless_file(path)?],
             Wiring::Terminal(input) => {
                 let (ours, theirs) = terminal(input)?;
-                self.command.stdin(theirs.try_clone()?).stdout(theirs.try_clone()?).stderr(theirs);
+                self.command
+                    .stdin(theirs.try_clone()?)
+                    .stdout(theirs.try_clone()?)
+                    .stderr(theirs);
                 return Ok([OutputSource::Pipe(ours), OutputSource::Ended]);
             }
         };
         if self.in_place.is_some() {
             self.write_ends = Some([out_end, err_end]);
         } else {
-            self.command.stdin(null.try_clone()?).stdout(out_end).stderr(err_end);
+            self.command
+                .stdin(null.try_clone()?)
+                .stdout(out_end)
+                .stderr(err_end);
         }
         Ok([out, err])
     }
 
     fn spawn(&mut self, null: &File) -> io::Result<Pid> {
         match self.in_place.zip(self.write_ends.as_ref()) {
-            Some((name, [out, err])) => {
-                spawn::in_place(&self.command, name, [null.as_fd(), out.as_fd(), err.as_fd()])
-            }
+            Some((name, [out, err])) => spawn::in_place(
+                &self.command,
+                name,
+                [null.as_fd(), out.as_fd(), err.as_fd()],
+            ),
             None => self.command.spawn().map(|child| Pid::from_child(&child)),
         }
     }
 
     fn close_write_ends(&mut self) {
         self.write_ends = None;
-        self.command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        self.command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
     }
 }
 
@@ -116,7 +132,12 @@ fn pipe() -> io::Result<(OutputSource, OwnedFd)> {
 
 /// Creates a file at `path` and removes its name.
 fn nameless_file(path: &Path) -> io::Result<(OutputSource, OwnedFd)> {
-    let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path)?;
+    let file = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
     fs::remove_file(path)?;
     Ok((OutputSource::File(file.try_clone()?), file.into()))
 }
@@ -134,6 +155,7 @@ fn terminal(input: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
     tcsetattr(&theirs, OptionalActions::Now, &modes)?;
     ioctl_fionbio(&ours, true)?;
     let mut ours = File::from(ours);
-    ours.write_all(input).map_err(|error| io::Error::other(format!("cannot type its input: {error}")))?;
+    ours.write_all(input)
+        .map_err(|error| io::Error::other(format!("cannot type its input: {error}")))?;
     Ok((ours.into(), theirs))
 }

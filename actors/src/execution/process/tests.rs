@@ -40,7 +40,14 @@ fn run_words(
     let env = BTreeMap::from([("GREETING".to_owned(), "hello".to_owned())]);
     worker.run(
         &launcher(),
-        Launch { argv: &argv, env: &env, unset: &[], marker: "run.1", orphans: None, wiring: Wiring::Pipes },
+        Launch {
+            argv: &argv,
+            env: &env,
+            unset: &[],
+            marker: "run.1",
+            orphans: None,
+            wiring: Wiring::Pipes,
+        },
         limits,
         [&mut |_| {}, &mut |_| {}],
         stop_signal,
@@ -54,13 +61,28 @@ fn run_script(worker: &mut Worker, script: &str, limits: Limits) -> Ended {
 
 fn whole(script: &str) -> [Ended; 2] {
     workers().map(|mut worker| {
-        run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: CAP })
+        run_script(
+            &mut worker,
+            script,
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: CAP,
+            },
+        )
     })
 }
 
 /// Checks that the process whose number the script printed is gone, or soon will be.
 fn assert_ends(stdout: &[u8]) {
-    let pid = std::str::from_utf8(stdout).unwrap().trim().parse().ok().and_then(Pid::from_raw).unwrap();
+    let pid = std::str::from_utf8(stdout)
+        .unwrap()
+        .trim()
+        .parse()
+        .ok()
+        .and_then(Pid::from_raw)
+        .unwrap();
     let until = Instant::now() + Duration::from_secs(10);
     let alive = || {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -93,7 +115,10 @@ fn a_signal_is_reported_as_such() {
 #[test]
 fn a_process_that_stops_itself_is_ended_long_before_its_deadline() {
     for ended in whole("echo before; kill -TSTP $$") {
-        assert_eq!(ended.suspended.unwrap(), "it was stopped by SIGTSTP: nothing resumed it");
+        assert_eq!(
+            ended.suspended.unwrap(),
+            "it was stopped by SIGTSTP: nothing resumed it"
+        );
         assert_eq!(ended.output.stdout.bytes, b"before\n");
         assert!(!ended.output.timed_out && ended.output.duration < LONG);
     }
@@ -114,7 +139,15 @@ fn a_grandchild_that_left_the_session_delays_nothing() {
         assert_eq!(ended.output.exit, Exit::Code(0));
         assert!(ended.output.duration < Duration::from_secs(30));
         // Nothing ends orphans here.
-        let pid = ended.output.stdout.text().trim().parse().ok().and_then(Pid::from_raw).unwrap();
+        let pid = ended
+            .output
+            .stdout
+            .text()
+            .trim()
+            .parse()
+            .ok()
+            .and_then(Pid::from_raw)
+            .unwrap();
         kill_process(pid, Signal::KILL).ok();
     }
 }
@@ -122,8 +155,17 @@ fn a_grandchild_that_left_the_session_delays_nothing() {
 #[test]
 fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(300), grace: None, abort: false, cap: CAP };
-        let ended = run_script(&mut worker, "sleep 60 & echo $!; trap '' TERM; wait; sleep 60", limits);
+        let limits = Limits {
+            timeout: Duration::from_millis(300),
+            grace: None,
+            abort: false,
+            cap: CAP,
+        };
+        let ended = run_script(
+            &mut worker,
+            "sleep 60 & echo $!; trap '' TERM; wait; sleep 60",
+            limits,
+        );
         assert!(ended.output.timed_out && !ended.stopped);
         assert_eq!(ended.output.exit, Exit::Signal(9));
         assert!(ended.output.duration >= limits.timeout);
@@ -131,7 +173,12 @@ fn the_deadline_kills_the_group_and_keeps_what_was_printed() {
         let next = run_script(
             &mut worker,
             "echo next",
-            Limits { timeout: LONG, grace: None, abort: false, cap: CAP },
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: CAP,
+            },
         );
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
@@ -141,7 +188,12 @@ const GRACE: Duration = Duration::from_millis(100);
 
 /// Runs the script up to a deadline of 0.3 s, with SIGTERM first.
 fn late(worker: &mut Worker, grace: Duration, script: &str) -> Ended {
-    let limits = Limits { timeout: Duration::from_millis(300), grace: Some(grace), abort: false, cap: CAP };
+    let limits = Limits {
+        timeout: Duration::from_millis(300),
+        grace: Some(grace),
+        abort: false,
+        cap: CAP,
+    };
     let ended = run_script(worker, script, limits);
     assert!(ended.output.timed_out && !ended.stopped, "{ended:?}");
     assert!(ended.output.duration >= limits.timeout);
@@ -163,7 +215,12 @@ fn with_a_grace_the_deadline_is_sigterm_and_what_is_printed_then_is_kept() {
         let next = run_script(
             &mut worker,
             "echo next",
-            Limits { timeout: LONG, grace: None, abort: false, cap: CAP },
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: CAP,
+            },
         );
         assert_eq!(next.output.stdout.bytes, b"next\n");
     }
@@ -172,8 +229,11 @@ fn with_a_grace_the_deadline_is_sigterm_and_what_is_printed_then_is_kept() {
 #[test]
 fn a_process_that_ignores_sigterm_is_killed_after_the_grace() {
     for mut worker in workers() {
-        let ended =
-            late(&mut worker, GRACE, "sleep 60 & echo $!; trap '' TERM; while :; do sleep 0.01; done");
+        let ended = late(
+            &mut worker,
+            GRACE,
+            "sleep 60 & echo $!; trap '' TERM; while :; do sleep 0.01; done",
+        );
         assert_eq!(ended.output.exit, Exit::Signal(9));
         assert!(ended.output.duration >= Duration::from_millis(400));
         assert_ends(&ended.output.stdout.bytes);
@@ -197,10 +257,22 @@ fn the_grace_is_the_whole_groups_and_ends_with_it() {
 fn who_left_the_group_and_holds_the_pipes_gets_no_more_than_the_grace() {
     for mut worker in workers() {
         let begun = Instant::now();
-        let ended = late(&mut worker, GRACE, "setsid sleep 60 & echo $!; exec sleep 60");
+        let ended = late(
+            &mut worker,
+            GRACE,
+            "setsid sleep 60 & echo $!; exec sleep 60",
+        );
         assert_eq!(ended.output.exit, Exit::Signal(15));
         assert!(begun.elapsed() < Duration::from_secs(20));
-        let pid = ended.output.stdout.text().trim().parse().ok().and_then(Pid::from_raw).unwrap();
+        let pid = ended
+            .output
+            .stdout
+            .text()
+            .trim()
+            .parse()
+            .ok()
+            .and_then(Pid::from_raw)
+            .unwrap();
         kill_process(pid, Signal::KILL).ok();
     }
 }
@@ -208,8 +280,10 @@ fn who_left_the_group_and_holds_the_pipes_gets_no_more_than_the_grace() {
 #[test]
 fn a_flood_of_output_makes_the_grace_no_longer() {
     for mut worker in workers() {
-        for script in ["trap '' TERM; exec cat /dev/zero", "trap '' TERM; cat /dev/zero & trap - TERM; wait"]
-        {
+        for script in [
+            "trap '' TERM; exec cat /dev/zero",
+            "trap '' TERM; cat /dev/zero & trap - TERM; wait",
+        ] {
             let begun = Instant::now();
             let ended = late(&mut worker, GRACE, script);
             assert!(ended.output.stdout.total > 0);
@@ -222,8 +296,12 @@ fn a_flood_of_output_makes_the_grace_no_longer() {
 fn a_run_that_is_killed_does_not_wait_for_the_grace() {
     for worker in workers() {
         // The run is killed as soon as the test has received SIGTERM, long before the grace period is over.
-        let limits =
-            Limits { timeout: Duration::from_millis(300), grace: Some(LONG), abort: false, cap: CAP };
+        let limits = Limits {
+            timeout: Duration::from_millis(300),
+            grace: Some(LONG),
+            abort: false,
+            cap: CAP,
+        };
         let script = "trap ': > $0' TERM; while :; do sleep 0.01; done";
         let (ended, _dir) = while_running_for(limits, worker, script, |stop_signal| {
             stop_signal.stop(StopStage::Terminate);
@@ -238,7 +316,12 @@ fn a_run_that_is_killed_does_not_wait_for_the_grace() {
 #[test]
 fn a_deadline_holds_against_a_flood_of_output() {
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(200), grace: None, abort: false, cap: 10 };
+        let limits = Limits {
+            timeout: Duration::from_millis(200),
+            grace: None,
+            abort: false,
+            cap: 10,
+        };
         let ended = run_script(&mut worker, "exec cat /dev/zero", limits);
         assert!(ended.output.timed_out);
         assert_eq!(ended.output.stdout.bytes, [0; 10]);
@@ -250,10 +333,21 @@ fn a_deadline_holds_against_a_flood_of_output() {
 fn the_cap_cuts_each_stream_and_counts_it_whole() {
     for mut worker in workers() {
         let script = "head -c 5000000 /dev/zero; echo done >&2";
-        let ended =
-            run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: 1000 });
+        let ended = run_script(
+            &mut worker,
+            script,
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: 1000,
+            },
+        );
         assert_eq!(ended.output.exit, Exit::Code(0));
-        assert_eq!((ended.output.stdout.bytes.len(), ended.output.stdout.total), (1000, 5_000_000));
+        assert_eq!(
+            (ended.output.stdout.bytes.len(), ended.output.stdout.total),
+            (1000, 5_000_000)
+        );
         assert_eq!(ended.output.stderr.bytes, b"done\n");
     }
 }
@@ -264,15 +358,29 @@ fn the_memory_of_a_process_is_measured_while_it_runs() {
     for worker in workers() {
         let mut worker = worker.measuring(true);
         // The process has grown by the time it prints, and lives until it has been measured once more.
-        let script =
-            "exec perl -e '$x = \"x\" x (64 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3)'";
-        let output =
-            run_script(&mut worker, script, Limits { timeout: LONG, grace: None, abort: false, cap: CAP })
-                .output;
+        let script = "exec perl -e '$x = \"x\" x (64 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3)'";
+        let output = run_script(
+            &mut worker,
+            script,
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: CAP,
+            },
+        )
+        .output;
         let memory = output.memory;
-        assert!(memory.max_rss >= 64 << 20 && memory.max_rss < 1 << 30, "{memory:?}");
+        assert!(
+            memory.max_rss >= 64 << 20 && memory.max_rss < 1 << 30,
+            "{memory:?}"
+        );
         assert!(memory.max_vms >= memory.max_rss, "{memory:?}");
-        assert!(output.started.is_some_and(|started| started.elapsed().unwrap() >= output.duration));
+        assert!(
+            output
+                .started
+                .is_some_and(|started| started.elapsed().unwrap() >= output.duration)
+        );
     }
 }
 
@@ -281,7 +389,12 @@ fn the_memory_of_a_process_is_measured_while_it_runs() {
 fn a_process_is_looked_at_before_its_deadline_kills_it() {
     for worker in workers() {
         let mut worker = worker.measuring(true);
-        let limits = Limits { timeout: Duration::from_millis(1), grace: None, abort: false, cap: CAP };
+        let limits = Limits {
+            timeout: Duration::from_millis(1),
+            grace: None,
+            abort: false,
+            cap: CAP,
+        };
         let output = run_script(&mut worker, "exec sleep 60", limits).output;
         assert!(output.timed_out && output.memory.max_rss > 0, "{output:?}");
     }
@@ -298,7 +411,12 @@ fn a_process_that_closes_its_outputs_is_waited_for() {
 fn a_leader_that_leaves_its_group_is_killed_all_the_same() {
     let script = "exec perl -e 'setpgrp(0, getppid()); sleep 60'";
     for mut worker in workers() {
-        let limits = Limits { timeout: Duration::from_millis(200), grace: None, abort: false, cap: CAP };
+        let limits = Limits {
+            timeout: Duration::from_millis(200),
+            grace: None,
+            abort: false,
+            cap: CAP,
+        };
         let ended = run_script(&mut worker, script, limits);
         assert!(ended.output.timed_out);
     }
@@ -310,7 +428,17 @@ fn while_running(
     script: &'static str,
     then: impl FnOnce(&StopSignal),
 ) -> (Ended, tempfile::TempDir) {
-    while_running_for(Limits { timeout: LONG, grace: None, abort: false, cap: CAP }, worker, script, then)
+    while_running_for(
+        Limits {
+            timeout: LONG,
+            grace: None,
+            abort: false,
+            cap: CAP,
+        },
+        worker,
+        script,
+        then,
+    )
 }
 
 fn while_running_for(
@@ -327,7 +455,13 @@ fn while_running_for(
         let name = file.to_str().unwrap();
         let stop_signal = &stop_signal;
         let running = scope.spawn(move || {
-            run_words(&mut worker, &["/bin/sh", "-c", script, name], limits, stop_signal).unwrap()
+            run_words(
+                &mut worker,
+                &["/bin/sh", "-c", script, name],
+                limits,
+                stop_signal,
+            )
+            .unwrap()
         });
         while !file.exists() {
             thread::yield_now();
@@ -342,8 +476,9 @@ fn while_running_for(
 fn a_stop_is_sigterm_first() {
     for worker in workers() {
         let script = "trap 'echo bye; exit 5' TERM; : > $0; while :; do sleep 0.01; done";
-        let (ended, _dir) =
-            while_running(worker, script, |stop_signal| stop_signal.stop(StopStage::Terminate));
+        let (ended, _dir) = while_running(worker, script, |stop_signal| {
+            stop_signal.stop(StopStage::Terminate)
+        });
         assert!(ended.stopped);
         assert_eq!(ended.output.exit, Exit::Code(5));
         assert_eq!(ended.output.stdout.bytes, b"bye\n");
@@ -394,16 +529,34 @@ fn a_program_that_does_not_start_has_a_reason() {
     let missing = dir.path().join("missing");
     let error = |path: &Path| {
         let [mut worker, _] = workers();
-        let limits = Limits { timeout: LONG, grace: None, abort: false, cap: CAP };
+        let limits = Limits {
+            timeout: LONG,
+            grace: None,
+            abort: false,
+            cap: CAP,
+        };
         let words = [path.to_str().unwrap()];
-        let error = run_words(&mut worker, &words, limits, &StopSignal::new().unwrap()).unwrap_err();
+        let error =
+            run_words(&mut worker, &words, limits, &StopSignal::new().unwrap()).unwrap_err();
         // The worker is still usable.
-        assert_eq!(run_script(&mut worker, "exit 4", limits).output.exit, Exit::Code(4));
+        assert_eq!(
+            run_script(&mut worker, "exit 4", limits).output.exit,
+            Exit::Code(4)
+        );
         error.to_string().replace(path.to_str().unwrap(), "PATH")
     };
-    assert_eq!(error(&missing), "cannot start PATH: No such file or directory (os error 2)");
-    assert_eq!(error(&plain), "cannot start PATH: Permission denied (os error 13) (not executable)");
-    assert!(error(&nonsense).ends_with("(neither a program for this machine nor a script with a `#!` line)"));
+    assert_eq!(
+        error(&missing),
+        "cannot start PATH: No such file or directory (os error 2)"
+    );
+    assert_eq!(
+        error(&plain),
+        "cannot start PATH: Permission denied (os error 13) (not executable)"
+    );
+    assert!(
+        error(&nonsense)
+            .ends_with("(neither a program for this machine nor a script with a `#!` line)")
+    );
     assert!(error(&orphan).ends_with("(the file exists, but its interpreter or loader does not)"));
 }
 
@@ -413,25 +566,50 @@ fn a_shortage_that_passes_is_waited_out_and_other_errors_are_not() {
     let mut attempts = 0;
     let done = patiently(&stop_signal, || {
         attempts += 1;
-        if attempts < 4 { Err(Errno::AGAIN.into()) } else { Ok(attempts) }
+        if attempts < 4 {
+            Err(Errno::AGAIN.into())
+        } else {
+            Ok(attempts)
+        }
     });
     assert_eq!(done.unwrap(), Some(4));
     let error = patiently::<()>(&stop_signal, || Err(Errno::NOENT.into())).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
     stop_signal.stop(StopStage::Terminate);
-    assert_eq!(patiently::<()>(&stop_signal, || Err(Errno::TXTBSY.into())).unwrap(), None);
+    assert_eq!(
+        patiently::<()>(&stop_signal, || Err(Errno::TXTBSY.into())).unwrap(),
+        None
+    );
 }
 
 #[test]
 fn no_descriptor_is_lost_over_many_runs() {
     let count = || fs::read_dir("/proc/self/fd").unwrap().count();
     let [mut worker, _other] = workers();
-    run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
+    run_script(
+        &mut worker,
+        "exit 0",
+        Limits {
+            timeout: LONG,
+            grace: None,
+            abort: false,
+            cap: CAP,
+        },
+    );
     // Other tests of this process start and end meanwhile, so the lowest of several counts is used.
     let least = |worker: &mut Worker| {
         (0..20)
             .map(|_| {
-                run_script(worker, "echo x", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
+                run_script(
+                    worker,
+                    "echo x",
+                    Limits {
+                        timeout: LONG,
+                        grace: None,
+                        abort: false,
+                        cap: CAP,
+                    },
+                );
                 count()
             })
             .min()
@@ -439,7 +617,16 @@ fn no_descriptor_is_lost_over_many_runs() {
     };
     let before = least(&mut worker);
     for _ in 0..200 {
-        run_script(&mut worker, "exit 0", Limits { timeout: LONG, grace: None, abort: false, cap: CAP });
+        run_script(
+            &mut worker,
+            "exit 0",
+            Limits {
+                timeout: LONG,
+                grace: None,
+                abort: false,
+                cap: CAP,
+            },
+        );
     }
     assert!(least(&mut worker) < before + 200, "descriptors pile up");
 }

@@ -32,12 +32,22 @@ pub(super) fn patiently<T>(
         };
         let passing = matches!(
             Errno::from_io_error(&error),
-            Some(Errno::AGAIN | Errno::NOMEM | Errno::MFILE | Errno::NFILE | Errno::TXTBSY | Errno::INTR)
+            Some(
+                Errno::AGAIN
+                    | Errno::NOMEM
+                    | Errno::MFILE
+                    | Errno::NFILE
+                    | Errno::TXTBSY
+                    | Errno::INTR
+            )
         );
         if !passing || begun.elapsed() >= SHORTAGE {
             return Err(error);
         }
-        let mut stop_signal = [PollFd::from_borrowed_fd(stop_signal.descriptor(), PollFlags::IN)];
+        let mut stop_signal = [PollFd::from_borrowed_fd(
+            stop_signal.descriptor(),
+            PollFlags::IN,
+        )];
         if poll(&mut stop_signal, Some(&timespec(pause))).is_ok_and(|ready| ready > 0) {
             return Ok(None);
         }
@@ -76,7 +86,11 @@ pub(super) fn wait(
         timeout = Some(Timespec::default());
     }
     let [ended, stop_signal, out_ready, err_ready] = list.map(|item| !item.revents().is_empty());
-    Ok(Ready { ended, stop_signal, streams: [out_ready && out.is_some(), err_ready && err.is_some()] })
+    Ok(Ready {
+        ended,
+        stop_signal,
+        streams: [out_ready && out.is_some(), err_ready && err.is_some()],
+    })
 }
 
 /// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile.
@@ -90,9 +104,13 @@ pub(super) fn read_until(
 ) -> bool {
     let mut stopped = false;
     while streams.iter().any(|stream| stream.pipe().is_some()) || goes_on() {
-        let rest = until.saturating_duration_since(stop_signal.clock.now()).min(READ_FILES);
+        let rest = until
+            .saturating_duration_since(stop_signal.clock.now())
+            .min(READ_FILES);
         // In place of a stream that has ended, the switch is polled twice.
-        let Ok(ready) = wait(stop_signal.descriptor(), stop_signal, streams, Some(rest)) else { break };
+        let Ok(ready) = wait(stop_signal.descriptor(), stop_signal, streams, Some(rest)) else {
+            break;
+        };
         if ready.stop_signal {
             let stage = stop_signal.stage();
             stopped |= stage > StopStage::Run;
@@ -126,7 +144,9 @@ pub(super) fn drain(
     buffer: &mut [u8],
 ) {
     let until = Instant::now() + DRAIN;
-    let Ok(ready) = wait(end, stop_signal, streams, Some(Duration::ZERO)) else { return };
+    let Ok(ready) = wait(end, stop_signal, streams, Some(Duration::ZERO)) else {
+        return;
+    };
     for (stream, readable) in streams.iter_mut().zip(ready.streams) {
         stream.read_file(buffer);
         let mut more = readable;
@@ -138,5 +158,8 @@ pub(super) fn drain(
 
 fn timespec(duration: Duration) -> Timespec {
     // A duration too long for the type counts as infinite.
-    Timespec::try_from(duration).unwrap_or(Timespec { tv_sec: i64::MAX, tv_nsec: 0 })
+    Timespec::try_from(duration).unwrap_or(Timespec {
+        tv_sec: i64::MAX,
+        tv_nsec: 0,
+    })
 }

@@ -42,7 +42,11 @@ impl Worker {
         let started = SystemTime::now();
         let [out, err] = engine.sources().ok()?;
         let number = engine.tests.wrapping_add(engine.offset);
-        let line = format!("{} {}\n", number, file.to_str().filter(|path| !path.contains('\n'))?);
+        let line = format!(
+            "{} {}\n",
+            number,
+            file.to_str().filter(|path| !path.contains('\n'))?
+        );
         let ask = || match (&engine.socket).write_all(line.as_bytes()) {
             // It has ended already, which the loop below reports.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(engine.pid()),
@@ -51,8 +55,10 @@ impl Worker {
         let (_, begun) = clock.start(ask).ok()?;
         let mut long_out = |_: &[u8]| {};
         let mut long_err = |_: &[u8]| {};
-        let mut streams =
-            [Stream::new(out, limits.cap, &mut long_out), Stream::new(err, limits.cap, &mut long_err)];
+        let mut streams = [
+            Stream::new(out, limits.cap, &mut long_out),
+            Stream::new(err, limits.cap, &mut long_err),
+        ];
         let age = || clock.now().saturating_duration_since(begun);
         while answer(streams[0].whole()?, number).is_none() {
             let rest = limits.timeout.checked_sub(age())?;
@@ -61,16 +67,29 @@ impl Worker {
                 return None;
             }
             if ready.ended {
-                drain(engine.socket.as_fd(), stop_signal, &mut streams, &mut self.buffer);
+                drain(
+                    engine.socket.as_fd(),
+                    stop_signal,
+                    &mut streams,
+                    &mut self.buffer,
+                );
                 let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
                 let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
-                log::info!("a warm engine ended during its test number {}: {printed}", engine.tests);
+                log::info!(
+                    "a warm engine ended during its test number {}: {printed}",
+                    engine.tests
+                );
                 return None;
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
         let duration = age();
-        drain(engine.socket.as_fd(), stop_signal, &mut streams, &mut self.buffer);
+        drain(
+            engine.socket.as_fd(),
+            stop_signal,
+            &mut streams,
+            &mut self.buffer,
+        );
         let (stdout, code) = answer(streams[0].whole()?, number)?;
         Some(Output {
             exit: Exit::Code(code),

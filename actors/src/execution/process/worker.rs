@@ -120,17 +120,28 @@ impl Worker {
         long: [LongReader<'_>; 2],
         stop_signal: &StopSignal,
     ) -> Result<Ended, ProcessError> {
-        self.lingering.retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
+        self.lingering
+            .retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
         let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
         let mut spawner = Spawner::new(command, launch.wiring, launcher.name_in_place(launch));
         let mut command = Starter::Spawn(&mut spawner);
-        let unusable = |source| ProcessError::Follow { program: program.clone(), source };
+        let unusable = |source| ProcessError::Follow {
+            program: program.clone(),
+            source,
+        };
         let mut watch = match self.watch.take() {
             Some(watch) => watch,
             None => best_watch().map_err(unusable)?,
         };
-        let result = self.supervise(&mut command, &mut *watch, limits, long, stop_signal, launch.orphans);
+        let result = self.supervise(
+            &mut command,
+            &mut *watch,
+            limits,
+            long,
+            stop_signal,
+            launch.orphans,
+        );
         match result {
             Ok(Supervised::Ended(ended, None)) => {
                 self.watch = Some(watch);
@@ -141,12 +152,17 @@ impl Worker {
                 Ok(never_started())
             }
             Ok(Supervised::Ended(ended, Some(child))) => {
-                log::warn!("process {child} of {} does not die: left to itself", program.display());
+                log::warn!(
+                    "process {child} of {} does not die: left to itself",
+                    program.display()
+                );
                 self.lingering.push(child);
                 Ok(ended)
             }
             Err(RunFault::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
-                Err(ProcessError::Prepare(format!("cannot open a file or terminal for its output: {source}")))
+                Err(ProcessError::Prepare(format!(
+                    "cannot open a file or terminal for its output: {source}"
+                )))
             }
             Err(RunFault::Connect(source) | RunFault::Spawn(source)) => {
                 self.watch = Some(watch);
@@ -168,7 +184,14 @@ impl Worker {
     ) -> Option<Ended> {
         server.tests += 1;
         let mut starter = Starter::Fork { server, args };
-        match self.supervise(&mut starter, &mut ForkEnd(server), limits, long, stop_signal, None) {
+        match self.supervise(
+            &mut starter,
+            &mut ForkEnd(server),
+            limits,
+            long,
+            stop_signal,
+            None,
+        ) {
             Ok(Supervised::Ended(ended, None)) => Some(ended),
             Ok(Supervised::Stopped) => Some(never_started()),
             Ok(Supervised::Ended(_, Some(_))) | Err(_) => None,
@@ -184,11 +207,22 @@ impl Worker {
         stop_signal: &StopSignal,
         orphans: Option<(&Orphans, LeaseId)>,
     ) -> Result<Supervised, RunFault> {
-        let Some(Spawned { child, out, err, begun, started }) = self.start(command, stop_signal)? else {
+        let Some(Spawned {
+            child,
+            out,
+            err,
+            begun,
+            started,
+        }) = self.start(command, stop_signal)?
+        else {
             return Ok(Supervised::Stopped);
         };
         let clock = &stop_signal.clock;
-        let mut leader = Leader { child: Some(child), clock, server: command.server() };
+        let mut leader = Leader {
+            child: Some(child),
+            clock,
+            server: command.server(),
+        };
         watch.arm(child).map_err(RunFault::Follow)?;
 
         let mut meter = Meter::new(child, begun, self.measures);
@@ -198,7 +232,9 @@ impl Worker {
             Stream::new(err, limits.cap, long_err).live(&stop_signal.output, PrintedTo::Stderr),
         ];
         let files = streams[0].is_file().then_some(READ_FILES);
-        let mut phase = Phase::Running { deadline: begun.checked_add(limits.timeout) };
+        let mut phase = Phase::Running {
+            deadline: begun.checked_add(limits.timeout),
+        };
         let mut timed_out = false;
         let mut stopped = false;
         let mut ended = false;
@@ -208,9 +244,12 @@ impl Worker {
             let now = clock.now();
             let end = watch.descriptor().map_err(RunFault::Follow)?;
             let look = matches!(phase, Phase::Running { .. }).then(|| suspension.rest(now));
-            let rest = [phase.rest(now), meter.rest(now), look, files].into_iter().flatten().min();
-            let ready =
-                wait(end, stop_signal, &streams, rest).map_err(|errno| RunFault::Follow(errno.into()))?;
+            let rest = [phase.rest(now), meter.rest(now), look, files]
+                .into_iter()
+                .flatten()
+                .min();
+            let ready = wait(end, stop_signal, &streams, rest)
+                .map_err(|errno| RunFault::Follow(errno.into()))?;
             ended = ready.ended;
             if !ended {
                 if matches!(phase, Phase::Killed { until } if now >= until) {
@@ -223,7 +262,9 @@ impl Worker {
                 }
                 if matches!(phase, Phase::Running { .. }) && suspension.is_found(now, clock) {
                     leader.signal(Signal::KILL);
-                    phase = Phase::Killed { until: now + PATIENCE };
+                    phase = Phase::Killed {
+                        until: now + PATIENCE,
+                    };
                 }
                 if let Some((signal, next)) = phase.overdue(now, limits) {
                     if matches!(phase, Phase::Running { .. }) {
@@ -245,20 +286,33 @@ impl Worker {
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
         let duration = clock.now().saturating_duration_since(begun);
-        if let (true, true, Phase::Terminating { until }, None) = (ended, timed_out, phase, leader.server) {
+        if let (true, true, Phase::Terminating { until }, None) =
+            (ended, timed_out, phase, leader.server)
+        {
             // The grace period is for the whole group, not the leader alone: a wrapper may end before the engine below
             // it has printed everything. With our copies of the write ends closed, the pipes end with the last process
             // of the group.
             command.close_write_ends();
             // Files have no end: the rest of the group are orphans now.
-            let goes_on = || files.and(orphans).is_some_and(|(all, lease)| !all.left_by(lease).is_empty());
+            let goes_on = || {
+                files
+                    .and(orphans)
+                    .is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
+            };
             stopped |= read_until(until, stop_signal, &mut streams, &mut self.buffer, &goes_on);
         }
         let of_test = orphans.filter(|_| ended && !timed_out && !stopped);
-        let left_behind = of_test.map(|(orphans, lease)| orphans.left_by(lease)).unwrap_or_default();
+        let left_behind = of_test
+            .map(|(orphans, lease)| orphans.left_by(lease))
+            .unwrap_or_default();
         leader.kill_group();
         let exit = if ended {
-            drain(watch.descriptor().map_err(RunFault::Follow)?, stop_signal, &mut streams, &mut self.buffer);
+            drain(
+                watch.descriptor().map_err(RunFault::Follow)?,
+                stop_signal,
+                &mut streams,
+                &mut self.buffer,
+            );
             watch.disarm().map_err(RunFault::Follow)?;
             exit_of(leader.reap().map_err(RunFault::Follow)?)
         } else {
@@ -268,9 +322,25 @@ impl Worker {
         let memory = meter.seen();
         let started = Some(started);
         let rest = never_started().output;
-        let output =
-            Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, ..rest };
-        Ok(Supervised::Ended(Ended { output, stopped, suspended: suspension.reason() }, leader.take()))
+        let output = Output {
+            exit,
+            timed_out,
+            stdout,
+            stderr,
+            duration,
+            memory,
+            left_behind,
+            started,
+            ..rest
+        };
+        Ok(Supervised::Ended(
+            Ended {
+                output,
+                stopped,
+                suspended: suspension.reason(),
+            },
+            leader.take(),
+        ))
     }
 
     /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
@@ -280,7 +350,9 @@ impl Worker {
         stop_signal: &StopSignal,
     ) -> Result<Option<Spawned>, RunFault> {
         let pipes = patiently(stop_signal, || command.connect(&self.null));
-        let Some([out, err]) = pipes.map_err(RunFault::Connect)? else { return Ok(None) };
+        let Some([out, err]) = pipes.map_err(RunFault::Connect)? else {
+            return Ok(None);
+        };
         let spawned = patiently(stop_signal, || {
             let started = SystemTime::now();
             stop_signal
@@ -289,7 +361,13 @@ impl Worker {
                 .map(|(child, begun)| (child, begun, started))
         });
         let spawned = spawned.map_err(RunFault::Spawn)?;
-        Ok(spawned.map(|(child, begun, started)| Spawned { child, out, err, begun, started }))
+        Ok(spawned.map(|(child, begun, started)| Spawned {
+            child,
+            out,
+            err,
+            begun,
+            started,
+        }))
     }
 }
 
@@ -334,9 +412,16 @@ enum Phase {
 impl Phase {
     /// Returns the signal to the group and the next phase, once this phase's time has passed.
     fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
-        let killed = (Signal::KILL, Self::Killed { until: now + PATIENCE });
+        let killed = (
+            Signal::KILL,
+            Self::Killed {
+                until: now + PATIENCE,
+            },
+        );
         match self {
-            Self::Running { deadline: Some(deadline) } if now >= deadline => {
+            Self::Running {
+                deadline: Some(deadline),
+            } if now >= deadline => {
                 let until = grace.and_then(|grace| now.checked_add(grace));
                 let signal = if abort { Signal::ABORT } else { Signal::TERM };
                 Some(until.map_or(killed, |until| (signal, Self::Terminating { until })))
@@ -352,9 +437,12 @@ impl Phase {
             (StopStage::Terminate, Self::Running { .. }) => {
                 Some((Signal::TERM, Self::Terminating { until: now + GRACE }))
             }
-            (StopStage::Kill, Self::Running { .. } | Self::Terminating { .. }) => {
-                Some((Signal::KILL, Self::Killed { until: now + PATIENCE }))
-            }
+            (StopStage::Kill, Self::Running { .. } | Self::Terminating { .. }) => Some((
+                Signal::KILL,
+                Self::Killed {
+                    until: now + PATIENCE,
+                },
+            )),
             _ => None,
         }
     }
@@ -398,8 +486,11 @@ impl Leader<'_> {
     }
 
     fn reap(&mut self) -> io::Result<ExitStatus> {
-        let child = self.take().ok_or_else(|| io::Error::other("the process was reaped already"))?;
-        self.server.map_or_else(|| spawn::reap(child), Resident::status_of_fork)
+        let child = self
+            .take()
+            .ok_or_else(|| io::Error::other("the process was reaped already"))?;
+        self.server
+            .map_or_else(|| spawn::reap(child), Resident::status_of_fork)
     }
 }
 
@@ -426,7 +517,11 @@ fn never_started() -> Ended {
         cached: false,
         warmth: None,
     };
-    Ended { output, stopped: true, suspended: None }
+    Ended {
+        output,
+        stopped: true,
+        suspended: None,
+    }
 }
 
 fn exit_of(status: ExitStatus) -> Exit {

@@ -60,7 +60,9 @@ impl ReaperGuard {
             return Err(ReaperError::Unsupported);
         }
         let (program, args) = command.split_first().ok_or(ReaperError::NoCommand)?;
-        let kept = terminal.as_ref().and_then(|terminal| terminal.descriptor().ok());
+        let kept = terminal
+            .as_ref()
+            .and_then(|terminal| terminal.descriptor().ok());
         let mut reaper = Command::new(program)
             .args(args)
             .arg(run.to_string())
@@ -72,9 +74,16 @@ impl ReaperGuard {
             // The reaper prints nothing: this is how it keeps the terminal.
             .stderr(kept.map_or_else(Stdio::null, Stdio::from))
             .spawn()
-            .map_err(|source| ReaperError::Spawn { program: program.into(), source })?;
+            .map_err(|source| ReaperError::Spawn {
+                program: program.into(),
+                source,
+            })?;
         let report = reaper.stdout.take();
-        Ok(Self { terminal, reaper, report })
+        Ok(Self {
+            terminal,
+            reaper,
+            report,
+        })
     }
 
     /// Returns the process id of the reaper, a child of the thread that called [`ReaperGuard::spawn`].
@@ -87,7 +96,9 @@ impl ReaperGuard {
     /// # Errors
     /// [`ReaperError::Silent`] if it does not report within `patience`.
     pub fn wait_ready(&mut self, patience: Duration) -> Result<(), ReaperError> {
-        let Some(mut report) = self.report.take() else { return Ok(()) };
+        let Some(mut report) = self.report.take() else {
+            return Ok(());
+        };
         let until = Instant::now() + patience;
         let mut reported = 0;
         loop {
@@ -104,7 +115,11 @@ impl ReaperGuard {
                 Err(_) => {}
             }
         }
-        if reported == 1 { Ok(()) } else { Err(ReaperError::Silent(patience)) }
+        if reported == 1 {
+            Ok(())
+        } else {
+            Err(ReaperError::Silent(patience))
+        }
     }
 
     /// Changes the terminal's modes for this run, if it is in the foreground, and returns the keys that were typed since

@@ -21,13 +21,19 @@ const NAME: &std::ffi::CStr = c"flotilla-reaper";
 const BOUND: Duration = Duration::from_secs(10);
 /// The pauses before the passes in a row that must find nothing. One pass is not enough: a process in the middle of an
 /// exec has no environment for a moment.
-const CLEAN: [Duration; 3] = [Duration::ZERO, Duration::from_millis(5), Duration::from_millis(20)];
+const CLEAN: [Duration; 3] = [
+    Duration::ZERO,
+    Duration::from_millis(5),
+    Duration::from_millis(20),
+];
 
 /// Runs the reaper process, for the binary's hidden subcommand: waits for the end of standard input, then restores the
 /// terminal, ends all processes of `run` and removes its temporary files. Exit code 0 if nothing is left, 1 if something
 /// did not die, 2 for an invalid id.
 pub fn main(run: &str) -> ExitCode {
-    let Some(run) = RunId::parse(run) else { return ExitCode::from(2) };
+    let Some(run) = RunId::parse(run) else {
+        return ExitCode::from(2);
+    };
     let _ = rustix::thread::set_name(NAME);
     // This fails only for a group's leader. Job control signals of a shell do not reach that one either, as its group
     // is its own.
@@ -45,7 +51,11 @@ pub fn main(run: &str) -> ExitCode {
     }
     let ended = end_all(&run);
     scratch::remove(&scratch::of(&run, None));
-    if ended { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if ended {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 /// Waits until the runner has exited. Returns its last change of the terminal.
@@ -66,7 +76,9 @@ fn end_all(run: &RunId) -> bool {
             return false;
         }
         thread::sleep(*pause);
-        let Ok(processes) = procfs::processes() else { return false };
+        let Ok(processes) = procfs::processes() else {
+            return false;
+        };
         let found = processes.filter(|&pid| pid != own && marked(pid));
         let killed = found.map(|pid| procfs::kill(pid, marked)).count();
         clean = if killed == 0 { clean + 1 } else { 0 };

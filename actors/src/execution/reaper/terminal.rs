@@ -1,7 +1,10 @@
 //! The terminal's modes that a run changes. They are restored by the runner when it ends or is paused, and by the
 //! reaper if the runner was killed.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 use std::fmt;
 use std::fs::File;
@@ -11,7 +14,9 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use rustix::fs::OFlags;
 use rustix::process::getpgrp;
-use rustix::termios::{LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcsetattr};
+use rustix::termios::{
+    LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcsetattr,
+};
 
 /// The controlling terminal of this process, and the local modes (such as the echo of typed keys) that a run switches
 /// off. In the background, a terminal is left alone: its modes are another process's, and using it would stop this one
@@ -32,8 +37,17 @@ impl TerminalModes {
     /// read is discarded when the modes change.
     pub fn without(unwanted: LocalModes) -> Option<Self> {
         let no_wait = OFlags::NONBLOCK.bits().cast_signed();
-        let terminal = File::options().read(true).write(true).custom_flags(no_wait).open("/dev/tty").ok()?;
-        Some(Self { terminal, unwanted, off: LocalModes::empty() })
+        let terminal = File::options()
+            .read(true)
+            .write(true)
+            .custom_flags(no_wait)
+            .open("/dev/tty")
+            .ok()?;
+        Some(Self {
+            terminal,
+            unwanted,
+            off: LocalModes::empty(),
+        })
     }
 
     /// Returns another descriptor of the terminal, for the reaper.
@@ -55,7 +69,14 @@ impl TerminalModes {
         }
         let off = self.off | on;
         modes.local_modes -= on;
-        writeln!(reaper, "{}", ModeChange { off, left: modes.local_modes })?;
+        writeln!(
+            reaper,
+            "{}",
+            ModeChange {
+                off,
+                left: modes.local_modes
+            }
+        )?;
         tcsetattr(&self.terminal, OptionalActions::Now, &modes)?;
         self.off = off;
         self.discard_keys()
@@ -66,7 +87,11 @@ impl TerminalModes {
         let mut buffer = [0; 256];
         let reads = self.unwanted.contains(LocalModes::ICANON) && self.in_foreground();
         // An error means that there are none, or no terminal any more.
-        let count = if reads { self.terminal.read(&mut buffer).unwrap_or(0) } else { 0 };
+        let count = if reads {
+            self.terminal.read(&mut buffer).unwrap_or(0)
+        } else {
+            0
+        };
         buffer[..count].to_vec()
     }
 
@@ -80,7 +105,14 @@ impl TerminalModes {
             switch_on(&self.terminal, off)?;
             self.discard_keys()?;
         }
-        writeln!(reaper, "{}", ModeChange { off: LocalModes::empty(), left: LocalModes::empty() })
+        writeln!(
+            reaper,
+            "{}",
+            ModeChange {
+                off: LocalModes::empty(),
+                left: LocalModes::empty()
+            }
+        )
     }
 
     fn discard_keys(&self) -> io::Result<()> {
@@ -116,7 +148,10 @@ impl ModeChange {
     pub(super) fn parse(line: &str) -> Option<Self> {
         let (off, left) = line.split_once(' ')?;
         let modes = |word: &str| word.parse().ok().map(LocalModes::from_bits_retain);
-        Some(Self { off: modes(off)?, left: modes(left)? })
+        Some(Self {
+            off: modes(off)?,
+            left: modes(left)?,
+        })
     }
 
     /// Undoes the change, unless somebody else has set the modes since: a shell does so at once when its job was killed.

@@ -122,7 +122,13 @@ impl From<LinkFeedback> for Input {
     fn from(feedback: LinkFeedback) -> Self {
         match feedback {
             LinkFeedback::Linked(fingerprint) => Self::Linked(fingerprint),
-            LinkFeedback::DialFailed { fingerprint, hopeless } => Self::DialFailed { fingerprint, hopeless },
+            LinkFeedback::DialFailed {
+                fingerprint,
+                hopeless,
+            } => Self::DialFailed {
+                fingerprint,
+                hopeless,
+            },
             LinkFeedback::Spare(fingerprint) => Self::Spare(fingerprint),
             LinkFeedback::LinkLost(fingerprint) => Self::LinkLost(fingerprint),
             LinkFeedback::Wanted(fingerprint) => Self::Wanted(fingerprint),
@@ -196,15 +202,28 @@ impl Discovery {
     /// [`DiscoveryError`] when this host's own sockets cannot be opened. An interface that cannot be used is only a
     /// warning in the log, and is retried later.
     pub fn start(setup: DiscoverySetup) -> Result<Addr<Self>, DiscoveryError> {
-        let DiscoverySetup { key, announced, state, network, static_peers, capacity, seed, notices } = setup;
+        let DiscoverySetup {
+            key,
+            announced,
+            state,
+            network,
+            static_peers,
+            capacity,
+            seed,
+            notices,
+        } = setup;
         let context = Context::new();
         let received = context.address().recipient::<Received>();
         let own_key = key.verifying_key();
         let shared_port = network.port;
         let deliver = move |datagram| received.try_send(datagram).is_ok();
-        let udp_thread =
-            UdpThread::start(network, own_key, announced.boot, deliver).map_err(DiscoveryError::Sockets)?;
-        let settings = Settings { own: Fingerprint::of(&own_key), static_peers, capacity };
+        let udp_thread = UdpThread::start(network, own_key, announced.boot, deliver)
+            .map_err(DiscoveryError::Sockets)?;
+        let settings = Settings {
+            own: Fingerprint::of(&own_key),
+            static_peers,
+            capacity,
+        };
         let core = MembershipCore::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
         Ok(context.run(Self {
             core,
@@ -231,13 +250,19 @@ impl Discovery {
             self.core.handle(now, input, &mut effects);
             for effect in effects.drain(..) {
                 let refused = match effect {
-                    Effect::Send { to, kind, interval, forms } => {
+                    Effect::Send {
+                        to,
+                        kind,
+                        interval,
+                        forms,
+                    } => {
                         self.send(to, kind, interval, forms, context);
                         continue;
                     }
                     Effect::Dial(peer) => {
                         let fingerprint = peer.fingerprint;
-                        self.notify(Notice::Dial(peer), context).then_some(fingerprint)
+                        self.notify(Notice::Dial(peer), context)
+                            .then_some(fingerprint)
                     }
                     Effect::Updated(peer) => {
                         self.notify(Notice::Updated(peer), context);
@@ -248,7 +273,10 @@ impl Discovery {
                         None
                     }
                 };
-                inputs.extend(refused.map(|fingerprint| Input::DialFailed { fingerprint, hopeless: false }));
+                inputs.extend(refused.map(|fingerprint| Input::DialFailed {
+                    fingerprint,
+                    hopeless: false,
+                }));
             }
         }
         self.set_timer(context);
@@ -275,7 +303,9 @@ impl Discovery {
         forms: Forms,
         context: &mut Context<Self>,
     ) {
-        let Some(udp_thread) = &self.udp_thread else { return };
+        let Some(udp_thread) = &self.udp_thread else {
+            return;
+        };
         self.sequence += 1;
         let presence = Presence {
             boot: self.announced.boot,
@@ -287,15 +317,24 @@ impl Discovery {
             unicast_port: udp_thread.unicast_port,
             jobs: self.state.jobs,
             serial: self.state.serial,
-            label: Some(Label { name: self.announced.name, pairing: self.state.pairing }),
+            label: Some(Label {
+                name: self.announced.name,
+                pairing: self.state.pairing,
+            }),
         };
-        let plain = Presence { label: None, ..presence };
+        let plain = Presence {
+            label: None,
+            ..presence
+        };
         let forms = match forms {
             Forms::Labelled => &[presence][..],
             Forms::Plain => &[plain],
             Forms::Both => &[presence, plain],
         };
-        if forms.iter().any(|form| udp_thread.send(to, form.sign(kind, &self.key)).is_err()) {
+        if forms
+            .iter()
+            .any(|form| udp_thread.send(to, form.sign(kind, &self.key)).is_err())
+        {
             log::error!("the discovery thread has stopped; new peers will not be found");
             self.udp_thread = None;
             self.notify(Notice::Failed, context);
@@ -333,13 +372,34 @@ impl Message for Received {
 impl Handler<Received> for Discovery {
     type Result = ();
 
-    fn handle(&mut self, Received { datagram, from, way }: Received, context: &mut Self::Context) {
+    fn handle(
+        &mut self,
+        Received {
+            datagram,
+            from,
+            way,
+        }: Received,
+        context: &mut Self::Context,
+    ) {
         if datagram.issuer == self.key.verifying_key().to_bytes() {
             let mut address = from;
             address.set_port(datagram.presence.status_port);
-            self.notify(Notice::OwnKey { boot: datagram.presence.boot, address }, context);
+            self.notify(
+                Notice::OwnKey {
+                    boot: datagram.presence.boot,
+                    address,
+                },
+                context,
+            );
         }
-        self.input(Input::Heard { datagram, from, way }, context);
+        self.input(
+            Input::Heard {
+                datagram,
+                from,
+                way,
+            },
+            context,
+        );
     }
 }
 
@@ -378,7 +438,10 @@ impl Handler<GetCensus> for Discovery {
             peers: self.core.peers().collect(),
             capacity: self.capacity,
             counters: self.core.counters(),
-            heard: self.udp_thread.as_ref().map_or(self.heard, UdpThread::heard),
+            heard: self
+                .udp_thread
+                .as_ref()
+                .map_or(self.heard, UdpThread::heard),
             unicast_port: self.unicast_port,
             shared_port: self.shared_port,
         })

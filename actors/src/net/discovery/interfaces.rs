@@ -66,7 +66,13 @@ fn nic(interface: Interface) -> Nic {
         }
         IfAddr::V4(_) | IfAddr::V6(_) => None,
     };
-    Nic { address: interface.addr.ip(), name: interface.name, index, broadcast, joins: true }
+    Nic {
+        address: interface.addr.ip(),
+        name: interface.name,
+        index,
+        broadcast,
+        joins: true,
+    }
 }
 
 #[cfg(test)]
@@ -77,15 +83,34 @@ mod tests {
 
     fn v4(name: &str, ip: [u8; 4], prefixlen: u8) -> Interface {
         let netmask = Ipv4Addr::from(u32::MAX.checked_shl(32 - u32::from(prefixlen)).unwrap_or(0));
-        let addr = IfAddr::V4(Ifv4Addr { ip: ip.into(), netmask, prefixlen, broadcast: None });
-        Interface { name: name.into(), addr, index: Some(2), oper_status: IfOperStatus::Up, is_p2p: false }
+        let addr = IfAddr::V4(Ifv4Addr {
+            ip: ip.into(),
+            netmask,
+            prefixlen,
+            broadcast: None,
+        });
+        Interface {
+            name: name.into(),
+            addr,
+            index: Some(2),
+            oper_status: IfOperStatus::Up,
+            is_p2p: false,
+        }
     }
 
     fn v6(name: &str, ip: &str) -> Interface {
         let ip = ip.parse().unwrap();
         let netmask = "ffff:ffff:ffff:ffff::".parse().unwrap();
-        let addr = IfAddr::V6(Ifv6Addr { ip, netmask, prefixlen: 64, broadcast: None });
-        Interface { addr, ..v4(name, [0; 4], 8) }
+        let addr = IfAddr::V6(Ifv6Addr {
+            ip,
+            netmask,
+            prefixlen: 64,
+            broadcast: None,
+        });
+        Interface {
+            addr,
+            ..v4(name, [0; 4], 8)
+        }
     }
 
     fn names(nics: &[Nic]) -> Vec<&str> {
@@ -96,30 +121,52 @@ mod tests {
     fn loopback_is_used_only_where_nothing_else_is_up() {
         let lo = v4("lo", [127, 0, 0, 1], 8);
         let eth = v4("eth0", [10, 77, 0, 2], 24);
-        let down = Interface { oper_status: IfOperStatus::Down, ..eth.clone() };
-        assert_eq!(names(&choose(vec![lo.clone(), eth], &Interfaces::All)), ["eth0"]);
+        let down = Interface {
+            oper_status: IfOperStatus::Down,
+            ..eth.clone()
+        };
+        assert_eq!(
+            names(&choose(vec![lo.clone(), eth], &Interfaces::All)),
+            ["eth0"]
+        );
         assert_eq!(names(&choose(vec![lo, down], &Interfaces::All)), ["lo"]);
     }
 
     #[test]
     fn tunnels_are_left_out_unless_they_are_named() {
-        let tunnel = Interface { is_p2p: true, ..v4("tun0", [10, 8, 0, 2], 24) };
+        let tunnel = Interface {
+            is_p2p: true,
+            ..v4("tun0", [10, 8, 0, 2], 24)
+        };
         let all = vec![tunnel, v4("eth0", [10, 77, 0, 2], 24)];
         assert_eq!(names(&choose(all.clone(), &Interfaces::All)), ["eth0"]);
-        assert_eq!(names(&choose(all, &Interfaces::Only(vec!["tun0".into()]))), ["tun0"]);
+        assert_eq!(
+            names(&choose(all, &Interfaces::Only(vec!["tun0".into()]))),
+            ["tun0"]
+        );
     }
 
     #[test]
     fn one_ipv6_address_of_an_interface_joins_the_group() {
-        let all = vec![v6("eth0", "fe80::1"), v6("eth0", "fd00::1"), v4("eth0", [10, 77, 0, 2], 24)];
-        let joins: Vec<bool> = choose(all, &Interfaces::All).iter().map(|nic| nic.joins).collect();
+        let all = vec![
+            v6("eth0", "fe80::1"),
+            v6("eth0", "fd00::1"),
+            v4("eth0", [10, 77, 0, 2], 24),
+        ];
+        let joins: Vec<bool> = choose(all, &Interfaces::All)
+            .iter()
+            .map(|nic| nic.joins)
+            .collect();
         assert_eq!(joins, [true, true, false]);
     }
 
     #[test]
     fn the_broadcast_address_is_the_networks_last_one() {
         let broadcast = |interface| choose(vec![interface], &Interfaces::All)[0].broadcast;
-        assert_eq!(broadcast(v4("eth0", [10, 77, 0, 2], 24)), Some(Ipv4Addr::new(10, 77, 0, 255)));
+        assert_eq!(
+            broadcast(v4("eth0", [10, 77, 0, 2], 24)),
+            Some(Ipv4Addr::new(10, 77, 0, 255))
+        );
         assert_eq!(broadcast(v4("eth0", [10, 77, 0, 2], 31)), None);
         assert_eq!(broadcast(v4("lo", [127, 0, 0, 1], 8)), None);
         assert_eq!(broadcast(v6("eth0", "fe80::1")), None);

@@ -20,8 +20,8 @@ mod tests;
 mod udp_thread;
 
 pub use actor::{
-    AddStaticPeer, Announced, Census, Discovery, DiscoveryError, DiscoverySetup, GetCensus, LinkFeedback,
-    Notice, OwnState, StopDiscovery,
+    AddStaticPeer, Announced, Census, Discovery, DiscoveryError, DiscoverySetup, GetCensus,
+    LinkFeedback, Notice, OwnState, StopDiscovery,
 };
 pub use interfaces::Interfaces;
 pub use sockets::Network;

@@ -71,9 +71,19 @@ pub(super) struct InterfaceSockets {
 
 impl InterfaceSockets {
     /// Opens all sockets that can be opened. Calls `warn` for each other one, with its purpose and the error.
-    pub(super) fn open(nic: Nic, network: &Network, mut warn: impl FnMut(&str, &io::Error)) -> Self {
-        let mut station =
-            Self { nic, ears: Vec::new(), group: None, group_from_here: None, broadcast: None, whole: true };
+    pub(super) fn open(
+        nic: Nic,
+        network: &Network,
+        mut warn: impl FnMut(&str, &io::Error),
+    ) -> Self {
+        let mut station = Self {
+            nic,
+            ears: Vec::new(),
+            group: None,
+            group_from_here: None,
+            broadcast: None,
+            whole: true,
+        };
         let mut failed = |what: &str, error: io::Error| warn(what, &error);
         if station.nic.joins {
             match station.open_group(network) {
@@ -121,29 +131,49 @@ impl InterfaceSockets {
             }
         };
         let socket: UdpSocket = socket.into();
-        Ok((Receiver { socket: socket.try_clone()?, way: Way::Group }, Sender { socket, to: group }))
+        Ok((
+            Receiver {
+                socket: socket.try_clone()?,
+                way: Way::Group,
+            },
+            Sender { socket, to: group },
+        ))
     }
 
     /// Opens one socket for datagrams to this address alone, which also sends from it, and one for broadcasts to its
     /// network.
     fn open_address(&mut self, network: &Network) -> io::Result<()> {
         let socket = shared(self.at(network.port))?;
-        self.ears.push(Receiver { socket: socket.try_clone()?.into(), way: Way::Direct });
+        self.ears.push(Receiver {
+            socket: socket.try_clone()?.into(),
+            way: Way::Direct,
+        });
         match self.nic.address {
             IpAddr::V4(_) => {
-                let Some(broadcast) = self.nic.broadcast else { return Ok(()) };
+                let Some(broadcast) = self.nic.broadcast else {
+                    return Ok(());
+                };
                 let to = SocketAddr::from((broadcast, network.port));
                 // Without this, the system answers EACCES.
                 socket.set_broadcast(true)?;
-                self.ears.push(Receiver { socket: shared(to)?.into(), way: Way::Broadcast });
-                self.broadcast = Some(Sender { socket: socket.into(), to });
+                self.ears.push(Receiver {
+                    socket: shared(to)?.into(),
+                    way: Way::Broadcast,
+                });
+                self.broadcast = Some(Sender {
+                    socket: socket.into(),
+                    to,
+                });
             }
             IpAddr::V6(address)
                 if self.nic.joins && !address.is_unicast_link_local() && !address.is_loopback() =>
             {
                 socket.set_multicast_if_v6(self.nic.index)?;
                 socket.set_multicast_hops_v6(1)?;
-                self.group_from_here = Some(Sender { socket: socket.into(), to: self.group_v6(network) });
+                self.group_from_here = Some(Sender {
+                    socket: socket.into(),
+                    to: self.group_v6(network),
+                });
             }
             IpAddr::V6(_) => {}
         }
@@ -158,7 +188,11 @@ impl InterfaceSockets {
         match self.nic.address {
             IpAddr::V4(address) => (address, port).into(),
             IpAddr::V6(address) => {
-                let scope = if address.is_unicast_link_local() { self.nic.index } else { 0 };
+                let scope = if address.is_unicast_link_local() {
+                    self.nic.index
+                } else {
+                    0
+                };
                 SocketAddrV6::new(address, port, 0, scope).into()
             }
         }
@@ -175,7 +209,11 @@ fn shared(address: SocketAddr) -> io::Result<Socket> {
 }
 
 fn socket(address: SocketAddr) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::DGRAM,
+        Some(Protocol::UDP),
+    )?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
@@ -209,8 +247,16 @@ impl Own {
             let v4 = bind((Ipv4Addr::UNSPECIFIED, 0).into())?;
             let port = v4.local_addr()?.port();
             match bind((Ipv6Addr::UNSPECIFIED, port).into()) {
-                Ok(v6) => return Ok(Self { port, v4, v6: Some(v6) }),
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => attempt += 1,
+                Ok(v6) => {
+                    return Ok(Self {
+                        port,
+                        v4,
+                        v6: Some(v6),
+                    });
+                }
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => {
+                    attempt += 1
+                }
                 Err(_) => return Ok(Self { port, v4, v6: None }),
             }
         }

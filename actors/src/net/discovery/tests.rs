@@ -51,11 +51,19 @@ struct Host {
 
 /// Returns a port that is free now, for the peers of one test to share.
 fn free_port() -> u16 {
-    UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port()
 }
 
 fn on_loopback(port: u16) -> Network {
-    Network { port, interfaces: Interfaces::Only(vec!["lo".into()]), ..Network::default() }
+    Network {
+        port,
+        interfaces: Interfaces::Only(vec!["lo".into()]),
+        ..Network::default()
+    }
 }
 
 fn key(seed: u8) -> SigningKey {
@@ -74,7 +82,10 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
             status_port: port + 100,
             name: MachineName::new("alpha"),
         },
-        state: OwnState { jobs: 4, ..OwnState::default() },
+        state: OwnState {
+            jobs: 4,
+            ..OwnState::default()
+        },
         network,
         static_peers,
         capacity: 64,
@@ -82,7 +93,11 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
         notices: registry.clone().recipient(),
     };
     let name = Fingerprint::of(&key(seed).verifying_key());
-    Host { name, discovery: Discovery::start(setup).unwrap(), registry }
+    Host {
+        name,
+        discovery: Discovery::start(setup).unwrap(),
+        registry,
+    }
 }
 
 impl Host {
@@ -105,7 +120,10 @@ impl Host {
 }
 
 fn sees(census: &Census, host: &Host) -> bool {
-    census.peers.iter().any(|peer| peer.fingerprint == host.name)
+    census
+        .peers
+        .iter()
+        .any(|peer| peer.fingerprint == host.name)
 }
 
 fn announcement(seed: u8, sequence: u64) -> Vec<u8> {
@@ -131,22 +149,43 @@ fn announcement_from(seed: u8, sequence: u64, unicast_port: u16) -> Vec<u8> {
 #[actix_rt::test]
 async fn several_peers_on_one_host_see_each_other_change_and_leave() {
     let port = free_port();
-    let hosts: Vec<Host> = (1..=3).map(|seed| host(seed, on_loopback(port), Vec::new())).collect();
+    let hosts: Vec<Host> = (1..=3)
+        .map(|seed| host(seed, on_loopback(port), Vec::new()))
+        .collect();
     for one in &hosts {
         let others = || hosts.iter().filter(|other| other.name != one.name);
-        let census = one.until("all see all", |census| others().all(|other| sees(census, other))).await;
+        let census = one
+            .until("all see all", |census| {
+                others().all(|other| sees(census, other))
+            })
+            .await;
         assert!(!sees(&census, one));
         let told = one.registry.send(Told).await.unwrap();
         let dials = |other: &Host| {
-            told.iter().filter(|n| matches!(n, Notice::Dial(peer) if peer.fingerprint == other.name)).count()
+            told.iter()
+                .filter(|n| matches!(n, Notice::Dial(peer) if peer.fingerprint == other.name))
+                .count()
         };
         assert!(others().all(|other| dials(other) == 1), "{told:?}");
     }
-    let [first, second, third] = &hosts[..] else { unreachable!() };
-    first.discovery.send(OwnState { jobs: 9, serial: 7, pairing: true }).await.unwrap();
+    let [first, second, third] = &hosts[..] else {
+        unreachable!()
+    };
+    first
+        .discovery
+        .send(OwnState {
+            jobs: 9,
+            serial: 7,
+            pairing: true,
+        })
+        .await
+        .unwrap();
     let changed = |census: &Census| {
         census.peers.iter().any(|peer| {
-            let label = Label { name: MachineName::new("alpha"), pairing: true };
+            let label = Label {
+                name: MachineName::new("alpha"),
+                pairing: true,
+            };
             let presence = &peer.presence;
             let seen = (presence.jobs, presence.serial, presence.label);
             peer.fingerprint == first.name && seen == (9, 7, Some(label))
@@ -155,9 +194,14 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
     second.until("the change is heard", changed).await;
     third.until("the change is heard", changed).await;
     first.discovery.send(StopDiscovery).await.unwrap();
-    second.until("the first is gone", |census| !sees(census, first)).await;
+    second
+        .until("the first is gone", |census| !sees(census, first))
+        .await;
     let told = second.registry.send(Told).await.unwrap();
-    assert!(told.contains(&Notice::Gone { fingerprint: first.name, why: Why::Goodbye }));
+    assert!(told.contains(&Notice::Gone {
+        fingerprint: first.name,
+        why: Why::Goodbye
+    }));
     assert!(sees(&second.census().await, third));
 }
 
@@ -171,20 +215,39 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     forged[DATAGRAM_SIZE - 1] ^= 1;
     let mut altered = announcement(12, 1);
     altered[60] ^= 1;
-    for bytes in [&forged[..], &altered, b"hello", &announcement(12, 1)[..100], &[0; 1500]] {
+    for bytes in [
+        &forged[..],
+        &altered,
+        b"hello",
+        &announcement(12, 1)[..100],
+        &[0; 1500],
+    ] {
         stranger.send_to(bytes, own).unwrap();
     }
     // Forged in this host's name: it counts as an echo, because only the key it names is compared.
     stranger.send_to(&announcement(11, 99), own).unwrap();
-    let census = one.until("all are read", |c| c.heard.forged + c.heard.malformed >= 5).await;
-    assert_eq!((census.heard.forged, census.heard.malformed, census.heard.good), (2, 3, 0));
+    let census = one
+        .until("all are read", |c| c.heard.forged + c.heard.malformed >= 5)
+        .await;
+    assert_eq!(
+        (
+            census.heard.forged,
+            census.heard.malformed,
+            census.heard.good
+        ),
+        (2, 3, 0)
+    );
     assert!(census.peers.is_empty());
     // The daemon still works and accepts datagrams that are signed correctly. A replay has no effect.
     for _ in 0..3 {
         stranger.send_to(&announcement(12, 7), own).unwrap();
         stranger.send_to(&announcement(12, 6), own).unwrap();
     }
-    let census = one.until("all are handled", |c| c.counters.replayed + c.counters.duplicate == 5).await;
+    let census = one
+        .until("all are handled", |c| {
+            c.counters.replayed + c.counters.duplicate == 5
+        })
+        .await;
     assert_eq!(census.peers.len(), 1);
     assert_eq!(census.peers[0].presence.sequence, 7);
 }
@@ -195,7 +258,11 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
 async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     let one = host(15, on_loopback(free_port()), Vec::new());
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
-    let bind = async || tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let bind = async || {
+        tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
+            .await
+            .unwrap()
+    };
     let noisy = bind().await;
     let stranger = bind().await;
     let port = |socket: &tokio::net::UdpSocket| socket.local_addr().unwrap().port();
@@ -203,18 +270,37 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     forged[DATAGRAM_SIZE - 1] ^= 1;
     let whole = announcement_from(16, 1, port(&noisy));
     let long = [&whole[..], &[0]].concat();
-    for bytes in [&b""[..], b"FLTD", &whole[..DATAGRAM_SIZE - 1], &long, &forged, &[0; 1200]] {
+    for bytes in [
+        &b""[..],
+        b"FLTD",
+        &whole[..DATAGRAM_SIZE - 1],
+        &long,
+        &forged,
+        &[0; 1200],
+    ] {
         noisy.send_to(bytes, own).await.unwrap();
     }
-    one.until("the noise is read", |c| c.heard.forged + c.heard.malformed == 6).await;
+    one.until("the noise is read", |c| {
+        c.heard.forged + c.heard.malformed == 6
+    })
+    .await;
     // The membership core decides how many replies are sent; its tests cover that.
-    stranger.send_to(&announcement_from(17, 1, port(&stranger)), own).await.unwrap();
+    stranger
+        .send_to(&announcement_from(17, 1, port(&stranger)), own)
+        .await
+        .unwrap();
     let mut buffer = [0; 2000];
     let reply = tokio::time::timeout(PATIENCE, stranger.recv(&mut buffer)).await;
     let length = reply.expect("a reply in time").unwrap();
-    assert!(length <= DATAGRAM_SIZE, "{length} bytes for {DATAGRAM_SIZE}");
+    assert!(
+        length <= DATAGRAM_SIZE,
+        "{length} bytes for {DATAGRAM_SIZE}"
+    );
     let reply = Datagram::open(&buffer[..length]).unwrap();
-    assert_eq!((reply.kind, reply.fingerprint), (DatagramKind::Reply, one.name));
+    assert_eq!(
+        (reply.kind, reply.fingerprint),
+        (DatagramKind::Reply, one.name)
+    );
     assert!(noisy.try_recv(&mut buffer).is_err(), "an answer to noise");
 }
 
@@ -224,21 +310,32 @@ async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
     let here = free_port();
     let there = free_port();
     let other = host(21, on_loopback(there), Vec::new());
-    let one = host(22, on_loopback(here), vec![SocketAddr::from((Ipv4Addr::LOCALHOST, there))]);
+    let one = host(
+        22,
+        on_loopback(here),
+        vec![SocketAddr::from((Ipv4Addr::LOCALHOST, there))],
+    );
     other.until("it is told", |census| sees(census, &one)).await;
-    one.until("it is answered", |census| sees(census, &other)).await;
+    one.until("it is answered", |census| sees(census, &other))
+        .await;
     one.discovery.send(StopDiscovery).await.unwrap();
-    other.until("it is told of the end", |census| !sees(census, &one)).await;
+    other
+        .until("it is told of the end", |census| !sees(census, &one))
+        .await;
 }
 
 #[actix_rt::test]
 async fn a_missing_interface_is_not_an_error() {
-    let network = Network { interfaces: Interfaces::Only(vec!["none0".into()]), ..on_loopback(free_port()) };
+    let network = Network {
+        interfaces: Interfaces::Only(vec!["none0".into()]),
+        ..on_loopback(free_port())
+    };
     let one = host(31, network, Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
     stranger.send_to(&announcement(32, 1), own).unwrap();
-    one.until("it hears all the same", |census| census.peers.len() == 1).await;
+    one.until("it hears all the same", |census| census.peers.len() == 1)
+        .await;
 }
 
 #[actix_rt::test]

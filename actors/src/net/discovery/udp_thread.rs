@@ -98,7 +98,12 @@ impl UdpThread {
         let (waiting, waking) = io::pipe()?;
         let (orders, queue) = sync_channel(QUEUE);
         let counters = Arc::new(CounterCells::default());
-        let receiver = Receiving { own_key, own_boot, counters: counters.clone(), deliver };
+        let receiver = Receiving {
+            own_key,
+            own_boot,
+            counters: counters.clone(),
+            deliver,
+        };
         let mut thread = Loop {
             own,
             stations: Vec::new(),
@@ -111,8 +116,16 @@ impl UdpThread {
             waiting,
             receiving: receiver,
         };
-        let thread = std::thread::Builder::new().name("discovery".into()).spawn(move || thread.run())?;
-        Ok(Self { unicast_port, orders: Some(orders), wake: Some(waking), counters, thread: Some(thread) })
+        let thread = std::thread::Builder::new()
+            .name("discovery".into())
+            .spawn(move || thread.run())?;
+        Ok(Self {
+            unicast_port,
+            orders: Some(orders),
+            wake: Some(waking),
+            counters,
+            thread: Some(thread),
+        })
     }
 
     /// Queues a datagram. It is dropped if the queue is full: the next announcement repeats it.
@@ -132,10 +145,22 @@ impl UdpThread {
     }
 
     pub(super) fn heard(&self) -> DatagramCounters {
-        let CounterCells { good, own, malformed, forged, dropped } = &*self.counters;
+        let CounterCells {
+            good,
+            own,
+            malformed,
+            forged,
+            dropped,
+        } = &*self.counters;
         let [good, own, malformed, forged, dropped] =
             [good, own, malformed, forged, dropped].map(|counter| counter.load(Ordering::Relaxed));
-        DatagramCounters { good, own, malformed, forged, dropped }
+        DatagramCounters {
+            good,
+            own,
+            malformed,
+            forged,
+            dropped,
+        }
     }
 }
 
@@ -166,7 +191,9 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
         let mut buffer = [0; LARGEST_DATAGRAM + 1];
         for _ in 0..AT_A_TIME {
             // Errors of earlier sends, for example to a closed port, are reported here and do not concern this read.
-            let Ok((length, from)) = socket.recv_from(&mut buffer) else { return };
+            let Ok((length, from)) = socket.recv_from(&mut buffer) else {
+                return;
+            };
             let bytes = &buffer[..length];
             if Datagram::names(bytes, &self.own_key, self.own_boot) {
                 count(&self.counters.own);
@@ -176,11 +203,17 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
                 Ok(datagram) => {
                     count(&self.counters.good);
                     good(from.ip());
-                    if !(self.deliver)(Received { datagram, from, way }) {
+                    if !(self.deliver)(Received {
+                        datagram,
+                        from,
+                        way,
+                    }) {
                         count(&self.counters.dropped);
                     }
                 }
-                Err(DatagramError::Signature | DatagramError::Key(_)) => count(&self.counters.forged),
+                Err(DatagramError::Signature | DatagramError::Key(_)) => {
+                    count(&self.counters.forged)
+                }
                 Err(_) => count(&self.counters.malformed),
             }
         }
@@ -234,10 +267,15 @@ impl<F: Fn(Received) -> bool> Loop<F> {
     fn wait(&mut self, until: Instant) -> (bool, Vec<bool>) {
         let left = until.saturating_duration_since(Instant::now());
         let timeout = Timespec::try_from(left).ok();
-        let ears = self.stations.iter().flat_map(|station| &station.ears).map(|ear| &ear.socket);
+        let ears = self
+            .stations
+            .iter()
+            .flat_map(|station| &station.ears)
+            .map(|ear| &ear.socket);
         let sockets = [&self.own.v4].into_iter().chain(&self.own.v6).chain(ears);
         let mut polled = vec![PollFd::new(&self.waiting, PollFlags::IN)];
-        polled.extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
+        polled
+            .extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
         // An interrupted poll counts as nothing to read.
         let _ = poll(&mut polled, timeout.as_ref());
         let mut events = polled.iter().map(|fd| !fd.revents().is_empty());
@@ -276,7 +314,10 @@ impl<F: Fn(Received) -> bool> Loop<F> {
                     log::debug!("cannot send to {to}: {error}");
                 }
             }
-            Destination::Everyone { ipv6_too, broadcast_too } => {
+            Destination::Everyone {
+                ipv6_too,
+                broadcast_too,
+            } => {
                 self.send_to_all(0, bytes, ipv6_too, broadcast_too);
                 self.last = Some(bytes.clone());
             }
@@ -296,16 +337,30 @@ impl<F: Fn(Received) -> bool> Loop<F> {
             let Nic { index, address, .. } = station.nic;
             let family_is_used = address.is_ipv4() || ipv6_too || !with_v4.contains(&index);
             // The address that a peer hears first is the one that it dials.
-            for group in station.group_from_here.iter().chain(&station.group).filter(|_| family_is_used) {
+            for group in station
+                .group_from_here
+                .iter()
+                .chain(&station.group)
+                .filter(|_| family_is_used)
+            {
                 results.push((place, "multicast", group.send(bytes)));
             }
-            let group_is_silent = self.group_heard.get(&index).is_none_or(|at| at.elapsed() > GROUP_SILENT);
-            if let Some(broadcast) = station.broadcast.as_ref().filter(|_| broadcast_too || group_is_silent) {
+            let group_is_silent = self
+                .group_heard
+                .get(&index)
+                .is_none_or(|at| at.elapsed() > GROUP_SILENT);
+            if let Some(broadcast) = station
+                .broadcast
+                .as_ref()
+                .filter(|_| broadcast_too || group_is_silent)
+            {
                 results.push((place, "broadcast", broadcast.send(bytes)));
             }
         }
         for (place, what, result) in results {
-            let Some(station) = self.stations.get_mut(place) else { continue };
+            let Some(station) = self.stations.get_mut(place) else {
+                continue;
+            };
             let about = about(&station.nic, what);
             match result {
                 Ok(()) => drop(self.warned.remove(&about)),
@@ -329,9 +384,12 @@ impl<F: Fn(Received) -> bool> Loop<F> {
             let error = io::Error::other("none is up");
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
-        self.stations.retain(|station| station.whole && nics.contains(&station.nic));
+        self.stations
+            .retain(|station| station.whole && nics.contains(&station.nic));
         // New addresses come last, so that the last announcement is repeated only on them.
-        let (known, new): (Vec<&Nic>, _) = nics.iter().partition(|nic| self.addresses.contains(&nic.address));
+        let (known, new): (Vec<&Nic>, _) = nics
+            .iter()
+            .partition(|nic| self.addresses.contains(&nic.address));
         let mut first_new = self.stations.len();
         for nic in known.iter().chain(&new).copied() {
             if self.stations.iter().any(|station| station.nic == *nic) {
@@ -369,7 +427,14 @@ fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error)
     let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
     if warned.get(&about) != Some(&error) {
-        log::log!(if is_new { log::Level::Info } else { log::Level::Warn }, "cannot use {about}: {error}");
+        log::log!(
+            if is_new {
+                log::Level::Info
+            } else {
+                log::Level::Warn
+            },
+            "cannot use {about}: {error}"
+        );
         if warned.len() >= MAX_SOURCES {
             warned.clear();
         }

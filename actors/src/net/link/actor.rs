@@ -207,7 +207,16 @@ impl<M: WireMessage> Link<M> {
         let address = address.into();
         let securing = dialled(address.clone(), expected, tls);
         let id = LinkId::Dialled(id);
-        Self::new(id, address, securing, tls.admission.clone(), settings, None, owner).start()
+        Self::new(
+            id,
+            address,
+            securing,
+            tls.admission.clone(),
+            settings,
+            None,
+            owner,
+        )
+        .start()
     }
 
     /// Creates a link whose handshake is in progress. It must be started in the arbiter whose reactor the stream
@@ -245,14 +254,23 @@ impl<M: WireMessage> Link<M> {
         if !runtime::is_there() {
             return;
         }
-        let Secured { stream, key, exporter } = match result {
+        let Secured {
+            stream,
+            key,
+            exporter,
+        } = match result {
             Ok(secured) => secured,
             Err(end) => return self.input(Input::Unsecured(end), context),
         };
         let peer = Fingerprint::of(&key);
         self.secured = Some((key, peer, exporter));
         let held = self.settings.open.enter();
-        let pump = pump(stream, Rc::clone(&self.outgoing), context.address().recipient(), held);
+        let pump = pump(
+            stream,
+            Rc::clone(&self.outgoing),
+            context.address().recipient(),
+            held,
+        );
         let link = context.address();
         match self.slot.clone() {
             // A connection that is refused below stays half-open while it is being closed.
@@ -268,7 +286,11 @@ impl<M: WireMessage> Link<M> {
             return self.refuse("key not trusted".into(), context);
         };
         self.allowance = allowance;
-        match self.slot.as_ref().map_or(Ok(()), |slot| slot.admit_key(peer, allowance)) {
+        match self
+            .slot
+            .as_ref()
+            .map_or(Ok(()), |slot| slot.admit_key(peer, allowance))
+        {
             Ok(()) => self.input(Input::Secured(allowance), context),
             Err(reason) => self.refuse(reason, context),
         }
@@ -277,13 +299,24 @@ impl<M: WireMessage> Link<M> {
     /// Refuses a link before this end has sent Hello.
     fn refuse(&mut self, reason: String, context: &mut Context<Self>) {
         let their_version = self.settings.hello.versions;
-        let refused = Refused { reason: reason.clone(), their_version };
+        let refused = Refused {
+            reason: reason.clone(),
+            their_version,
+        };
         self.send(&Greeting::Refused(refused));
         self.input(Input::Unsecured(End::RefusedByUs { reason }), context);
     }
 
-    fn up(&mut self, hello: Hello, version: u16, allowance: Allowance, context: &mut Context<Self>) {
-        let Some((key, peer, exporter)) = self.secured else { return };
+    fn up(
+        &mut self,
+        hello: Hello,
+        version: u16,
+        allowance: Allowance,
+        context: &mut Context<Self>,
+    ) {
+        let Some((key, peer, exporter)) = self.secured else {
+            return;
+        };
         self.codec.set_limits(self.settings.limits);
         let address = self.address.address();
         if allowance == Allowance::Full {
@@ -299,7 +332,16 @@ impl<M: WireMessage> Link<M> {
         );
         self.owner_knows = true;
         let link = context.address();
-        let up = Established { link, address, key, peer, hello, version, allowance, exporter };
+        let up = Established {
+            link,
+            address,
+            key,
+            peer,
+            hello,
+            version,
+            allowance,
+            exporter,
+        };
         self.emit(LinkEvent::Up(Box::new(up)));
     }
 
@@ -312,18 +354,25 @@ impl<M: WireMessage> Link<M> {
                 | End::RefusedByPeer { .. }
                 | End::Late(_)
         );
-        self.outgoing.close(if last_words { Closing::Sent } else { Closing::AtOnce });
+        self.outgoing.close(if last_words {
+            Closing::Sent
+        } else {
+            Closing::AtOnce
+        });
         let stranger = self.allowance == Allowance::OneMessage;
         match &self.slot {
             Some(_) if end == End::Checked => log::debug!("{} ended: {end}", self.shown()),
             Some(slot) if !self.owner_knows || (stranger && !end.in_order()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
-                slot.gate().refused(reactor_now(), self.address.clone(), peer, end.clone());
+                slot.gate()
+                    .refused(reactor_now(), self.address.clone(), peer, end.clone());
             }
             // Anybody can make dials fail, for example by repeating a trusted peer's datagrams from another address.
             None if stranger && self.level() <= log::Level::Info => {
-                if let Some(left_out) =
-                    self.settings.records.dial_failed(reactor_now(), self.address.address().ip())
+                if let Some(left_out) = self
+                    .settings
+                    .records
+                    .dial_failed(reactor_now(), self.address.address().ip())
                 {
                     log::log!(self.level(), "{} ended: {end}{left_out}", self.shown());
                 }
@@ -340,7 +389,11 @@ impl<M: WireMessage> Link<M> {
     /// this end dialled are logged at the usual level.
     fn level(&self) -> log::Level {
         let stranger = self.allowance == Allowance::OneMessage && self.slot.is_some();
-        if stranger { log::Level::Debug } else { self.settings.level }
+        if stranger {
+            log::Level::Debug
+        } else {
+            self.settings.level
+        }
     }
 
     fn shown(&self) -> String {
@@ -353,7 +406,10 @@ impl<M: WireMessage> Link<M> {
     /// Sends an event to the owner with `do_send`, which has no limit. There are only a few such events per link, and
     /// the owner shares the arbiter or opened the link. Messages are delivered by a handler that waits for the owner.
     fn emit(&self, what: LinkEvent<M>) {
-        self.owner.do_send(LinkNews { link: self.id, what });
+        self.owner.do_send(LinkNews {
+            link: self.id,
+            what,
+        });
     }
 
     /// Sends a small frame of this program. A failure to encode it is a bug in this program, and no reason to end the
@@ -365,7 +421,8 @@ impl<M: WireMessage> Link<M> {
     }
 
     fn frame<T: Serialize>(&mut self, message: &T) -> Result<(), EncodeError> {
-        self.outgoing.append(|buffer| self.codec.encode(message, buffer))
+        self.outgoing
+            .append(|buffer| self.codec.encode(message, buffer))
     }
 
     fn next(&self) -> NextRead {
@@ -388,7 +445,9 @@ impl<M: WireMessage> Link<M> {
             InboundFrame::Progress => Input::Progress,
             InboundFrame::Broke(end) => Input::Broke(end),
             InboundFrame::Packet(Packet::Bye { reason }) => Input::Bye(reason),
-            InboundFrame::Packet(_) if !self.may_still_speak() => Input::Close(KEY_NOT_TRUSTED.into()),
+            InboundFrame::Packet(_) if !self.may_still_speak() => {
+                Input::Close(KEY_NOT_TRUSTED.into())
+            }
             InboundFrame::Packet(Packet::Heartbeat) => Input::Heartbeat,
             InboundFrame::Packet(Packet::Message(message)) => {
                 self.arriving = Some(message);
@@ -400,7 +459,8 @@ impl<M: WireMessage> Link<M> {
 
     /// Whether the peer may still send. Trust is checked in the handshake, and may have been withdrawn since.
     fn may_still_speak(&self) -> bool {
-        self.secured.is_some_and(|(_, peer, _)| self.admission.still_allows(peer, self.allowance))
+        self.secured
+            .is_some_and(|(_, peer, _)| self.admission.still_allows(peer, self.allowance))
     }
 }
 
@@ -443,7 +503,11 @@ impl<M: WireMessage> CoreActor for Link<M> {
             Effect::SendRefused(refused) => self.send(&Greeting::Refused(refused)),
             Effect::SendHeartbeat => self.send(&Packet::<M>::Heartbeat),
             Effect::SendBye(reason) => self.send(&Packet::<M>::Bye { reason }),
-            Effect::Up { hello, version, allowance } => self.up(hello, version, allowance, context),
+            Effect::Up {
+                hello,
+                version,
+                allowance,
+            } => self.up(hello, version, allowance, context),
             // The handler of `InboundFrame`, which holds the message, delivers it and waits.
             Effect::Deliver => {}
             Effect::Suspected => {
@@ -461,8 +525,9 @@ impl<M: WireMessage> Actor for Link<M> {
 
     fn started(&mut self, context: &mut Self::Context) {
         if let Some(securing) = self.securing.take() {
-            let secured =
-                securing.into_actor(self).map(|result, this, context| this.secured(result, context));
+            let secured = securing
+                .into_actor(self)
+                .map(|result, this, context| this.secured(result, context));
             context.spawn(secured);
         }
         self.set_timer(context);
@@ -484,12 +549,20 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
     fn handle(&mut self, frame: InboundFrame<M>, context: &mut Self::Context) -> Self::Result {
         self.take(frame, context);
         let message = self.arriving.take().filter(|_| !self.core.is_over());
-        let Some(message) = message else { return Box::pin(ready(self.next())) };
-        let news = LinkNews { link: self.id, what: LinkEvent::Message(message) };
+        let Some(message) = message else {
+            return Box::pin(ready(self.next()));
+        };
+        let news = LinkNews {
+            link: self.id,
+            what: LinkEvent::Message(message),
+        };
         let delivery = wrap_future::<_, Self>(self.owner.send(news));
         Box::pin(delivery.map(|delivered, this, context| {
             let gone = || Input::Close("no longer served here".into());
-            this.input(delivered.map_or_else(|_| gone(), |()| Input::Delivered), context);
+            this.input(
+                delivered.map_or_else(|_| gone(), |()| Input::Delivered),
+                context,
+            );
             this.next()
         }))
     }
@@ -498,7 +571,11 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
 impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
     type Result = Result<(), SendMessageError>;
 
-    fn handle(&mut self, SendMessage(message): SendMessage<M>, context: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        SendMessage(message): SendMessage<M>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
         if !self.core.is_up() {
             return Err(SendMessageError::NotUp);
         }
@@ -516,7 +593,11 @@ impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
 impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
     type Result = ResponseFuture<usize>;
 
-    fn handle(&mut self, WaitForCapacity(most): WaitForCapacity, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        WaitForCapacity(most): WaitForCapacity,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         let outgoing = Rc::clone(&self.outgoing);
         Box::pin(async move {
             outgoing.room(most).await;

@@ -50,19 +50,30 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, slot: Rc<Slot>) -> Secur
         let handshake = async {
             // Only to look at the first byte: larger reads bypass the buffer.
             let mut socket = BufReader::with_capacity(1, socket);
-            if socket.fill_buf().await.map_err(|error| insecure(&error))?.is_empty() {
+            if socket
+                .fill_buf()
+                .await
+                .map_err(|error| insecure(&error))?
+                .is_empty()
+            {
                 return Err(End::Checked);
             }
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
                 .await
                 .map_err(|error| insecure(&error))?;
             slot.spoke();
-            begun.into_stream(config).await.map_err(|error| insecure(&error))
+            begun
+                .into_stream(config)
+                .await
+                .map_err(|error| insecure(&error))
         };
         let stream = slot.until_evicted(handshake).await??;
         let (key, exporter) = {
             let tls = stream.get_ref().1;
-            (peer(tls.peer_certificates())?, tls.export_keying_material([0; 32], EXPORTER, None))
+            (
+                peer(tls.peer_certificates())?,
+                tls.export_keying_material([0; 32], EXPORTER, None),
+            )
         };
         Ok(Secured {
             key,
@@ -76,12 +87,20 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, slot: Rc<Slot>) -> Secur
 pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
     let connector = TlsConnector::from(tls.client.clone());
     Box::pin(async move {
-        let socket = connect(&to).await.map_err(|error| End::Unreachable(error.to_string()))?;
+        let socket = connect(&to)
+            .await
+            .map_err(|error| End::Unreachable(error.to_string()))?;
         let name = ServerName::IpAddress(to.address().ip().into());
-        let stream = connector.connect(name, socket).await.map_err(|error| insecure(&error))?;
+        let stream = connector
+            .connect(name, socket)
+            .await
+            .map_err(|error| insecure(&error))?;
         let (key, exporter) = {
             let tls = stream.get_ref().1;
-            (peer(tls.peer_certificates())?, tls.export_keying_material([0; 32], EXPORTER, None))
+            (
+                peer(tls.peer_certificates())?,
+                tls.export_keying_material([0; 32], EXPORTER, None),
+            )
         };
         let found = Fingerprint::of(&key);
         if let Some(expected) = expected
@@ -157,7 +176,9 @@ fn first_line(error: &io::Error) -> String {
         return CLOSED_UNEXPECTEDLY.into();
     }
     match tls_error(error) {
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => "the peer does not trust our key".into(),
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
+            "the peer does not trust our key".into()
+        }
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "the peer's key is not trusted".into()
         }
@@ -165,7 +186,9 @@ fn first_line(error: &io::Error) -> String {
             "the peer's key is not an Ed25519 key".into()
         }
         Some(Error::InvalidMessage(_)) => format!("this is not TLS ({error})"),
-        Some(Error::PeerIncompatible(_)) => format!("this is TLS, but not with raw public keys ({error})"),
+        Some(Error::PeerIncompatible(_)) => {
+            format!("this is TLS, but not with raw public keys ({error})")
+        }
         _ => error.to_string(),
     }
 }

@@ -124,8 +124,13 @@ pub enum Effect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LinkState {
-    Securing { until: Instant },
-    Greeting { until: Instant, allowance: Allowance },
+    Securing {
+        until: Instant,
+    },
+    Greeting {
+        until: Instant,
+        allowance: Allowance,
+    },
     Up(Up),
     Over,
 }
@@ -155,7 +160,13 @@ impl LinkCore {
     /// Creates the core of a link that is dialled or accepted at `now`. `versions` are the protocol versions of this
     /// end.
     pub fn new(now: Instant, versions: Versions, timing: Timing) -> Self {
-        Self { versions, timing, state: LinkState::Securing { until: now + timing.handshake } }
+        Self {
+            versions,
+            timing,
+            state: LinkState::Securing {
+                until: now + timing.handshake,
+            },
+        }
     }
 
     /// Returns when [`Input::Time`] is due unless another input comes first. `None` once the link is over.
@@ -163,10 +174,17 @@ impl LinkCore {
         match &self.state {
             LinkState::Securing { until } | LinkState::Greeting { until, .. } => Some(*until),
             LinkState::Up(up) => {
-                let silence = if up.suspected { self.timing.lost } else { self.timing.suspected };
+                let silence = if up.suspected {
+                    self.timing.lost
+                } else {
+                    self.timing.suspected
+                };
                 let silent = (!up.delivering).then_some(up.heard + silence);
                 let stranger = up.stranger.map(|(until, _)| until);
-                [Some(up.spoke + self.timing.heartbeat), silent, stranger].into_iter().flatten().min()
+                [Some(up.spoke + self.timing.heartbeat), silent, stranger]
+                    .into_iter()
+                    .flatten()
+                    .min()
             }
             LinkState::Over => None,
         }
@@ -192,7 +210,9 @@ impl LinkCore {
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match self.state {
             LinkState::Securing { until } => self.securing(now, until, input, effects),
-            LinkState::Greeting { until, allowance } => self.greeting(now, until, allowance, input, effects),
+            LinkState::Greeting { until, allowance } => {
+                self.greeting(now, until, allowance, input, effects)
+            }
             LinkState::Up(up) => self.up(now, up, input, effects),
             LinkState::Over => {}
         }
@@ -201,7 +221,10 @@ impl LinkCore {
     fn securing(&mut self, now: Instant, until: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Secured(allowance) => {
-                self.state = LinkState::Greeting { until: now + self.timing.hello, allowance };
+                self.state = LinkState::Greeting {
+                    until: now + self.timing.hello,
+                    allowance,
+                };
                 effects.push(Effect::SendHello);
             }
             Input::Unsecured(end) | Input::Broke(end) => self.end(end, effects),
@@ -222,9 +245,15 @@ impl LinkCore {
     ) {
         match input {
             Input::Hello(hello) => self.meet(now, hello, allowance, effects),
-            Input::Refused(Refused { reason, their_version }) => {
+            Input::Refused(Refused {
+                reason,
+                their_version,
+            }) => {
                 self.end(
-                    End::RefusedByPeer { reason: untrusted_text(reason, SHORT), their_version },
+                    End::RefusedByPeer {
+                        reason: untrusted_text(reason, SHORT),
+                        their_version,
+                    },
                     effects,
                 );
             }
@@ -247,7 +276,13 @@ impl LinkCore {
         }
     }
 
-    fn meet(&mut self, now: Instant, hello: Hello, allowance: Allowance, effects: &mut Vec<Effect>) {
+    fn meet(
+        &mut self,
+        now: Instant,
+        hello: Hello,
+        allowance: Allowance,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(version) = self.versions.meet(hello.versions) else {
             let reason = format!(
                 "no common protocol version: {} here, {} at the peer (software {})",
@@ -256,15 +291,30 @@ impl LinkCore {
                 untrusted_text(&hello.software, NAME)
             );
             // Both ends detect this by themselves. The text is for a peer that reaches another conclusion.
-            let reason_sent =
-                format!("no common protocol version: {} here, {} there", self.versions, hello.versions);
-            effects.push(Effect::SendRefused(Refused { reason: reason_sent, their_version: self.versions }));
+            let reason_sent = format!(
+                "no common protocol version: {} here, {} there",
+                self.versions, hello.versions
+            );
+            effects.push(Effect::SendRefused(Refused {
+                reason: reason_sent,
+                their_version: self.versions,
+            }));
             return self.end(End::RefusedByUs { reason }, effects);
         };
-        let stranger = (allowance == Allowance::OneMessage).then_some((now + self.timing.stranger, 1));
-        self.state =
-            LinkState::Up(Up { heard: now, spoke: now, suspected: false, delivering: false, stranger });
-        effects.push(Effect::Up { hello, version, allowance });
+        let stranger =
+            (allowance == Allowance::OneMessage).then_some((now + self.timing.stranger, 1));
+        self.state = LinkState::Up(Up {
+            heard: now,
+            spoke: now,
+            suspected: false,
+            delivering: false,
+            stranger,
+        });
+        effects.push(Effect::Up {
+            hello,
+            version,
+            allowance,
+        });
     }
 
     fn up(&mut self, now: Instant, mut up: Up, input: Input, effects: &mut Vec<Effect>) {
@@ -293,7 +343,9 @@ impl LinkCore {
                 effects.push(Effect::Deliver);
             }
             Input::Delivered => up.delivering = false,
-            Input::Bye(reason) => return self.end(End::ByeByPeer(untrusted_text(reason, SHORT)), effects),
+            Input::Bye(reason) => {
+                return self.end(End::ByeByPeer(untrusted_text(reason, SHORT)), effects);
+            }
             Input::Sent => up.spoke = now,
             Input::Allow { messages, time } => {
                 up.stranger = up.stranger.map(|_| (now + time, messages));

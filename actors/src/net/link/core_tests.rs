@@ -8,10 +8,16 @@ use proptest::prelude::*;
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::{End, Stage};
 
-const OURS: Versions = Versions { oldest: 2, newest: 3 };
+const OURS: Versions = Versions {
+    oldest: 2,
+    newest: 3,
+};
 
 fn hello(oldest: u16, newest: u16) -> Hello {
-    Hello { versions: Versions { oldest, newest }, ..Hello::of_this_build(4) }
+    Hello {
+        versions: Versions { oldest, newest },
+        ..Hello::of_this_build(4)
+    }
 }
 
 /// A core with its start time.
@@ -23,7 +29,10 @@ struct Life {
 impl Life {
     fn new() -> Self {
         let start = Instant::now();
-        Self { start, core: LinkCore::new(start, OURS, Timing::default()) }
+        Self {
+            start,
+            core: LinkCore::new(start, OURS, Timing::default()),
+        }
     }
 
     /// Creates a core whose link is up since second 0.
@@ -36,12 +45,18 @@ impl Life {
 
     fn at(&mut self, seconds: f64, input: Input) -> Vec<Effect> {
         let mut effects = Vec::new();
-        self.core.handle(self.start + Duration::from_secs_f64(seconds), input, &mut effects);
+        self.core.handle(
+            self.start + Duration::from_secs_f64(seconds),
+            input,
+            &mut effects,
+        );
         effects
     }
 
     fn due(&self) -> Option<f64> {
-        self.core.deadline().map(|deadline| (deadline - self.start).as_secs_f64())
+        self.core
+            .deadline()
+            .map(|deadline| (deadline - self.start).as_secs_f64())
     }
 }
 
@@ -52,9 +67,16 @@ fn ended(end: End) -> Vec<Effect> {
 #[test]
 fn a_link_is_up_once_both_ends_have_sent_hello() {
     let mut life = Life::new();
-    assert_eq!(life.at(1.0, Input::Secured(Allowance::Full)), [Effect::SendHello]);
+    assert_eq!(
+        life.at(1.0, Input::Secured(Allowance::Full)),
+        [Effect::SendHello]
+    );
     assert!(!life.core.is_up());
-    let up = Effect::Up { hello: hello(1, 2), version: 2, allowance: Allowance::Full };
+    let up = Effect::Up {
+        hello: hello(1, 2),
+        version: 2,
+        allowance: Allowance::Full,
+    };
     assert_eq!(life.at(2.0, Input::Hello(hello(1, 2))), [up]);
 }
 
@@ -63,23 +85,34 @@ fn the_handshake_and_hello_have_five_seconds_each() {
     let mut life = Life::new();
     assert_eq!(life.due(), Some(5.0));
     assert_eq!(life.at(4.9, Input::Time), []);
-    assert_eq!(life.at(5.0, Input::Time), ended(End::Late(Stage::Handshake)));
+    assert_eq!(
+        life.at(5.0, Input::Time),
+        ended(End::Late(Stage::Handshake))
+    );
     assert_eq!(life.due(), None);
 
     let mut life = Life::new();
     life.at(4.0, Input::Secured(Allowance::Full));
     assert_eq!(life.due(), Some(9.0));
-    assert_eq!(life.at(8.9, Input::Progress), [], "a drop of a frame now and then buys no time");
+    assert_eq!(
+        life.at(8.9, Input::Progress),
+        [],
+        "a drop of a frame now and then buys no time"
+    );
     let effects = life.at(9.0, Input::Progress);
-    assert_eq!(effects.last(), Some(&Effect::Ended(End::Late(Stage::Hello))));
+    assert_eq!(
+        effects.last(),
+        Some(&Effect::Ended(End::Late(Stage::Hello)))
+    );
 }
 
 /// Regression: after five seconds of packet loss, a run gave an honest peer up for violating the protocol.
 #[test]
 fn no_refusal_follows_a_hello_that_the_peer_can_accept() {
-    for (input, end) in
-        [(Input::Time, End::Late(Stage::Hello)), (Input::Close("done".into()), End::Closed("done".into()))]
-    {
+    for (input, end) in [
+        (Input::Time, End::Late(Stage::Hello)),
+        (Input::Close("done".into()), End::Closed("done".into())),
+    ] {
         let mut life = Life::new();
         life.at(0.0, Input::Secured(Allowance::Full));
         assert_eq!(life.at(5.0, input), ended(end));
@@ -91,20 +124,39 @@ fn incompatible_versions_are_refused_with_both_ranges() {
     let mut life = Life::new();
     life.at(0.0, Input::Secured(Allowance::Full));
     let effects = life.at(0.0, Input::Hello(hello(4, 7)));
-    let [Effect::SendRefused(told), Effect::Ended(end)] = &effects[..] else { panic!("{effects:?}") };
+    let [Effect::SendRefused(told), Effect::Ended(end)] = &effects[..] else {
+        panic!("{effects:?}")
+    };
     assert_eq!(told.their_version, OURS);
-    assert!(told.reason.contains("2 to 3 here, 4 to 7 there"), "{told:?}");
-    assert!(end.to_string().contains("2 to 3 here, 4 to 7 at the peer"), "{end}");
+    assert!(
+        told.reason.contains("2 to 3 here, 4 to 7 there"),
+        "{told:?}"
+    );
+    assert!(
+        end.to_string().contains("2 to 3 here, 4 to 7 at the peer"),
+        "{end}"
+    );
 }
 
 #[test]
 fn a_peers_refusal_is_shown_with_its_version_and_cannot_forge_lines() {
     let mut life = Life::new();
     life.at(0.0, Input::Secured(Allowance::Full));
-    let refused = Refused { reason: "go\naway".into(), their_version: Versions { oldest: 9, newest: 9 } };
+    let refused = Refused {
+        reason: "go\naway".into(),
+        their_version: Versions {
+            oldest: 9,
+            newest: 9,
+        },
+    };
     let effects = life.at(0.0, Input::Refused(refused));
-    let [Effect::Ended(end)] = &effects[..] else { panic!("{effects:?}") };
-    assert_eq!(end.to_string(), "refused by the peer (protocol version 9): go\\naway");
+    let [Effect::Ended(end)] = &effects[..] else {
+        panic!("{effects:?}")
+    };
+    assert_eq!(
+        end.to_string(),
+        "refused by the peer (protocol version 9): go\\naway"
+    );
 }
 
 #[test]
@@ -133,7 +185,10 @@ fn silence_is_suspected_after_three_seconds_and_the_end_after_ten() {
 #[test]
 fn a_slow_owner_does_not_make_the_peer_seem_silent() {
     let mut life = Life::up(Allowance::Full);
-    assert_eq!(life.at(1.0, Input::Message), [Effect::Deliver, Effect::SendHeartbeat]);
+    assert_eq!(
+        life.at(1.0, Input::Message),
+        [Effect::Deliver, Effect::SendHeartbeat]
+    );
     assert_eq!(life.at(60.0, Input::Time), [Effect::SendHeartbeat]);
     assert_eq!(life.due(), Some(61.0), "and nothing but a heartbeat is due");
     assert_eq!(life.at(60.5, Input::Delivered), []);
@@ -147,7 +202,13 @@ fn bye_and_a_lost_connection_are_distinguished() {
     assert_eq!(bye, ended(End::ByeByPeer("done".into())));
     assert_eq!(cut, ended(End::Cut("reset".into())));
     let ours = Life::up(Allowance::Full).at(0.0, Input::Close("done".into()));
-    assert_eq!(ours, [Effect::SendBye("done".into()), Effect::Ended(End::Closed("done".into()))]);
+    assert_eq!(
+        ours,
+        [
+            Effect::SendBye("done".into()),
+            Effect::Ended(End::Closed("done".into()))
+        ]
+    );
 }
 
 #[test]
@@ -156,20 +217,35 @@ fn a_stranger_may_send_one_message_within_five_seconds() {
     assert_eq!(life.at(0.1, Input::Message), [Effect::Deliver]);
     life.at(0.2, Input::Delivered);
     let effects = life.at(0.3, Input::Message);
-    assert!(matches!(effects[..], [Effect::SendBye(_), Effect::Ended(End::Closed(_))]), "{effects:?}");
+    assert!(
+        matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(End::Closed(_))]
+        ),
+        "{effects:?}"
+    );
 
     let mut life = Life::up(Allowance::OneMessage);
     for second in 1..5 {
         life.at(f64::from(second), Input::Heartbeat);
     }
     let effects = life.at(5.0, Input::Heartbeat);
-    assert!(matches!(effects[..], [Effect::SendBye(_), Effect::Ended(End::Closed(_))]), "{effects:?}");
+    assert!(
+        matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(End::Closed(_))]
+        ),
+        "{effects:?}"
+    );
 }
 
 #[test]
 fn the_owner_may_allow_a_stranger_more_messages_but_not_any_number() {
     let mut life = Life::up(Allowance::OneMessage);
-    let allow = Input::Allow { messages: 2, time: Duration::from_secs(60) };
+    let allow = Input::Allow {
+        messages: 2,
+        time: Duration::from_secs(60),
+    };
     assert_eq!(life.at(0.0, allow.clone()), []);
     for second in [1.0, 20.0] {
         assert_eq!(life.at(second, Input::Message)[..1], [Effect::Deliver]);
@@ -177,7 +253,13 @@ fn the_owner_may_allow_a_stranger_more_messages_but_not_any_number() {
         life.at(second + 9.0, Input::Heartbeat);
     }
     let effects = life.at(30.0, Input::Message);
-    assert!(matches!(effects[..], [Effect::SendBye(_), Effect::Ended(End::Closed(_))]), "{effects:?}");
+    assert!(
+        matches!(
+            effects[..],
+            [Effect::SendBye(_), Effect::Ended(End::Closed(_))]
+        ),
+        "{effects:?}"
+    );
     let mut trusted = Life::up(Allowance::Full);
     trusted.at(0.0, allow);
     for _ in 0..3 {

@@ -39,7 +39,12 @@ pub struct Quotas {
 impl Default for Quotas {
     /// 256 half-open connections; 1024 links, 8 of them of one key, 32 of untrusted keys.
     fn default() -> Self {
-        Self { half_open: 256, links: 1024, per_key: 8, strangers: 32 }
+        Self {
+            half_open: 256,
+            links: 1024,
+            per_key: 8,
+            strangers: 32,
+        }
     }
 }
 
@@ -98,7 +103,10 @@ pub struct Slot {
 impl Gate {
     /// Creates a gate without connections.
     pub fn new(quotas: Quotas) -> Rc<Self> {
-        Rc::new(Self { quotas, inside: RefCell::default() })
+        Rc::new(Self {
+            quotas,
+            inside: RefCell::default(),
+        })
     }
 
     /// Admits a connection to the handshake, and evicts another one if all places are taken. Its address is `familiar`
@@ -112,7 +120,13 @@ impl Gate {
         }
         let evicted = Rc::default();
         half_open.insert(arrival, familiar, Rc::clone(&evicted));
-        Slot { gate: Rc::clone(self), arrival, familiar, evicted, key: RefCell::new(None) }
+        Slot {
+            gate: Rc::clone(self),
+            arrival,
+            familiar,
+            evicted,
+            key: RefCell::new(None),
+        }
     }
 
     /// Records a refused connection, and logs it unless too many of them are logged already.
@@ -120,10 +134,17 @@ impl Gate {
         let mut inside = self.inside.borrow_mut();
         inside.refused += 1;
         if let Some(left_out) = inside.log.pass(now, source(&address)) {
-            let key = peer.map(|peer| format!(" (key {peer})")).unwrap_or_default();
+            let key = peer
+                .map(|peer| format!(" (key {peer})"))
+                .unwrap_or_default();
             log::warn!("refused a connection from {address}{key}: {end}{left_out}");
         }
-        inside.refusals.push_back(RefusedConnection { time: SystemTime::now(), address, peer, end });
+        inside.refusals.push_back(RefusedConnection {
+            time: SystemTime::now(),
+            address,
+            peer,
+            end,
+        });
         if inside.refusals.len() > REMEMBERED {
             inside.refusals.pop_front();
         }
@@ -138,7 +159,11 @@ impl Gate {
     pub fn occupancy(&self) -> Occupancy {
         let inside = self.inside.borrow();
         let half_open = inside.half_open.count();
-        Occupancy { half_open, keyed: inside.keyed, refused: inside.refused }
+        Occupancy {
+            half_open,
+            keyed: inside.keyed,
+            refused: inside.refused,
+        }
     }
 }
 
@@ -153,7 +178,12 @@ impl Slot {
     /// # Errors
     /// A quota is used up. The text is sent to the peer too.
     pub fn admit_key(&self, key: Fingerprint, allowance: Allowance) -> Result<(), String> {
-        let Quotas { links, per_key, strangers, .. } = self.gate.quotas;
+        let Quotas {
+            links,
+            per_key,
+            strangers,
+            ..
+        } = self.gate.quotas;
         let mut inside = self.gate.inside.borrow_mut();
         if inside.keyed >= links {
             return Err(format!("there are already {links} links"));
@@ -177,7 +207,9 @@ impl Slot {
             {
                 evicted.notify_one();
             }
-            inside.strangers.insert(self.arrival, self.familiar, Rc::clone(&self.evicted));
+            inside
+                .strangers
+                .insert(self.arrival, self.familiar, Rc::clone(&self.evicted));
         }
         *inside.keys.entry(key).or_default() += 1;
         *self.key.borrow_mut() = Some(key);
@@ -240,18 +272,35 @@ mod tests {
         let mut number = 0;
         move || {
             number += 1;
-            gate.enter(Arrival { from: [10, 0, 0, 1].into(), number }, false)
+            gate.enter(
+                Arrival {
+                    from: [10, 0, 0, 1].into(),
+                    number,
+                },
+                false,
+            )
         }
     }
 
     #[actix_rt::test]
     async fn a_new_connection_evicts_only_those_without_an_admitted_key() {
-        let gate = Gate::new(Quotas { half_open: 1, strangers: 0, ..Quotas::default() });
+        let gate = Gate::new(Quotas {
+            half_open: 1,
+            strangers: 0,
+            ..Quotas::default()
+        });
         let mut slot = slots(&gate);
         let friend = slot();
-        assert_eq!(friend.admit_key(Fingerprint([1; 32]), Allowance::Full), Ok(()));
+        assert_eq!(
+            friend.admit_key(Fingerprint([1; 32]), Allowance::Full),
+            Ok(())
+        );
         let refused = slot();
-        assert!(refused.admit_key(Fingerprint([2; 32]), Allowance::OneMessage).is_err());
+        assert!(
+            refused
+                .admit_key(Fingerprint([2; 32]), Allowance::OneMessage)
+                .is_err()
+        );
         let new = slot();
         for (slot, stays) in [(friend, true), (refused, false), (new, true)] {
             assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
@@ -260,12 +309,23 @@ mod tests {
 
     #[actix_rt::test]
     async fn a_stranger_evicts_the_oldest_stranger_of_the_busiest_address() {
-        let gate = Gate::new(Quotas { strangers: 3, ..Quotas::default() });
+        let gate = Gate::new(Quotas {
+            strangers: 3,
+            ..Quotas::default()
+        });
         let mut slots = Vec::new();
         for (number, host) in (0..).zip([1, 2, 2, 2, 3]) {
-            let slot =
-                gate.enter(Arrival { from: [10, 0, 0, host].into(), number: u64::from(number) }, false);
-            assert_eq!(slot.admit_key(Fingerprint([number; 32]), Allowance::OneMessage), Ok(()));
+            let slot = gate.enter(
+                Arrival {
+                    from: [10, 0, 0, host].into(),
+                    number: u64::from(number),
+                },
+                false,
+            );
+            assert_eq!(
+                slot.admit_key(Fingerprint([number; 32]), Allowance::OneMessage),
+                Ok(())
+            );
             slots.push(slot);
         }
         for (slot, stays) in slots.iter().zip([true, false, false, true, true]) {
@@ -275,7 +335,12 @@ mod tests {
 
     #[test]
     fn quotas_hold_per_key_and_for_strangers_and_in_all_and_places_come_back() {
-        let gate = Gate::new(Quotas { links: 4, per_key: 2, strangers: 1, ..Quotas::default() });
+        let gate = Gate::new(Quotas {
+            links: 4,
+            per_key: 2,
+            strangers: 1,
+            ..Quotas::default()
+        });
         let mut slot = slots(&gate);
         let friend = Fingerprint([1; 32]);
         let stranger = Fingerprint([2; 32]);
@@ -287,9 +352,21 @@ mod tests {
         assert_eq!(two.admit_key(friend, Allowance::Full), Ok(()));
         assert!(three.admit_key(friend, Allowance::Full).is_err());
         assert_eq!(three.admit_key(stranger, Allowance::OneMessage), Ok(()));
-        assert!(four.admit_key(stranger, Allowance::OneMessage).is_err(), "one for each stranger");
-        assert_eq!(four.admit_key(Fingerprint([4; 32]), Allowance::Full), Ok(()), "they crowd out nobody");
-        assert!(slot().admit_key(Fingerprint([5; 32]), Allowance::Full).is_err(), "all places are taken");
+        assert!(
+            four.admit_key(stranger, Allowance::OneMessage).is_err(),
+            "one for each stranger"
+        );
+        assert_eq!(
+            four.admit_key(Fingerprint([4; 32]), Allowance::Full),
+            Ok(()),
+            "they crowd out nobody"
+        );
+        assert!(
+            slot()
+                .admit_key(Fingerprint([5; 32]), Allowance::Full)
+                .is_err(),
+            "all places are taken"
+        );
         drop(one);
         assert_eq!(slot().admit_key(friend, Allowance::Full), Ok(()));
         drop((two, three, four));
@@ -302,11 +379,20 @@ mod tests {
     fn refusals_are_remembered_up_to_a_number() {
         let gate = Gate::new(Quotas::default());
         for port in 0..100 {
-            gate.refused(Instant::now(), Endpoint::Tcp(([10, 0, 0, 1], port).into()), None, End::Crowded(1));
+            gate.refused(
+                Instant::now(),
+                Endpoint::Tcp(([10, 0, 0, 1], port).into()),
+                None,
+                End::Crowded(1),
+            );
         }
         let refusals = gate.refusals();
         assert_eq!(
-            (refusals.len(), refusals[0].address.address().port(), refusals[31].address.address().port()),
+            (
+                refusals.len(),
+                refusals[0].address.address().port(),
+                refusals[31].address.address().port()
+            ),
             (32, 68, 99)
         );
         assert_eq!(gate.occupancy().refused, 100);

@@ -51,7 +51,11 @@ pub async fn listen<M: WireMessage>(
     let endpoint = listener.endpoint()?;
     let gate = Gate::new(quotas);
     let task = actix_rt::spawn(accept(listener, Rc::clone(&gate), tls, settings, owner));
-    Ok(Listening { endpoint, gate, task })
+    Ok(Listening {
+        endpoint,
+        gate,
+        task,
+    })
 }
 
 impl Listening {
@@ -94,7 +98,12 @@ impl SecureListener {
     pub(crate) fn bind(address: SocketAddr, tls: Tls) -> io::Result<Self> {
         let listener = Listener::bind(address.into())?;
         let gate = Gate::new(Quotas::default());
-        Ok(Self { listener, gate, tls, arrivals: Cell::new(0) })
+        Ok(Self {
+            listener,
+            gate,
+            tls,
+            arrivals: Cell::new(0),
+        })
     }
 
     pub(crate) fn address(&self) -> io::Result<SocketAddr> {
@@ -106,8 +115,17 @@ impl SecureListener {
         tokio::task::yield_now().await;
         let (from, socket) = self.listener.next().await?;
         self.arrivals.set(self.arrivals.get() + 1);
-        let slot = self.gate.enter(Arrival { from: from.address().ip(), number: self.arrivals.get() }, false);
-        Ok((from, accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(slot))))
+        let slot = self.gate.enter(
+            Arrival {
+                from: from.address().ip(),
+                number: self.arrivals.get(),
+            },
+            false,
+        );
+        Ok((
+            from,
+            accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(slot)),
+        ))
     }
 }
 
@@ -120,7 +138,11 @@ impl Listener {
     fn bind(at: Endpoint) -> io::Result<Self> {
         match &at {
             Endpoint::Tcp(address) => {
-                let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+                let socket = if address.is_ipv4() {
+                    TcpSocket::new_v4()
+                } else {
+                    TcpSocket::new_v6()
+                }?;
                 socket.set_reuseaddr(true)?;
                 socket.bind(*address)?;
                 socket.listen(BACKLOG).map(Self::Tcp)
@@ -144,9 +166,10 @@ impl Listener {
                 // A peer that connects over IPv4 to a dual-stack port is shown, and counted, with its IPv4 address.
                 Ok((canonical(address).into(), Ok(prepared(socket))))
             }
-            Self::Unix(listener, at) => {
-                Ok((at.clone(), listener.accept().await?.map(|socket| Box::new(socket) as _)))
-            }
+            Self::Unix(listener, at) => Ok((
+                at.clone(),
+                listener.accept().await?.map(|socket| Box::new(socket) as _),
+            )),
         }
     }
 }
@@ -178,13 +201,28 @@ async fn accept<M: WireMessage>(
                 continue;
             }
         };
-        let arrival = Arrival { from: address.address().ip(), number: settings.records.next_number() };
+        let arrival = Arrival {
+            from: address.address().ip(),
+            number: settings.records.next_number(),
+        };
         let is_trusted = |key| tls.admission.allowance(key) == Some(Allowance::Full);
-        let slot = Rc::new(gate.enter(arrival, settings.records.is_familiar(arrival.from, is_trusted)));
+        let slot = Rc::new(gate.enter(
+            arrival,
+            settings.records.is_familiar(arrival.from, is_trusted),
+        ));
         let id = LinkId::Accepted(arrival.number);
         let securing = accepted(socket, &tls, Rc::clone(&slot));
         let settings = Rc::clone(&settings);
         let admission = tls.admission.clone();
-        Link::new(id, address, securing, admission, settings, Some(slot), owner.clone()).start();
+        Link::new(
+            id,
+            address,
+            securing,
+            admission,
+            settings,
+            Some(slot),
+            owner.clone(),
+        )
+        .start();
     }
 }

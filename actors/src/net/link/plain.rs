@@ -10,7 +10,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use actix::{Actor, Addr, Recipient};
-use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{
+    AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf,
+};
 
 use super::actor::{Link, LinkId, LinkNews, Settings};
 use super::connect::{ByteStream, Secured};
@@ -36,11 +38,24 @@ impl<M: WireMessage> Link<M> {
         owner: Recipient<LinkNews<M>>,
     ) -> Addr<Self> {
         let anybody = Identity::anonymous();
-        let secured = Secured { stream, key: anybody.public_key(), exporter: [0; 32] };
+        let secured = Secured {
+            stream,
+            key: anybody.public_key(),
+            exporter: [0; 32],
+        };
         let admission = Admission::TrustedKeys(TrustedKeys::from_iter([anybody.fingerprint()]));
         let securing = Box::pin(async { Ok(secured) });
         let place = Endpoint::Unix("a pipe".into());
-        Self::new(LinkId::Dialled(id), place, securing, admission, settings, None, owner).start()
+        Self::new(
+            LinkId::Dialled(id),
+            place,
+            securing,
+            admission,
+            settings,
+            None,
+            owner,
+        )
+        .start()
     }
 }
 
@@ -49,7 +64,9 @@ impl<M: WireMessage> Link<M> {
 /// # Errors
 /// The stream has ended or failed.
 pub async fn greet(stream: &mut (impl ByteStream + ?Sized), pilot: u32) -> io::Result<()> {
-    stream.write_all(format!("\n{WORKER} {pilot}\n").as_bytes()).await?;
+    stream
+        .write_all(format!("\n{WORKER} {pilot}\n").as_bytes())
+        .await?;
     stream.flush().await?;
     match stream.read_u8().await? {
         BEGIN => Ok(()),
@@ -80,7 +97,9 @@ pub async fn find_line<'w>(
         let start = read.len();
         // An error leaves the line without its end, as the end of the stream does.
         let _ = stream.read_until(b'\n', &mut read).await;
-        let Some(line) = read[start..].strip_suffix(b"\n") else { return Err(read) };
+        let Some(line) = read[start..].strip_suffix(b"\n") else {
+            return Err(read);
+        };
         let text = String::from_utf8_lossy(line);
         let (first, rest) = text.split_once(' ').unwrap_or((&text, ""));
         if let Some(word) = words.iter().find(|word| **word == first) {
@@ -99,7 +118,11 @@ pub struct Duplex<R, W> {
 impl<R, W> Duplex<R, W> {
     /// Joins the two. `kept` is dropped together with the stream.
     pub fn new(reader: R, writer: W, kept: impl Any) -> Self {
-        Self { reader, writer: Some(writer), _kept: Box::new(kept) }
+        Self {
+            reader,
+            writer: Some(writer),
+            _kept: Box::new(kept),
+        }
     }
 }
 
@@ -114,12 +137,18 @@ impl<R: AsyncRead + Unpin, W: Unpin> AsyncRead for Duplex<R, W> {
 }
 
 impl<R: Unpin, W: AsyncWrite + Unpin> AsyncWrite for Duplex<R, W> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(self.writer.as_mut().ok_or(io::ErrorKind::BrokenPipe)?).poll_write(cx, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.writer.as_mut().map_or(Poll::Ready(Ok(())), |writer| Pin::new(writer).poll_flush(cx))
+        self.writer.as_mut().map_or(Poll::Ready(Ok(())), |writer| {
+            Pin::new(writer).poll_flush(cx)
+        })
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -138,7 +167,10 @@ mod tests {
     #[actix_rt::test]
     async fn the_output_of_login_scripts_is_skipped_and_nothing_after_the_line_is_read() {
         let mut stream = &b"Welcome \xff\nflotilla-workers 1\nflotilla-worker 7\nframe"[..];
-        assert_eq!(find_line(&mut stream, &["other", WORKER]).await, Ok((WORKER, "7".into())));
+        assert_eq!(
+            find_line(&mut stream, &["other", WORKER]).await,
+            Ok((WORKER, "7".into()))
+        );
         assert_eq!(stream, b"frame");
         assert_eq!(
             find_line(&mut &b"a\nflotilla-worker 7"[..], &[WORKER]).await,

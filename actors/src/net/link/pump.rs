@@ -98,15 +98,22 @@ async fn write(writer: &mut (impl AsyncWrite + Unpin), outgoing: &Outgoing) -> i
     Ok(())
 }
 
-async fn read<M: WireMessage>(reader: &mut (impl AsyncRead + Unpin), link: &Recipient<InboundFrame<M>>) {
+async fn read<M: WireMessage>(
+    reader: &mut (impl AsyncRead + Unpin),
+    link: &Recipient<InboundFrame<M>>,
+) {
     let mut codec = Codec::new(Limits::GREETING);
     let mut buffer = BytesMut::new();
     let mut greeting = true;
     loop {
         let frame = if greeting {
-            codec.decode(&mut buffer).map(|frame| frame.map(InboundFrame::Greeting))
+            codec
+                .decode(&mut buffer)
+                .map(|frame| frame.map(InboundFrame::Greeting))
         } else {
-            codec.decode(&mut buffer).map(|frame| frame.map(InboundFrame::Packet))
+            codec
+                .decode(&mut buffer)
+                .map(|frame| frame.map(InboundFrame::Packet))
         };
         let frame = match frame {
             Ok(Some(frame)) => frame,

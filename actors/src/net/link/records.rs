@@ -40,8 +40,16 @@ impl LinkRecords {
     }
 
     /// Whether a key that is still trusted had its last link at this address.
-    pub(super) fn is_familiar(&self, address: IpAddr, is_trusted: impl Fn(Fingerprint) -> bool) -> bool {
-        self.0.borrow().linked.iter().any(|(key, at)| *at == address && is_trusted(*key))
+    pub(super) fn is_familiar(
+        &self,
+        address: IpAddr,
+        is_trusted: impl Fn(Fingerprint) -> bool,
+    ) -> bool {
+        self.0
+            .borrow()
+            .linked
+            .iter()
+            .any(|(key, at)| *at == address && is_trusted(*key))
     }
 
     /// Decides on the log line for a dial that failed, like [`StrangerLog::pass`].

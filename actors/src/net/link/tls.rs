@@ -12,7 +12,8 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
-    CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
+    CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer,
+    UnixTime,
 };
 use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -52,7 +53,8 @@ impl Admission {
 
     /// Whether a link of this key may go on with the allowance that it got in the handshake.
     pub fn still_allows(&self, key: Fingerprint, granted: Allowance) -> bool {
-        self.allowance(key).is_some_and(|now| now == Allowance::Full || now == granted)
+        self.allowance(key)
+            .is_some_and(|now| now == Allowance::Full || now == granted)
     }
 }
 
@@ -82,17 +84,24 @@ impl Tls {
     /// [`TlsError`] if the TLS library rejects the key, which has not been seen with any key.
     pub fn new(identity: &SigningKey, admission: Admission) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let pkcs8 = identity.to_pkcs8_der().map_err(|error| TlsError::Key(error.to_string()))?;
+        let pkcs8 = identity
+            .to_pkcs8_der()
+            .map_err(|error| TlsError::Key(error.to_string()))?;
         let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pkcs8.as_bytes().to_vec()));
         let public = CertificateDer::from(spki(&identity.verifying_key()).to_vec());
         let private = provider.key_provider.load_private_key(private)?;
         let own = Arc::new(CertifiedKey::new(vec![public], private));
-        let judge = Arc::new(KeyJudge { provider: Arc::clone(&provider), admission: admission.clone() });
+        let judge = Arc::new(KeyJudge {
+            provider: Arc::clone(&provider),
+            admission: admission.clone(),
+        });
 
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])?
             .with_client_cert_verifier(Arc::clone(&judge) as Arc<dyn ClientCertVerifier>)
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(Arc::clone(&own))));
+            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(
+                Arc::clone(&own),
+            )));
         server.alpn_protocols = vec![ALPN.to_vec()];
         server.send_tls13_tickets = 0;
         server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
@@ -105,7 +114,11 @@ impl Tls {
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.resumption = Resumption::disabled();
         client.enable_sni = false;
-        Ok(Self { server: Arc::new(server), client: Arc::new(client), admission })
+        Ok(Self {
+            server: Arc::new(server),
+            client: Arc::new(client),
+            admission,
+        })
     }
 }
 
@@ -117,7 +130,11 @@ struct KeyJudge {
 }
 
 impl KeyJudge {
-    fn judge(&self, shown: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Error> {
+    fn judge(
+        &self,
+        shown: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+    ) -> Result<(), Error> {
         if !others.is_empty() {
             return Err(CertificateError::BadEncoding.into());
         }
@@ -185,7 +202,8 @@ impl ServerCertVerifier for KeyJudge {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge(end_entity, intermediates).map(|()| ServerCertVerified::assertion())
+        self.judge(end_entity, intermediates)
+            .map(|()| ServerCertVerified::assertion())
     }
 
     signatures_of_raw_keys!();
@@ -202,7 +220,8 @@ impl ClientCertVerifier for KeyJudge {
         intermediates: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.judge(end_entity, intermediates).map(|()| ClientCertVerified::assertion())
+        self.judge(end_entity, intermediates)
+            .map(|()| ClientCertVerified::assertion())
     }
 
     signatures_of_raw_keys!();

@@ -48,7 +48,9 @@ impl PrivateSocket {
         Ok(if user == self.owner || user == 0 {
             Ok(stream)
         } else {
-            Err(End::RefusedByUs { reason: format!("user {user} does not own this socket") })
+            Err(End::RefusedByUs {
+                reason: format!("user {user} does not own this socket"),
+            })
         })
     }
 }
@@ -62,10 +64,16 @@ pub async fn connect(path: &Path) -> io::Result<UnixStream> {
 /// Returns a path to the same file that fits into a socket address, which holds about 100 bytes. It may lead through
 /// the returned directory, and is valid only while that is open.
 fn shortened(path: &Path) -> io::Result<(PathBuf, Option<File>)> {
-    match (SocketAddr::from_pathname(path), path.parent(), path.file_name()) {
+    match (
+        SocketAddr::from_pathname(path),
+        path.parent(),
+        path.file_name(),
+    ) {
         (Err(_), Some(parent), Some(name)) => {
             let directory = File::open(parent)?;
-            let short = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name);
+            let short = Path::new("/proc/self/fd")
+                .join(directory.as_raw_fd().to_string())
+                .join(name);
             Ok((short, Some(directory)))
         }
         _ => Ok((path.to_owned(), None)),

@@ -219,7 +219,11 @@ impl MembershipCore {
     /// Handles one input at time `now`, which never goes back. Appends the resulting effects to `effects`.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
-            Input::Heard { datagram, from, way } => self.heard(now, &datagram, from, way, effects),
+            Input::Heard {
+                datagram,
+                from,
+                way,
+            } => self.heard(now, &datagram, from, way, effects),
             Input::Linked(fingerprint) => {
                 self.table.change(fingerprint, |entry| {
                     entry.contact = Contact::Linked;
@@ -227,12 +231,18 @@ impl MembershipCore {
                     entry.dials = 0;
                 });
             }
-            Input::DialFailed { fingerprint, hopeless } => self.dial_failed(now, fingerprint, hopeless),
+            Input::DialFailed {
+                fingerprint,
+                hopeless,
+            } => self.dial_failed(now, fingerprint, hopeless),
             Input::Spare(fingerprint) => _ = self.table.change(fingerprint, Entry::set_spare),
             Input::LinkLost(fingerprint) => {
                 self.table.change(fingerprint, |entry| {
                     if entry.contact == Contact::Linked {
-                        entry.contact = Contact::Failed { attempts: 0, retry: now + RELINK };
+                        entry.contact = Contact::Failed {
+                            attempts: 0,
+                            retry: now + RELINK,
+                        };
                     }
                 });
             }
@@ -240,8 +250,10 @@ impl MembershipCore {
                 let ticket = self.last_ticket + 1;
                 self.last_ticket = ticket;
                 self.table.change(fingerprint, |entry| {
-                    let idle =
-                        matches!(entry.contact, Contact::None | Contact::Spare | Contact::Failed { .. });
+                    let idle = matches!(
+                        entry.contact,
+                        Contact::None | Contact::Spare | Contact::Failed { .. }
+                    );
                     if entry.gone.is_none() && idle {
                         entry.contact = Contact::Waiting;
                         entry.dials = 0;
@@ -272,12 +284,17 @@ impl MembershipCore {
 
     /// Returns the peers that are present, in order of fingerprint.
     pub fn peers(&self) -> impl Iterator<Item = Peer> {
-        self.table.live().map(|(fingerprint, entry)| entry.peer(fingerprint))
+        self.table
+            .live()
+            .map(|(fingerprint, entry)| entry.peer(fingerprint))
     }
 
     /// Returns a peer, if it is present.
     pub fn peer(&self, fingerprint: Fingerprint) -> Option<Peer> {
-        let entry = self.table.get(fingerprint).filter(|entry| entry.gone.is_none())?;
+        let entry = self
+            .table
+            .get(fingerprint)
+            .filter(|entry| entry.gone.is_none())?;
         Some(entry.peer(fingerprint))
     }
 
@@ -312,10 +329,14 @@ impl MembershipCore {
         let stamp = (datagram.presence.boot, datagram.presence.sequence);
         let from = host(from);
         match self.table.get(fingerprint) {
-            Some(entry) if stamp < entry.stamp() || (stamp == entry.stamp() && entry.gone.is_some()) => {
+            Some(entry)
+                if stamp < entry.stamp() || (stamp == entry.stamp() && entry.gone.is_some()) =>
+            {
                 self.counters.replayed += 1;
             }
-            Some(entry) if stamp == entry.stamp() => self.heard_again(now, datagram, from, way, effects),
+            Some(entry) if stamp == entry.stamp() => {
+                self.heard_again(now, datagram, from, way, effects)
+            }
             Some(_) if datagram.kind == DatagramKind::Goodbye => {
                 let was_there = self.table.change(fingerprint, |entry| {
                     entry.presence = datagram.presence;
@@ -323,7 +344,10 @@ impl MembershipCore {
                     leave(entry, now)
                 });
                 if was_there == Some(true) {
-                    effects.push(Effect::Gone { fingerprint, why: Why::Goodbye });
+                    effects.push(Effect::Gone {
+                        fingerprint,
+                        why: Why::Goodbye,
+                    });
                 }
             }
             Some(_) => self.heard_news(now, datagram, from, way, effects),
@@ -414,7 +438,9 @@ impl MembershipCore {
             (arrived, updated.then(|| entry.peer(fingerprint)))
         });
         self.last_ticket = ticket;
-        let Some((arrived, updated)) = news else { return };
+        let Some((arrived, updated)) = news else {
+            return;
+        };
         effects.extend(updated.map(Effect::Updated));
         if datagram.kind == DatagramKind::Announce {
             let direct = way == Way::Direct;
@@ -422,7 +448,11 @@ impl MembershipCore {
             if direct || arrived {
                 let to = with_port(from, presence.unicast_port);
                 let labelled = datagram.presence.label.is_some();
-                let forms = if labelled { Forms::Labelled } else { Forms::Plain };
+                let forms = if labelled {
+                    Forms::Labelled
+                } else {
+                    Forms::Plain
+                };
                 self.reply(now, fingerprint, PlannedReply { to, direct, forms });
             }
         }
@@ -435,7 +465,14 @@ impl MembershipCore {
         if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_REPLIES {
             return;
         }
-        let delay = part(if direct { DIRECT_REPLY_DELAY } else { REPLY_DELAY }, &mut self.random);
+        let delay = part(
+            if direct {
+                DIRECT_REPLY_DELAY
+            } else {
+                REPLY_DELAY
+            },
+            &mut self.random,
+        );
         let due = now + delay;
         let planned = self.table.change(fingerprint, |entry| {
             let pause_is_over = entry.replied.is_none_or(|last| last + REPLY_PAUSE <= now);
@@ -454,9 +491,18 @@ impl MembershipCore {
         if self.table.len() < self.settings.capacity.max(1) {
             return true;
         }
-        let Some(fingerprint) = self.table.most_expendable() else { return false };
-        if self.table.remove(fingerprint).is_some_and(|entry| entry.gone.is_none()) {
-            effects.push(Effect::Gone { fingerprint, why: Why::Crowded });
+        let Some(fingerprint) = self.table.most_expendable() else {
+            return false;
+        };
+        if self
+            .table
+            .remove(fingerprint)
+            .is_some_and(|entry| entry.gone.is_none())
+        {
+            effects.push(Effect::Gone {
+                fingerprint,
+                why: Why::Crowded,
+            });
         }
         true
     }
@@ -468,14 +514,23 @@ impl MembershipCore {
             if entry.contact != Contact::Dialling {
                 return;
             }
-            let wait = if hopeless { LONGEST_RETRY } else { retry_delay(entry.dials) };
+            let wait = if hopeless {
+                LONGEST_RETRY
+            } else {
+                retry_delay(entry.dials)
+            };
             entry.dials += 1;
-            entry.contact = Contact::Failed { attempts: entry.dials, retry: now + shortened(wait, random) };
+            entry.contact = Contact::Failed {
+                attempts: entry.dials,
+                retry: now + shortened(wait, random),
+            };
         });
     }
 
     fn announce_soon(&mut self, now: Instant) {
-        let soonest = self.last_announce.map_or(now, |last| now.max(last + ANNOUNCE_PAUSE));
+        let soonest = self
+            .last_announce
+            .map_or(now, |last| now.max(last + ANNOUNCE_PAUSE));
         self.next_announce = self.next_announce.map(|next| next.min(soonest));
     }
 
@@ -520,12 +575,17 @@ impl MembershipCore {
     /// Handles an entry that is due: forgets a peer that is gone, marks a silent one as gone, or queues the next dial.
     fn entry_is_due(&mut self, now: Instant, fingerprint: Fingerprint, effects: &mut Vec<Effect>) {
         let ticket = self.last_ticket + 1;
-        let Some(entry) = self.table.get(fingerprint) else { return };
+        let Some(entry) = self.table.get(fingerprint) else {
+            return;
+        };
         if entry.gone.is_some() {
             self.table.remove(fingerprint);
         } else if entry.expiry() <= now {
             self.table.change(fingerprint, |entry| leave(entry, now));
-            effects.push(Effect::Gone { fingerprint, why: Why::Silent });
+            effects.push(Effect::Gone {
+                fingerprint,
+                why: Why::Silent,
+            });
         } else {
             self.last_ticket = ticket;
             self.table.change(fingerprint, |entry| {
@@ -539,14 +599,34 @@ impl MembershipCore {
         let interval = self.interval;
         let everyone = Destination::Everyone {
             ipv6_too: self.table.live().any(|(_, entry)| entry.ipv6_only()),
-            broadcast_too: self.table.live().any(|(_, entry)| entry.missed_by_group(now)),
+            broadcast_too: self
+                .table
+                .live()
+                .any(|(_, entry)| entry.missed_by_group(now)),
         };
-        let old = self.table.live().any(|(_, entry)| entry.presence.label.is_none());
+        let old = self
+            .table
+            .live()
+            .any(|(_, entry)| entry.presence.label.is_none());
         let forms = if old { Forms::Both } else { Forms::Labelled };
-        effects.push(Effect::Send { to: everyone, kind, interval, forms });
+        effects.push(Effect::Send {
+            to: everyone,
+            kind,
+            interval,
+            forms,
+        });
         // A configured peer may never have been heard.
-        let statics = self.settings.static_peers.iter().map(|address| Destination::One(*address));
-        effects.extend(statics.map(|to| Effect::Send { to, kind, interval, forms: Forms::Both }));
+        let statics = self
+            .settings
+            .static_peers
+            .iter()
+            .map(|address| Destination::One(*address));
+        effects.extend(statics.map(|to| Effect::Send {
+            to,
+            kind,
+            interval,
+            forms: Forms::Both,
+        }));
     }
 
     fn dial(&mut self, effects: &mut Vec<Effect>) {
@@ -564,7 +644,9 @@ impl MembershipCore {
 
 /// Returns the wait after a failed dial, if this many have failed before it.
 pub fn retry_delay(failures: u32) -> Duration {
-    FIRST_RETRY.saturating_mul(1 << failures.min(10)).min(LONGEST_RETRY)
+    FIRST_RETRY
+        .saturating_mul(1 << failures.min(10))
+        .min(LONGEST_RETRY)
 }
 
 /// Marks a peer as gone. Returns whether it was present.
@@ -581,7 +663,9 @@ fn leave(entry: &mut Entry, now: Instant) -> bool {
 pub(super) fn interval(peers: usize) -> u16 {
     let (shortest, longest) = INTERVAL_LIMITS;
     let wanted = peers.saturating_mul(3).div_ceil(10);
-    u16::try_from(wanted).unwrap_or(longest).clamp(shortest, longest)
+    u16::try_from(wanted)
+        .unwrap_or(longest)
+        .clamp(shortest, longest)
 }
 
 /// Shortens a time by a random part of up to a fifth. The result is never longer, so a promised interval is kept.

@@ -52,12 +52,16 @@ pub struct Peer {
 impl Peer {
     /// Returns the addresses at which its StatusHandler may answer, the likeliest first.
     pub fn status_addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.addresses.iter().map(|address| with_port(*address, self.presence.status_port))
+        self.addresses
+            .iter()
+            .map(|address| with_port(*address, self.presence.status_port))
     }
 
     /// Returns the addresses at which its WorkHandler may answer, the likeliest first.
     pub fn work_addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.addresses.iter().map(|address| with_port(*address, self.presence.work_port))
+        self.addresses
+            .iter()
+            .map(|address| with_port(*address, self.presence.work_port))
     }
 }
 

@@ -48,20 +48,40 @@ fn datagram(n: usize, kind: DatagramKind, sequence: u64, interval: u16) -> Datag
         serial: 0,
         label: Some(Label::default()),
     };
-    Datagram { issuer: [0; 32], fingerprint: name(n), kind, presence }
+    Datagram {
+        issuer: [0; 32],
+        fingerprint: name(n),
+        kind,
+        presence,
+    }
 }
 
 impl Group {
     fn new(size: usize) -> Self {
         let begun = Instant::now();
         let core = |n| {
-            let settings = Settings { own: name(n), static_peers: Vec::new(), capacity: 4096 };
+            let settings = Settings {
+                own: name(n),
+                static_peers: Vec::new(),
+                capacity: 4096,
+            };
             MembershipCore::new(settings, begun, fastrand::Rng::with_seed(n as u64))
         };
         let cores: Vec<MembershipCore> = (0..size).map(core).collect();
-        let wakes = cores.iter().enumerate().filter_map(|(n, core)| Some((core.deadline()?, n))).collect();
+        let wakes = cores
+            .iter()
+            .enumerate()
+            .filter_map(|(n, core)| Some((core.deadline()?, n)))
+            .collect();
         let zeros = vec![0; size];
-        Self { cores, begun, sequences: vec![0; size], wakes, sent: zeros.clone(), received: zeros }
+        Self {
+            cores,
+            begun,
+            sequences: vec![0; size],
+            wakes,
+            sent: zeros.clone(),
+            received: zeros,
+        }
     }
 
     fn run(&mut self, until: Duration) {
@@ -84,18 +104,30 @@ impl Group {
         for effect in effects {
             match effect {
                 Effect::Dial(peer) => self.give(now, n, Input::Linked(peer.fingerprint)),
-                Effect::Send { to, kind, interval, .. } => {
+                Effect::Send {
+                    to, kind, interval, ..
+                } => {
                     self.sequences[n] += 1;
                     let datagram = datagram(n, kind, self.sequences[n], interval);
                     self.sent[n] += ON_THE_WIRE;
                     let (to, way) = match to {
-                        Destination::Everyone { .. } => ((0..self.cores.len()).collect(), Way::Group),
+                        Destination::Everyone { .. } => {
+                            ((0..self.cores.len()).collect(), Way::Group)
+                        }
                         Destination::One(to) => (vec![number(to)], Way::Direct),
                     };
                     for receiver in to {
                         if receiver != n {
                             self.received[receiver] += ON_THE_WIRE;
-                            self.give(now, receiver, Input::Heard { datagram, from: address(n), way });
+                            self.give(
+                                now,
+                                receiver,
+                                Input::Heard {
+                                    datagram,
+                                    from: address(n),
+                                    way,
+                                },
+                            );
                         }
                     }
                 }
@@ -116,7 +148,9 @@ impl Group {
 }
 
 fn number(address: SocketAddr) -> usize {
-    let SocketAddr::V4(v4) = address else { return 0 };
+    let SocketAddr::V4(v4) = address else {
+        return 0;
+    };
     let [_, _, high, low] = v4.ip().octets();
     usize::from(high) << 8 | usize::from(low)
 }
@@ -129,14 +163,20 @@ fn a_few_peers_find_each_other_within_two_seconds() {
     let (_, sent) = group.take_most();
     group.run(Duration::from_secs(62));
     let (received, sent_later) = group.take_most();
-    println!("5 peers: {sent} bytes sent in 2 s, then {received} received and {sent_later} sent a minute");
+    println!(
+        "5 peers: {sent} bytes sent in 2 s, then {received} received and {sent_later} sent a minute"
+    );
 }
 
 /// Regression: after 6,000 made-up keys, a machine with a new key heard nothing of its peer for minutes.
 #[test]
 fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
     let begun = Instant::now();
-    let settings = Settings { own: name(0), static_peers: Vec::new(), capacity: 12_000 };
+    let settings = Settings {
+        own: name(0),
+        static_peers: Vec::new(),
+        capacity: 12_000,
+    };
     let mut core = MembershipCore::new(settings, begun, fastrand::Rng::with_seed(7));
     let mut at = |seconds, input| {
         let mut effects = Vec::new();
@@ -145,16 +185,29 @@ fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
     };
     let heard = |n| {
         let datagram = datagram(n, DatagramKind::Announce, 1, 300);
-        Input::Heard { datagram, from: address(n), way: Way::Group }
+        Input::Heard {
+            datagram,
+            from: address(n),
+            way: Way::Group,
+        }
     };
     for n in 2..6002 {
         at(1, heard(n));
     }
     let effects = at(10, Input::Tick);
-    assert!(matches!(effects[..], [Effect::Send { kind: DatagramKind::Announce, interval: 5, .. }]));
+    assert!(matches!(
+        effects[..],
+        [Effect::Send {
+            kind: DatagramKind::Announce,
+            interval: 5,
+            ..
+        }]
+    ));
     at(11, heard(1));
     let effects = at(12, Input::Tick);
-    assert!(matches!(effects[..], [Effect::Send { to: Destination::One(to), .. }] if to == address(1)));
+    assert!(
+        matches!(effects[..], [Effect::Send { to: Destination::One(to), .. }] if to == address(1))
+    );
 }
 
 /// Run with `--nocapture` to see the numbers.

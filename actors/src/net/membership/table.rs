@@ -73,7 +73,8 @@ impl Entry {
     pub(super) fn heard_from(&mut self, address: SocketAddr, now: Instant) -> bool {
         let known = self.addresses.iter().any(|(known, _)| *known == address);
         let max_silence = self.max_silence();
-        self.addresses.retain(|(known, heard)| *known != address && *heard + max_silence > now);
+        self.addresses
+            .retain(|(known, heard)| *known != address && *heard + max_silence > now);
         self.addresses.insert(0, (address, now));
         self.addresses.truncate(MAX_ADDRESSES);
         !known
@@ -83,7 +84,11 @@ impl Entry {
     /// repeats what it received. Such an address comes last and never displaces another one. Returns whether it was
     /// added.
     pub(super) fn heard_also_from(&mut self, address: SocketAddr, now: Instant) -> bool {
-        if let Some((_, heard)) = self.addresses.iter_mut().find(|(known, _)| *known == address) {
+        if let Some((_, heard)) = self
+            .addresses
+            .iter_mut()
+            .find(|(known, _)| *known == address)
+        {
             *heard = now;
             return false;
         }
@@ -106,7 +111,8 @@ impl Entry {
 
     /// Whether no recent datagram of the peer came through the multicast group.
     pub(super) fn missed_by_group(&self, now: Instant) -> bool {
-        self.by_group.is_none_or(|heard| heard + self.max_silence() <= now)
+        self.by_group
+            .is_none_or(|heard| heard + self.max_silence() <= now)
     }
 
     /// Returns when the core must handle this entry, if ever.
@@ -149,7 +155,8 @@ impl Entry {
     }
 
     pub(super) fn peer(&self, fingerprint: Fingerprint) -> Peer {
-        let mut addresses: Vec<SocketAddr> = self.addresses.iter().map(|(address, _)| *address).collect();
+        let mut addresses: Vec<SocketAddr> =
+            self.addresses.iter().map(|(address, _)| *address).collect();
         addresses.sort_by_key(is_link_local);
         Peer {
             fingerprint,
@@ -184,7 +191,10 @@ impl PeerTable {
 
     /// Returns all peers that are present.
     pub(super) fn live(&self) -> impl Iterator<Item = (Fingerprint, &Entry)> {
-        self.entries.iter().filter(|(_, entry)| entry.gone.is_none()).map(|(key, entry)| (*key, entry))
+        self.entries
+            .iter()
+            .filter(|(_, entry)| entry.gone.is_none())
+            .map(|(key, entry)| (*key, entry))
     }
 
     pub(super) fn count_live(&self) -> usize {
@@ -253,7 +263,8 @@ impl PeerTable {
             self.expendable.insert((entry.last_heard, fingerprint));
         }
         if entry.contact == Contact::Waiting {
-            self.waiting.insert((!entry.proven, entry.ticket, fingerprint));
+            self.waiting
+                .insert((!entry.proven, entry.ticket, fingerprint));
         }
         self.dialling += usize::from(entry.contact == Contact::Dialling);
         self.live += usize::from(entry.gone.is_none());
@@ -268,7 +279,8 @@ impl PeerTable {
             self.expendable.remove(&(entry.last_heard, fingerprint));
         }
         if entry.contact == Contact::Waiting {
-            self.waiting.remove(&(!entry.proven, entry.ticket, fingerprint));
+            self.waiting
+                .remove(&(!entry.proven, entry.ticket, fingerprint));
         }
         self.dialling -= usize::from(entry.contact == Contact::Dialling);
         self.live -= usize::from(entry.gone.is_none());

@@ -39,16 +39,37 @@ fn presence(boot: u64, sequence: u64) -> Presence {
 }
 
 fn heard_as(n: u16, kind: DatagramKind, presence: Presence, from: SocketAddr, way: Way) -> Input {
-    let datagram = Datagram { issuer: [0; 32], fingerprint: name(n), kind, presence };
-    Input::Heard { datagram, from, way }
+    let datagram = Datagram {
+        issuer: [0; 32],
+        fingerprint: name(n),
+        kind,
+        presence,
+    };
+    Input::Heard {
+        datagram,
+        from,
+        way,
+    }
 }
 
 fn announce(n: u16, boot: u64, sequence: u64, from: u8) -> Input {
-    heard_as(n, DatagramKind::Announce, presence(boot, sequence), address(from), Way::Group)
+    heard_as(
+        n,
+        DatagramKind::Announce,
+        presence(boot, sequence),
+        address(from),
+        Way::Group,
+    )
 }
 
 fn goodbye(n: u16, boot: u64, sequence: u64) -> Input {
-    heard_as(n, DatagramKind::Goodbye, presence(boot, sequence), address(1), Way::Group)
+    heard_as(
+        n,
+        DatagramKind::Goodbye,
+        presence(boot, sequence),
+        address(1),
+        Way::Group,
+    )
 }
 
 fn seconds(seconds: u64) -> Duration {
@@ -67,9 +88,16 @@ impl Host {
     }
 
     fn with_static_peers(capacity: usize, static_peers: Vec<SocketAddr>) -> Self {
-        let settings = Settings { own: name(OWN), static_peers, capacity };
+        let settings = Settings {
+            own: name(OWN),
+            static_peers,
+            capacity,
+        };
         let begun = Instant::now();
-        Self { core: MembershipCore::new(settings, begun, fastrand::Rng::with_seed(7)), begun }
+        Self {
+            core: MembershipCore::new(settings, begun, fastrand::Rng::with_seed(7)),
+            begun,
+        }
     }
 
     fn at(&mut self, now: Duration, input: Input) -> Vec<Effect> {
@@ -79,7 +107,9 @@ impl Host {
     }
 
     fn deadline(&self) -> Option<Duration> {
-        self.core.deadline().map(|at| at.saturating_duration_since(self.begun))
+        self.core
+            .deadline()
+            .map(|at| at.saturating_duration_since(self.begun))
     }
 
     /// Lets time pass until `until`, as the actor does.
@@ -88,24 +118,41 @@ impl Host {
         while let Some(wake) = self.deadline()
             && wake <= until
         {
-            all.extend(self.at(wake, Input::Tick).into_iter().map(|effect| (wake, effect)));
+            all.extend(
+                self.at(wake, Input::Tick)
+                    .into_iter()
+                    .map(|effect| (wake, effect)),
+            );
         }
         all
     }
 }
 
 fn dials(effects: &[Effect]) -> Vec<Fingerprint> {
-    let dial = |effect: &Effect| if let Effect::Dial(peer) = effect { Some(peer.fingerprint) } else { None };
+    let dial = |effect: &Effect| {
+        if let Effect::Dial(peer) = effect {
+            Some(peer.fingerprint)
+        } else {
+            None
+        }
+    };
     effects.iter().filter_map(dial).collect()
 }
 
 fn updates(effects: &[Effect]) -> usize {
-    effects.iter().filter(|effect| matches!(effect, Effect::Updated(_))).count()
+    effects
+        .iter()
+        .filter(|effect| matches!(effect, Effect::Updated(_)))
+        .count()
 }
 
 fn replies<'a>(effects: impl IntoIterator<Item = &'a Effect>) -> Vec<SocketAddr> {
     let reply = |effect: &Effect| match effect {
-        Effect::Send { to: Destination::One(to), kind: DatagramKind::Reply, .. } => Some(*to),
+        Effect::Send {
+            to: Destination::One(to),
+            kind: DatagramKind::Reply,
+            ..
+        } => Some(*to),
         _ => None,
     };
     effects.into_iter().filter_map(reply).collect()
@@ -133,33 +180,59 @@ fn strangers_do_not_displace_a_spare_peer() {
 fn an_older_peer_is_answered_in_its_own_form_and_announced_to_in_both() {
     let mut host = Host::new(8);
     assert_eq!(
-        forms(host.pass(seconds(1)).iter().map(|(_, e)| e), DatagramKind::Announce),
+        forms(
+            host.pass(seconds(1)).iter().map(|(_, e)| e),
+            DatagramKind::Announce
+        ),
         [Forms::Labelled]
     );
-    let old = Presence { label: None, ..presence(1, 1) };
-    host.at(seconds(1), heard_as(1, DatagramKind::Announce, old, address(1), Way::Direct));
+    let old = Presence {
+        label: None,
+        ..presence(1, 1)
+    };
+    host.at(
+        seconds(1),
+        heard_as(1, DatagramKind::Announce, old, address(1), Way::Direct),
+    );
     let later = host.pass(seconds(10));
     let later = || later.iter().map(|(_, effect)| effect);
     assert_eq!(forms(later(), DatagramKind::Reply), [Forms::Plain]);
     let announced = forms(later(), DatagramKind::Announce);
-    assert!(!announced.is_empty() && announced.iter().all(|forms| *forms == Forms::Both), "{announced:?}");
+    assert!(
+        !announced.is_empty() && announced.iter().all(|forms| *forms == Forms::Both),
+        "{announced:?}"
+    );
 }
 
 #[test]
 fn a_label_is_learnt_from_either_form_and_kept_until_a_restart() {
     let mut host = Host::new(8);
-    let beta = Some(Label { name: MachineName::new("beta"), pairing: false });
+    let beta = Some(Label {
+        name: MachineName::new("beta"),
+        pairing: false,
+    });
     let mut hear = |boot, sequence, label| {
-        let presence = Presence { label, ..presence(boot, sequence) };
+        let presence = Presence {
+            label,
+            ..presence(boot, sequence)
+        };
         let heard = heard_as(1, DatagramKind::Announce, presence, address(1), Way::Group);
         let news = updates(&host.at(seconds(1), heard));
         (news, host.core.peer(name(1)).unwrap().presence.label)
     };
     assert_eq!(hear(1, 1, None), (1, None));
-    assert_eq!(hear(1, 1, beta), (1, beta), "the same datagram in its other form");
+    assert_eq!(
+        hear(1, 1, beta),
+        (1, beta),
+        "the same datagram in its other form"
+    );
     assert_eq!(hear(1, 1, None), (0, beta));
     assert_eq!(hear(1, 2, None), (0, beta));
-    assert_eq!(hear(2, 1, None), (1, None), "it may run an older program now");
+    assert_eq!(
+        hear(2, 1, None),
+        (1, None),
+        "it may run an older program now"
+    );
 }
 
 /// Regression: on a network with IPv6 only, peers were known by link-local addresses alone.
@@ -169,9 +242,21 @@ fn link_local_addresses_come_last() {
     let local = "[fe80::1%2]:9993".parse().unwrap();
     let global = "[fd91::1]:9993".parse().unwrap();
     for (sequence, from) in [(1, global), (1, local), (2, global), (3, local)] {
-        host.at(seconds(1), heard_as(1, DatagramKind::Announce, presence(1, sequence), from, Way::Group));
+        host.at(
+            seconds(1),
+            heard_as(
+                1,
+                DatagramKind::Announce,
+                presence(1, sequence),
+                from,
+                Way::Group,
+            ),
+        );
         let peer = host.core.peer(name(1)).unwrap();
-        assert_eq!(peer.status_addresses().next(), Some("[fd91::1]:9994".parse().unwrap()));
+        assert_eq!(
+            peer.status_addresses().next(),
+            Some("[fd91::1]:9994".parse().unwrap())
+        );
     }
     let last = host.core.peer(name(1)).unwrap().status_addresses().last();
     assert_eq!(last.unwrap().to_string(), "[fe80::1%2]:9994");
@@ -179,7 +264,10 @@ fn link_local_addresses_come_last() {
 
 #[test]
 fn the_interval_grows_with_the_group_within_limits() {
-    assert_eq!([1, 16, 17, 30, 100, 999, 1000, 100_000].map(interval), [5, 5, 6, 9, 30, 300, 300, 300]);
+    assert_eq!(
+        [1, 16, 17, 30, 100, 999, 1000, 100_000].map(interval),
+        [5, 5, 6, 9, 30, 300, 300, 300]
+    );
 }
 
 #[test]
@@ -191,7 +279,11 @@ fn a_newcomer_is_dialled_and_answered_once() {
     // The next announcement follows at once: the peer is neither dialled nor answered twice.
     let effects = host.at(seconds(1), announce(1, 1, 2, 1));
     assert_eq!((dials(&effects), updates(&effects)), (vec![], 0));
-    let later: Vec<Effect> = host.pass(seconds(2)).into_iter().map(|(_, effect)| effect).collect();
+    let later: Vec<Effect> = host
+        .pass(seconds(2))
+        .into_iter()
+        .map(|(_, effect)| effect)
+        .collect();
     assert_eq!(replies(&later), [SocketAddr::from(([10, 0, 0, 1], 40_000))]);
 }
 
@@ -213,12 +305,24 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 5, 1, 1));
     let effects = host.at(seconds(2), goodbye(1, 5, 2));
-    assert_eq!(effects, [Effect::Gone { fingerprint: name(1), why: Why::Goodbye }]);
+    assert_eq!(
+        effects,
+        [Effect::Gone {
+            fingerprint: name(1),
+            why: Why::Goodbye
+        }]
+    );
     for sequence in [1, 2] {
         assert_eq!(host.at(seconds(3), announce(1, 5, sequence, 1)), []);
     }
     assert_eq!(host.core.count(), 0);
-    host.at(seconds(3), Input::DialFailed { fingerprint: name(1), hopeless: false });
+    host.at(
+        seconds(3),
+        Input::DialFailed {
+            fingerprint: name(1),
+            hopeless: false,
+        },
+    );
     let effects = host.at(seconds(4), announce(1, 6, 1, 2));
     assert_eq!((dials(&effects), host.core.count()), (vec![name(1)], 1));
 }
@@ -227,9 +331,21 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
 fn a_peer_is_gone_after_three_missed_announcements() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    host.at(seconds(1), Input::DialFailed { fingerprint: name(1), hopeless: true });
+    host.at(
+        seconds(1),
+        Input::DialFailed {
+            fingerprint: name(1),
+            hopeless: true,
+        },
+    );
     let effects = host.pass(seconds(60));
-    let gone = (seconds(16), Effect::Gone { fingerprint: name(1), why: Why::Silent });
+    let gone = (
+        seconds(16),
+        Effect::Gone {
+            fingerprint: name(1),
+            why: Why::Silent,
+        },
+    );
     assert!(effects.contains(&gone));
     assert_eq!(host.core.count(), 0);
     // The peer is remembered for ten minutes, so that its replays are recognized, and then forgotten.
@@ -246,7 +362,13 @@ fn a_link_outlives_silence_and_its_end_is_the_peers_end() {
     host.pass(seconds(100));
     assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Linked);
     let effects = host.at(seconds(100), Input::LinkLost(name(1)));
-    assert_eq!(effects, [Effect::Gone { fingerprint: name(1), why: Why::Silent }]);
+    assert_eq!(
+        effects,
+        [Effect::Gone {
+            fingerprint: name(1),
+            why: Why::Silent
+        }]
+    );
 }
 
 #[test]
@@ -255,7 +377,11 @@ fn a_lost_link_to_a_peer_that_is_heard_is_dialled_again() {
     host.at(seconds(1), announce(1, 1, 1, 1));
     host.at(seconds(1), Input::Linked(name(1)));
     assert_eq!(dials(&host.at(seconds(2), Input::LinkLost(name(1)))), []);
-    let again: Vec<_> = host.pass(seconds(4)).into_iter().map(|(_, effect)| effect).collect();
+    let again: Vec<_> = host
+        .pass(seconds(4))
+        .into_iter()
+        .map(|(_, effect)| effect)
+        .collect();
     assert_eq!(dials(&again), [name(1)]);
 }
 
@@ -271,9 +397,18 @@ fn failed_dials_wait_longer_and_longer() {
             let heard = host.at(seconds(second), announce(1, 1, sequence, 1));
             effects.extend(heard.into_iter().map(|effect| (seconds(second), effect)));
         }
-        if effects.iter().any(|(_, effect)| matches!(effect, Effect::Dial(_))) {
+        if effects
+            .iter()
+            .any(|(_, effect)| matches!(effect, Effect::Dial(_)))
+        {
             times.push(second);
-            host.at(seconds(second), Input::DialFailed { fingerprint: name(1), hopeless: false });
+            host.at(
+                seconds(second),
+                Input::DialFailed {
+                    fingerprint: name(1),
+                    hopeless: false,
+                },
+            );
         }
     }
     let gaps: Vec<u64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
@@ -285,10 +420,23 @@ fn failed_dials_wait_longer_and_longer() {
 fn a_peer_that_changes_is_never_stale() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    host.at(seconds(1), Input::DialFailed { fingerprint: name(1), hopeless: true });
+    host.at(
+        seconds(1),
+        Input::DialFailed {
+            fingerprint: name(1),
+            hopeless: true,
+        },
+    );
     // A change of jobs or statement is reported, but causes no dial.
-    let more = Presence { jobs: 9, serial: 2, ..presence(1, 2) };
-    let effects = host.at(seconds(2), heard_as(1, DatagramKind::Announce, more, address(1), Way::Group));
+    let more = Presence {
+        jobs: 9,
+        serial: 2,
+        ..presence(1, 2)
+    };
+    let effects = host.at(
+        seconds(2),
+        heard_as(1, DatagramKind::Announce, more, address(1), Way::Group),
+    );
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
     let peer = host.core.peer(name(1)).unwrap();
     assert_eq!((peer.presence.jobs, peer.presence.serial), (9, 2));
@@ -296,13 +444,34 @@ fn a_peer_that_changes_is_never_stale() {
     let effects = host.at(seconds(3), announce(1, 1, 3, 2));
     assert_eq!(dials(&effects), [name(1)]);
     let peer = host.core.peer(name(1)).unwrap();
-    assert_eq!(peer.status_addresses().next(), Some(SocketAddr::from(([10, 0, 0, 2], 9994))));
-    host.at(seconds(3), Input::DialFailed { fingerprint: name(1), hopeless: true });
+    assert_eq!(
+        peer.status_addresses().next(),
+        Some(SocketAddr::from(([10, 0, 0, 2], 9994)))
+    );
+    host.at(
+        seconds(3),
+        Input::DialFailed {
+            fingerprint: name(1),
+            hopeless: true,
+        },
+    );
     // A new port causes one too, and so does a restart, after which all earlier addresses are forgotten.
-    let moved = Presence { status_port: 1, ..presence(1, 4) };
-    let effects = host.at(seconds(4), heard_as(1, DatagramKind::Announce, moved, address(2), Way::Group));
+    let moved = Presence {
+        status_port: 1,
+        ..presence(1, 4)
+    };
+    let effects = host.at(
+        seconds(4),
+        heard_as(1, DatagramKind::Announce, moved, address(2), Way::Group),
+    );
     assert_eq!(dials(&effects), [name(1)]);
-    host.at(seconds(4), Input::DialFailed { fingerprint: name(1), hopeless: true });
+    host.at(
+        seconds(4),
+        Input::DialFailed {
+            fingerprint: name(1),
+            hopeless: true,
+        },
+    );
     assert_eq!(dials(&host.at(seconds(5), announce(1, 2, 1, 3))), [name(1)]);
     let restarted = host.core.peer(name(1)).unwrap();
     assert_eq!(restarted.addresses, [SocketAddr::from(([10, 0, 0, 3], 0))]);
@@ -338,10 +507,19 @@ fn another_key_at_a_known_address_is_another_peer_and_does_not_disturb_the_first
     let effects = host.at(seconds(2), announce(2, 9, 9, 1));
     assert_eq!(dials(&effects), [name(2)]);
     // The dial found the first peer's key at that address.
-    host.at(seconds(2), Input::DialFailed { fingerprint: name(2), hopeless: true });
+    host.at(
+        seconds(2),
+        Input::DialFailed {
+            fingerprint: name(2),
+            hopeless: true,
+        },
+    );
     assert_eq!(dials(&host.at(seconds(7), announce(2, 9, 10, 1))), []);
     assert_eq!(host.core.peer(name(1)).unwrap(), before);
-    assert!(matches!(host.core.peer(name(2)).unwrap().contact, Contact::Failed { .. }));
+    assert!(matches!(
+        host.core.peer(name(2)).unwrap().contact,
+        Contact::Failed { .. }
+    ));
 }
 
 #[test]
@@ -349,16 +527,29 @@ fn several_peers_on_one_host_are_several_peers() {
     let mut host = Host::new(8);
     host.pass(seconds(1));
     for n in 1..=3 {
-        let ports = Presence { status_port: 9000 + n, unicast_port: 9100 + n, ..presence(1, 1) };
-        host.at(seconds(1), heard_as(n, DatagramKind::Announce, ports, address(1), Way::Group));
+        let ports = Presence {
+            status_port: 9000 + n,
+            unicast_port: 9100 + n,
+            ..presence(1, 1)
+        };
+        host.at(
+            seconds(1),
+            heard_as(n, DatagramKind::Announce, ports, address(1), Way::Group),
+        );
     }
-    let ports: Vec<u16> =
-        host.core.peers().map(|peer| peer.status_addresses().next().unwrap().port()).collect();
+    let ports: Vec<u16> = host
+        .core
+        .peers()
+        .map(|peer| peer.status_addresses().next().unwrap().port())
+        .collect();
     assert_eq!(ports, [9001, 9002, 9003]);
     let effects = host.pass(seconds(3));
     let mut to = replies(effects.iter().map(|(_, effect)| effect));
     to.sort();
-    assert_eq!(to, [9101, 9102, 9103].map(|port| SocketAddr::from(([10, 0, 0, 1], port))));
+    assert_eq!(
+        to,
+        [9101, 9102, 9103].map(|port| SocketAddr::from(([10, 0, 0, 1], port)))
+    );
 }
 
 #[test]
@@ -381,25 +572,67 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
         replies(effects.iter().map(|(_, effect)| effect)).len()
     };
     assert_eq!(answered(&mut host, 3), 0);
-    host.at(seconds(3), heard_as(60, DatagramKind::Announce, presence(1, 1), address(9), Way::Direct));
+    host.at(
+        seconds(3),
+        heard_as(
+            60,
+            DatagramKind::Announce,
+            presence(1, 1),
+            address(9),
+            Way::Direct,
+        ),
+    );
     assert_eq!(answered(&mut host, 4), 1);
     // A further request is answered again, but not a flood of them.
     for sequence in 2..100 {
         host.at(
             seconds(4),
-            heard_as(60, DatagramKind::Announce, presence(1, sequence), address(9), Way::Direct),
+            heard_as(
+                60,
+                DatagramKind::Announce,
+                presence(1, sequence),
+                address(9),
+                Way::Direct,
+            ),
         );
     }
     assert_eq!(answered(&mut host, 5), 0);
-    host.at(seconds(8), heard_as(60, DatagramKind::Announce, presence(1, 100), address(9), Way::Direct));
+    host.at(
+        seconds(8),
+        heard_as(
+            60,
+            DatagramKind::Announce,
+            presence(1, 100),
+            address(9),
+            Way::Direct,
+        ),
+    );
     assert_eq!(answered(&mut host, 9), 1);
 }
 
 #[test]
 fn replies_and_goodbyes_are_never_answered() {
     let mut host = Host::new(100);
-    host.at(seconds(1), heard_as(1, DatagramKind::Reply, presence(1, 1), address(1), Way::Direct));
-    host.at(seconds(1), heard_as(2, DatagramKind::Goodbye, presence(1, 1), address(1), Way::Direct));
+    host.at(
+        seconds(1),
+        heard_as(
+            1,
+            DatagramKind::Reply,
+            presence(1, 1),
+            address(1),
+            Way::Direct,
+        ),
+    );
+    host.at(
+        seconds(1),
+        heard_as(
+            2,
+            DatagramKind::Goodbye,
+            presence(1, 1),
+            address(1),
+            Way::Direct,
+        ),
+    );
     let effects = host.pass(seconds(10));
     assert_eq!(replies(effects.iter().map(|(_, effect)| effect)), []);
     assert_eq!(host.core.remembered(), 1);
@@ -418,7 +651,10 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
         for effect in host.at(now, announce(n, 1, 1, 7)) {
             match effect {
                 Effect::Dial(_) => dialled += 1,
-                Effect::Gone { fingerprint, why: Why::Crowded } => crowded.push(fingerprint),
+                Effect::Gone {
+                    fingerprint,
+                    why: Why::Crowded,
+                } => crowded.push(fingerprint),
                 _ => {}
             }
         }
@@ -454,7 +690,13 @@ fn a_dial_that_ends_makes_room_for_the_next_and_known_keys_go_first() {
     }
     host.at(seconds(2), Input::LinkLost(name(50)));
     host.pass(seconds(4));
-    let next = host.at(seconds(4), Input::DialFailed { fingerprint: name(0), hopeless: false });
+    let next = host.at(
+        seconds(4),
+        Input::DialFailed {
+            fingerprint: name(0),
+            hopeless: false,
+        },
+    );
     assert_eq!(dials(&next), [name(50)]);
     let next = host.at(seconds(4), Input::Linked(name(1)));
     assert_eq!(dials(&next), [name(16)]);
@@ -473,10 +715,16 @@ fn configured_peers_get_unicast_announcements_and_everyone_gets_goodbye() {
         effects.iter().filter_map(sent).collect()
     };
     let first: Vec<Effect> = effects.into_iter().map(|(_, effect)| effect).collect();
-    let everyone = Destination::Everyone { ipv6_too: false, broadcast_too: false };
+    let everyone = Destination::Everyone {
+        ipv6_too: false,
+        broadcast_too: false,
+    };
     let expected = |kind| vec![(everyone, kind), (Destination::One(far), kind)];
     assert_eq!(kinds(&first), expected(DatagramKind::Announce));
-    assert_eq!(kinds(&host.at(seconds(2), Input::Stop)), expected(DatagramKind::Goodbye));
+    assert_eq!(
+        kinds(&host.at(seconds(2), Input::Stop)),
+        expected(DatagramKind::Goodbye)
+    );
     assert_eq!(host.at(seconds(2), Input::Stop), []);
     host.at(seconds(2), Input::OwnChanged);
     assert_eq!(host.pass(seconds(100)), []);
@@ -488,7 +736,9 @@ fn news_of_this_host_are_announced_soon_but_not_in_a_flood() {
     host.pass(seconds(1));
     let mut announced = 0;
     for millisecond in 1000..4000 {
-        announced += host.at(Duration::from_millis(millisecond), Input::OwnChanged).len();
+        announced += host
+            .at(Duration::from_millis(millisecond), Input::OwnChanged)
+            .len();
     }
     assert!((3..=4).contains(&announced), "{announced}");
 }
@@ -500,19 +750,38 @@ fn other_ways_are_used_while_somebody_needs_them() {
     let flags = |host: &mut Host, until| {
         let effects = host.pass(until);
         let mut flags = effects.into_iter().filter_map(|(_, effect)| match effect {
-            Effect::Send { to: Destination::Everyone { ipv6_too, broadcast_too }, .. } => {
-                Some((ipv6_too, broadcast_too))
-            }
+            Effect::Send {
+                to:
+                    Destination::Everyone {
+                        ipv6_too,
+                        broadcast_too,
+                    },
+                ..
+            } => Some((ipv6_too, broadcast_too)),
             _ => None,
         });
         flags.next_back()
     };
     host.at(seconds(1), announce(1, 1, 1, 1));
     assert_eq!(flags(&mut host, seconds(6)), Some((false, false)));
-    host.at(seconds(6), heard_as(2, DatagramKind::Announce, presence(1, 1), address(2), Way::Broadcast));
+    host.at(
+        seconds(6),
+        heard_as(
+            2,
+            DatagramKind::Announce,
+            presence(1, 1),
+            address(2),
+            Way::Broadcast,
+        ),
+    );
     assert_eq!(flags(&mut host, seconds(11)), Some((false, true)));
-    let v6 = "[fe80::1%2]:9993".parse().unwrap_or_else(|_| "[fe80::1]:9993".parse().unwrap());
-    host.at(seconds(11), heard_as(3, DatagramKind::Announce, presence(1, 1), v6, Way::Group));
+    let v6 = "[fe80::1%2]:9993"
+        .parse()
+        .unwrap_or_else(|_| "[fe80::1]:9993".parse().unwrap());
+    host.at(
+        seconds(11),
+        heard_as(3, DatagramKind::Announce, presence(1, 1), v6, Way::Group),
+    );
     assert_eq!(flags(&mut host, seconds(16)), Some((true, true)));
     assert_eq!(flags(&mut host, seconds(60)), Some((false, false)));
 }
@@ -524,11 +793,27 @@ fn step() -> impl Strategy<Value = (u64, Input)> {
         6 => Just(DatagramKind::Announce), 2 => Just(DatagramKind::Reply), 1 => Just(DatagramKind::Goodbye),
     ];
     let way = prop_oneof![Just(Way::Group), Just(Way::Broadcast), Just(Way::Direct)];
-    let heard = (peer.clone(), kind, 0_u64..3, 0_u64..12, 1_u8..8, way, 5_u16..30).prop_map(
-        |(n, kind, boot, sequence, from, way, interval)| {
-            heard_as(n, kind, Presence { interval, ..presence(boot, sequence) }, address(from), way)
-        },
-    );
+    let heard = (
+        peer.clone(),
+        kind,
+        0_u64..3,
+        0_u64..12,
+        1_u8..8,
+        way,
+        5_u16..30,
+    )
+        .prop_map(|(n, kind, boot, sequence, from, way, interval)| {
+            heard_as(
+                n,
+                kind,
+                Presence {
+                    interval,
+                    ..presence(boot, sequence)
+                },
+                address(from),
+                way,
+            )
+        });
     let input = prop_oneof![
         12 => heard,
         2 => peer.clone().prop_map(|n| Input::Linked(name(n))),

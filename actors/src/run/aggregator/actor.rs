@@ -115,7 +115,13 @@ mod tests {
 
     impl Reporter for Display {
         fn event(&mut self, event: &Event) {
-            self.0.borrow_mut().push(if event.kind == EventKind::Pausing { "pausing" } else { "event" });
+            self.0
+                .borrow_mut()
+                .push(if event.kind == EventKind::Pausing {
+                    "pausing"
+                } else {
+                    "event"
+                });
         }
 
         fn wants_ticks(&self) -> bool {
@@ -145,6 +151,9 @@ mod tests {
         assert_eq!(*shown.borrow(), ["pausing"]);
         resume.send(Duration::ZERO).unwrap();
         tokio::time::sleep(20 * TICK).await;
-        assert!(shown.borrow().contains(&"event") && shown.borrow().contains(&"tick"), "{shown:?}");
+        assert!(
+            shown.borrow().contains(&"event") && shown.borrow().contains(&"tick"),
+            "{shown:?}"
+        );
     }
 }

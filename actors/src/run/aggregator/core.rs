@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use flotilla_messages::{
-    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Omission, RunEnd, RunStatus, StopReason,
-    Summary, TestReport,
+    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Omission, RunEnd, RunStatus,
+    StopReason, Summary, TestReport,
 };
 
 use super::message::{AggregatorMsg, Attempt};
@@ -75,17 +75,29 @@ impl AggregatorCore {
                     events.push(self.progress.event(now, EventKind::Rerun(Box::new(report))));
                 }
             }
-            AggregatorMsg::Verdict { test, attempt, earlier, refuted } => {
+            AggregatorMsg::Verdict {
+                test,
+                attempt,
+                earlier,
+                refuted,
+            } => {
                 if let Some(mut report) = report(test, attempt) {
-                    report.earlier =
-                        earlier.into_iter().filter_map(|attempt| self::report(test, attempt)).collect();
-                    report.refuted = refuted.and_then(|attempt| self::report(test, *attempt)).map(Box::new);
+                    report.earlier = earlier
+                        .into_iter()
+                        .filter_map(|attempt| self::report(test, attempt))
+                        .collect();
+                    report.refuted = refuted
+                        .and_then(|attempt| self::report(test, *attempt))
+                        .map(Box::new);
                     self.verdict(now, report, events);
                 }
             }
             AggregatorMsg::ShowRunning(outputs) => {
                 let running = self.progress.outputs(outputs);
-                events.push(self.progress.event(now, EventKind::Asked(Asked::Running(running))));
+                events.push(
+                    self.progress
+                        .event(now, EventKind::Asked(Asked::Running(running))),
+                );
             }
             AggregatorMsg::Broken(cause) => self.cause = self.cause.take().or(Some(cause)),
             AggregatorMsg::GivenUp(error) => {
@@ -97,8 +109,10 @@ impl AggregatorCore {
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {
                 self.done = true;
-                let counts =
-                    Counts { infra_errors: self.infra_errors.len() as u64, ..self.progress.stats().counts };
+                let counts = Counts {
+                    infra_errors: self.infra_errors.len() as u64,
+                    ..self.progress.stats().counts
+                };
                 let is_whole = self.stopped.is_none() && counts.finished() > 0;
                 let summary = Summary {
                     counts,
@@ -106,7 +120,11 @@ impl AggregatorCore {
                     not_run: not_run.len() as u64,
                     listing_complete: all_found,
                     stopped: self.stopped,
-                    elapsed: self.progress.elapsed(if is_whole { self.last_verdict } else { now.instant }),
+                    elapsed: self.progress.elapsed(if is_whole {
+                        self.last_verdict
+                    } else {
+                        now.instant
+                    }),
                     flaky_fails: self.policy.flaky_fails,
                     timeout_fails: self.policy.timeout_fails,
                 };
@@ -118,7 +136,10 @@ impl AggregatorCore {
                     cause: self.cause.take(),
                     ..self.progress.end(summary, not_run)
                 };
-                events.push(self.progress.event(now, EventKind::RunFinished(Box::new(end))));
+                events.push(
+                    self.progress
+                        .event(now, EventKind::RunFinished(Box::new(end))),
+                );
             }
         }
     }
@@ -142,7 +163,10 @@ impl AggregatorCore {
         self.last_verdict = now.instant;
         if report.as_expected
             && !report.flaky()
-            && !report.case.as_ref().is_some_and(|case| case.excuses(report.outcome))
+            && !report
+                .case
+                .as_ref()
+                .is_some_and(|case| case.excuses(report.outcome))
             && !self.policy.keep_passing_output
             && let Some(output) = &mut report.output
         {
@@ -151,17 +175,32 @@ impl AggregatorCore {
         }
         if let Some(there) = &report.refuted {
             let peer = there.place.peer().unwrap_or_default();
-            let what =
-                there.skip_reason().map_or("failed".into(), |reason| format!("was skipped ({reason})"));
-            let text = format!("{} {what} on {peer}, but not when it was rerun here", report.name);
+            let what = there
+                .skip_reason()
+                .map_or("failed".into(), |reason| format!("was skipped ({reason})"));
+            let text = format!(
+                "{} {what} on {peer}, but not when it was rerun here",
+                report.name
+            );
             events.push(self.progress.event(now, EventKind::Notice(text)));
         }
-        events.push(self.progress.event(now, EventKind::Finished(Box::new(report))));
+        events.push(
+            self.progress
+                .event(now, EventKind::Finished(Box::new(report))),
+        );
     }
 }
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.
-fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attempt) -> Option<TestReport> {
+fn report(
+    test: CaseId,
+    Attempt {
+        ending,
+        place,
+        number: attempt,
+        times,
+    }: Attempt,
+) -> Option<TestReport> {
     let refuted = None;
     let earlier = Vec::new();
     let as_expected = ending.as_expected()?;
@@ -208,7 +247,9 @@ fn report(test: CaseId, Attempt { ending, place, number: attempt, times }: Attem
 mod tests {
     use std::time::Duration;
 
-    use flotilla_messages::{Counts, Exit, Expectation, Judgement, Memory, Outcome, Output, Place, Times};
+    use flotilla_messages::{
+        Counts, Exit, Expectation, Judgement, Memory, Outcome, Output, Place, Times,
+    };
 
     use super::*;
     use crate::execution::executor::{Failed, Judged};
@@ -216,7 +257,11 @@ mod tests {
 
     fn judged(outcome: Outcome, expected: Outcome) -> LeaseResult {
         let mut case = fake::case(CaseId(1), &["true"]);
-        case.expectation = Expectation { outcomes: vec![expected], reason: None, doubt: None };
+        case.expectation = Expectation {
+            outcomes: vec![expected],
+            reason: None,
+            doubt: None,
+        };
         let output = Output {
             exit: Exit::Code(0),
             timed_out: false,
@@ -229,7 +274,11 @@ mod tests {
             cached: false,
             warmth: None,
         };
-        LeaseResult::Judged(Box::new(Judged::of(case, output, Judgement { outcome, why: None })))
+        LeaseResult::Judged(Box::new(Judged::of(
+            case,
+            output,
+            Judgement { outcome, why: None },
+        )))
     }
 
     fn handled(core: &mut AggregatorCore, message: AggregatorMsg) -> Vec<Event> {
@@ -241,23 +290,50 @@ mod tests {
     fn verdict(core: &mut AggregatorCore, test: u64, ending: LeaseResult) -> Vec<Event> {
         let test = CaseId(test);
         let earlier = Vec::new();
-        handled(core, AggregatorMsg::Verdict { test, attempt: attempt(1, ending), earlier, refuted: None })
+        handled(
+            core,
+            AggregatorMsg::Verdict {
+                test,
+                attempt: attempt(1, ending),
+                earlier,
+                refuted: None,
+            },
+        )
     }
 
     fn attempt(number: u32, ending: LeaseResult) -> Attempt {
-        Attempt { ending, place: Place::Local, number, times: Times::default() }
+        Attempt {
+            ending,
+            place: Place::Local,
+            number,
+            times: Times::default(),
+        }
     }
 
     fn report(effects: &[Event]) -> &TestReport {
         match effects.first() {
-            Some(Event { kind: EventKind::Finished(report), .. }) => report,
+            Some(Event {
+                kind: EventKind::Finished(report),
+                ..
+            }) => report,
             other => panic!("no report: {other:?}"),
         }
     }
 
     fn summary(core: &mut AggregatorCore) -> Summary {
-        match handled(core, AggregatorMsg::Over { not_run: Vec::new(), all_found: true }).pop() {
-            Some(Event { kind: EventKind::RunFinished(end), .. }) => end.summary,
+        match handled(
+            core,
+            AggregatorMsg::Over {
+                not_run: Vec::new(),
+                all_found: true,
+            },
+        )
+        .pop()
+        {
+            Some(Event {
+                kind: EventKind::RunFinished(end),
+                ..
+            }) => end.summary,
             other => panic!("no summary: {other:?}"),
         }
     }
@@ -267,8 +343,17 @@ mod tests {
         for (test, place) in [(1, Place::Local), (2, Place::Peer("bob".into()))] {
             let id = CaseId(test);
             let timeout = Duration::from_secs(30);
-            let kind = EventKind::Started { test: id, name: fake::name(id), place, timeout };
-            core.handle(begun.after(2 * (test - 1)), AggregatorMsg::Event(kind), &mut Vec::new());
+            let kind = EventKind::Started {
+                test: id,
+                name: fake::name(id),
+                place,
+                timeout,
+            };
+            core.handle(
+                begun.after(2 * (test - 1)),
+                AggregatorMsg::Event(kind),
+                &mut Vec::new(),
+            );
         }
     }
 
@@ -300,7 +385,13 @@ mod tests {
         for (runs_on, slow_on) in [(None, None), (Some(Place::Local), Some(Place::Local))] {
             let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
             started(&mut core, begun);
-            handled(&mut core, AggregatorMsg::Left { test: CaseId(2), runs_on });
+            handled(
+                &mut core,
+                AggregatorMsg::Left {
+                    test: CaseId(2),
+                    runs_on,
+                },
+            );
             assert_eq!(slow(&mut core, begun.after(10)), ["1"]);
             let mut events = Vec::new();
             core.tick(begun.after(20), &mut events);
@@ -317,7 +408,11 @@ mod tests {
         let begun = Moment::now();
         let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
-        core.handle(begun.after(8), AggregatorMsg::Resumed(Duration::from_secs(5)), &mut Vec::new());
+        core.handle(
+            begun.after(8),
+            AggregatorMsg::Resumed(Duration::from_secs(5)),
+            &mut Vec::new(),
+        );
         assert_eq!(slow(&mut core, begun.after(14)), ["2"]);
         assert_eq!(slow(&mut core, begun.after(15)), ["1"]);
     }
@@ -330,27 +425,47 @@ mod tests {
         // Number 7 has ended meanwhile.
         let outputs = vec![(CaseId(7), b"old".to_vec()), (CaseId(1), b"text".to_vec())];
         let events = handled(&mut core, AggregatorMsg::ShowRunning(outputs));
-        let Some(EventKind::Asked(Asked::Running(running))) = events.first().map(|event| &event.kind) else {
+        let Some(EventKind::Asked(Asked::Running(running))) =
+            events.first().map(|event| &event.kind)
+        else {
             panic!("{events:?}");
         };
-        let shown: Vec<_> =
-            running.iter().map(|(test, output)| (&*test.name.name, output.as_deref())).collect();
+        let shown: Vec<_> = running
+            .iter()
+            .map(|(test, output)| (&*test.name.name, output.as_deref()))
+            .collect();
         assert_eq!(shown, [("1", Some(&b"text"[..])), ("2", None)]);
     }
 
     #[test]
     fn nothing_follows_the_end() {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
-        assert_eq!(verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass)).len(), 1);
-        assert_eq!(summary(&mut core).counts, Counts { expected: 1, ..Counts::default() });
-        assert_eq!(verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Pass)), []);
+        assert_eq!(
+            verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass)).len(),
+            1
+        );
+        assert_eq!(
+            summary(&mut core).counts,
+            Counts {
+                expected: 1,
+                ..Counts::default()
+            }
+        );
+        assert_eq!(
+            verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Pass)),
+            []
+        );
     }
 
     #[test]
     fn a_test_that_could_not_run_is_never_as_expected() {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let mut case = fake::case(CaseId(1), &["true"]);
-        case.expectation = Expectation { outcomes: vec![Outcome::Fail], reason: None, doubt: None };
+        case.expectation = Expectation {
+            outcomes: vec![Outcome::Fail],
+            reason: None,
+            doubt: None,
+        };
         let failed = LeaseResult::Failed(Box::new(Failed::of(case, "no file".into())));
         let effects = verdict(&mut core, 1, failed);
         assert!(!report(&effects).as_expected);
@@ -362,11 +477,23 @@ mod tests {
     fn expected_outcomes_lose_their_text_and_unexpected_ones_keep_it() {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let text = |effects: &[Event]| report(effects).output.as_ref().unwrap().stdout.bytes.len();
-        assert_eq!(text(&verdict(&mut core, 1, judged(Outcome::Fail, Outcome::Fail))), 0);
-        assert_eq!(text(&verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Fail))), 4);
-        let keep = VerdictPolicy { keep_passing_output: true, ..VerdictPolicy::default() };
+        assert_eq!(
+            text(&verdict(&mut core, 1, judged(Outcome::Fail, Outcome::Fail))),
+            0
+        );
+        assert_eq!(
+            text(&verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Fail))),
+            4
+        );
+        let keep = VerdictPolicy {
+            keep_passing_output: true,
+            ..VerdictPolicy::default()
+        };
         let mut core = AggregatorCore::new(keep, Instant::now());
-        assert_eq!(text(&verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass))), 4);
+        assert_eq!(
+            text(&verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass))),
+            4
+        );
     }
 
     #[test]
@@ -374,13 +501,28 @@ mod tests {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
         let test = CaseId(1);
-        let refuted = Some(Box::new(Attempt { place: Place::Peer("bob".into()), ..attempt.clone() }));
-        let effects =
-            handled(&mut core, AggregatorMsg::Verdict { test, attempt, earlier: Vec::new(), refuted });
+        let refuted = Some(Box::new(Attempt {
+            place: Place::Peer("bob".into()),
+            ..attempt.clone()
+        }));
+        let effects = handled(
+            &mut core,
+            AggregatorMsg::Verdict {
+                test,
+                attempt,
+                earlier: Vec::new(),
+                refuted,
+            },
+        );
         let notice = "fake/1 (default) failed on bob, but not when it was rerun here";
-        assert_eq!(effects.first().map(|event| &event.kind), Some(&EventKind::Notice(notice.into())));
-        assert!(matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
-            if report.as_expected && report.differs_on() == Some("bob")));
+        assert_eq!(
+            effects.first().map(|event| &event.kind),
+            Some(&EventKind::Notice(notice.into()))
+        );
+        assert!(
+            matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
+            if report.as_expected && report.differs_on() == Some("bob"))
+        );
     }
 
     #[test]
@@ -388,26 +530,59 @@ mod tests {
         let fail = |number| attempt(number, judged(Outcome::Fail, Outcome::Pass));
         for (flaky_fails, code) in [(false, 0), (true, 1)] {
             let mut core = AggregatorCore::new(
-                VerdictPolicy { flaky_fails, ..VerdictPolicy::default() },
+                VerdictPolicy {
+                    flaky_fails,
+                    ..VerdictPolicy::default()
+                },
                 Instant::now(),
             );
             let test = CaseId(1);
-            let effects = handled(&mut core, AggregatorMsg::Rerun { test, attempt: fail(1) });
+            let effects = handled(
+                &mut core,
+                AggregatorMsg::Rerun {
+                    test,
+                    attempt: fail(1),
+                },
+            );
             assert!(
                 matches!(&effects[..], [Event { kind: EventKind::Rerun(report), .. }] if !report.as_expected)
             );
             let good = attempt(3, judged(Outcome::Pass, Outcome::Pass));
             let earlier = vec![fail(1), fail(2)];
-            let effects =
-                handled(&mut core, AggregatorMsg::Verdict { test, attempt: good, earlier, refuted: None });
+            let effects = handled(
+                &mut core,
+                AggregatorMsg::Verdict {
+                    test,
+                    attempt: good,
+                    earlier,
+                    refuted: None,
+                },
+            );
             let attempts: Vec<_> = report(&effects).attempts().map(|one| one.attempt).collect();
             assert!(report(&effects).flaky() && attempts == [1, 2, 3]);
-            assert!(report(&effects).attempts().all(|one| one.output.as_ref().unwrap().stdout.total == 4));
             assert!(
-                report(&effects).attempts().all(|one| !one.output.as_ref().unwrap().stdout.bytes.is_empty())
+                report(&effects)
+                    .attempts()
+                    .all(|one| one.output.as_ref().unwrap().stdout.total == 4)
+            );
+            assert!(
+                report(&effects).attempts().all(|one| !one
+                    .output
+                    .as_ref()
+                    .unwrap()
+                    .stdout
+                    .bytes
+                    .is_empty())
             );
             let summary = summary(&mut core);
-            assert_eq!(summary.counts, Counts { expected: 1, flaky: 1, ..Counts::default() });
+            assert_eq!(
+                summary.counts,
+                Counts {
+                    expected: 1,
+                    flaky: 1,
+                    ..Counts::default()
+                }
+            );
             assert_eq!(RunEnd::of(summary).conclusion().exit_code, code);
         }
     }
@@ -425,27 +600,63 @@ mod tests {
         ] {
             verdict(&mut core, test, judged(outcome, expected));
         }
-        let Summary { counts, skipped, .. } = summary(&mut core);
-        assert_eq!((counts.passed(), counts.failed_as_expected, counts.failed()), (1, 2, 1));
-        assert_eq!((counts.passed_unexpectedly, counts.finished(), skipped), (1, 5, 9));
+        let Summary {
+            counts, skipped, ..
+        } = summary(&mut core);
+        assert_eq!(
+            (counts.passed(), counts.failed_as_expected, counts.failed()),
+            (1, 2, 1)
+        );
+        assert_eq!(
+            (counts.passed_unexpectedly, counts.finished(), skipped),
+            (1, 5, 9)
+        );
     }
 
     #[test]
     fn a_run_without_a_verdict_lasts_until_its_end() {
         let begun = Instant::now();
         let mut core = AggregatorCore::new(VerdictPolicy::default(), begun);
-        let now = Moment { instant: begun + Duration::from_secs(2), at: std::time::SystemTime::UNIX_EPOCH };
+        let now = Moment {
+            instant: begun + Duration::from_secs(2),
+            at: std::time::SystemTime::UNIX_EPOCH,
+        };
         let mut events = Vec::new();
-        core.handle(now, AggregatorMsg::Over { not_run: vec![CaseId(1)], all_found: true }, &mut events);
-        let Some(Event { kind: EventKind::RunFinished(end), .. }) = events.pop() else { panic!() };
-        assert_eq!((end.summary.elapsed, end.summary.not_run), (Duration::from_secs(2), 1));
+        core.handle(
+            now,
+            AggregatorMsg::Over {
+                not_run: vec![CaseId(1)],
+                all_found: true,
+            },
+            &mut events,
+        );
+        let Some(Event {
+            kind: EventKind::RunFinished(end),
+            ..
+        }) = events.pop()
+        else {
+            panic!()
+        };
+        assert_eq!(
+            (end.summary.elapsed, end.summary.not_run),
+            (Duration::from_secs(2), 1)
+        );
         assert_eq!(end.not_run, [CaseId(1)]);
     }
 
     #[test]
     fn a_machine_that_was_unable_gives_no_verdict() {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
-        assert_eq!(verdict(&mut core, 1, LeaseResult::Unable { reason: "disk full".into() }), []);
+        assert_eq!(
+            verdict(
+                &mut core,
+                1,
+                LeaseResult::Unable {
+                    reason: "disk full".into()
+                }
+            ),
+            []
+        );
         assert_eq!(summary(&mut core).counts, Counts::default());
     }
 
@@ -456,10 +667,27 @@ mod tests {
         verdict(&mut core, 2, judged(Outcome::Crash, Outcome::Pass));
         let stopping = EventKind::Stopping(StopReason::TooManyFailures(2));
         let events = handled(&mut core, AggregatorMsg::Event(stopping.clone()));
-        assert_eq!(events.into_iter().map(|event| event.kind).collect::<Vec<_>>(), [stopping]);
-        assert_eq!(verdict(&mut core, 3, judged(Outcome::Fail, Outcome::Pass)).len(), 1);
+        assert_eq!(
+            events
+                .into_iter()
+                .map(|event| event.kind)
+                .collect::<Vec<_>>(),
+            [stopping]
+        );
+        assert_eq!(
+            verdict(&mut core, 3, judged(Outcome::Fail, Outcome::Pass)).len(),
+            1
+        );
         let summary = summary(&mut core);
-        assert_eq!(summary.counts, Counts { unexpected: 3, crashed: 1, timed_out: 1, ..Counts::default() });
+        assert_eq!(
+            summary.counts,
+            Counts {
+                unexpected: 3,
+                crashed: 1,
+                timed_out: 1,
+                ..Counts::default()
+            }
+        );
         assert_eq!(summary.counts.failed(), 3);
         assert_eq!(summary.stopped, Some(StopReason::TooManyFailures(2)));
         assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);

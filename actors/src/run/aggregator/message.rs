@@ -35,7 +35,9 @@ impl Attempt {
 
     /// Returns the error in the test's output that confinement may have caused, if there is one.
     pub fn denial(&self) -> Option<&'static str> {
-        let LeaseResult::Judged(judged) = &self.ending else { return None };
+        let LeaseResult::Judged(judged) = &self.ending else {
+            return None;
+        };
         denial(&judged.run.output)
     }
 
@@ -46,7 +48,9 @@ impl Attempt {
 
     /// Returns true if the test ran with other content than the run began with.
     pub fn ran_with_changes(&self) -> bool {
-        self.ending.changed().is_some_and(|changed| !changed.files.is_empty())
+        self.ending
+            .changed()
+            .is_some_and(|changed| !changed.files.is_empty())
     }
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
-    CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd, RunStats,
-    RunStatus, RunningTest, Summary, TestReport, Warmth,
+    CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd,
+    RunStats, RunStatus, RunningTest, Summary, TestReport, Warmth,
 };
 
 /// A point in time by two clocks.
@@ -20,13 +20,19 @@ pub struct Moment {
 impl Moment {
     /// Returns the current moment.
     pub fn now() -> Self {
-        Self { instant: Instant::now(), at: SystemTime::now() }
+        Self {
+            instant: Instant::now(),
+            at: SystemTime::now(),
+        }
     }
 
     #[cfg(test)]
     pub(super) fn after(self, seconds: u64) -> Self {
         let since = Duration::from_secs(seconds);
-        Self { instant: self.instant + since, at: self.at + since }
+        Self {
+            instant: self.instant + since,
+            at: self.at + since,
+        }
     }
 }
 
@@ -58,7 +64,13 @@ impl Progress {
     pub fn new(begun: Instant) -> Self {
         let running = BTreeMap::new();
         let flaky = Vec::new();
-        Self { begun, stats: RunStats::default(), running, flaky, peers: BTreeMap::new() }
+        Self {
+            begun,
+            stats: RunStats::default(),
+            running,
+            flaky,
+            peers: BTreeMap::new(),
+        }
     }
 
     /// Returns the time from the run's start to `now`.
@@ -79,11 +91,27 @@ impl Progress {
                 self.stats.listed = *tests;
                 self.stats.listing_complete = *complete;
             }
-            EventKind::Started { test, name, place, timeout } => {
+            EventKind::Started {
+                test,
+                name,
+                place,
+                timeout,
+            } => {
                 let name = name.clone();
                 let place = place.clone();
-                let running = RunningTest { name, place, since: elapsed, timeout: *timeout };
-                self.running.insert(*test, Running { test: running, slow: false });
+                let running = RunningTest {
+                    name,
+                    place,
+                    since: elapsed,
+                    timeout: *timeout,
+                };
+                self.running.insert(
+                    *test,
+                    Running {
+                        test: running,
+                        slow: false,
+                    },
+                );
             }
             EventKind::Rerun(report) => drop(self.running.remove(&report.test)),
             EventKind::Finished(report) => {
@@ -102,20 +130,42 @@ impl Progress {
             | EventKind::RunFinished(_) => {}
         }
         self.stats.running = self.running.len() as u64;
-        Event { at: now.at, elapsed, stats: self.stats, kind }
+        Event {
+            at: now.at,
+            elapsed,
+            stats: self.stats,
+            kind,
+        }
     }
 
     /// Returns the state of the run at `now`.
     pub fn status(&self, now: Moment) -> RunStatus {
-        let running = self.by_start().into_iter().map(|(_, test)| test.clone()).collect();
-        let peers = self.peers.values().filter(|peer| peer.sent.is_some() && peer.out.is_none()).count();
-        RunStatus { at: now.at, elapsed: self.elapsed(now.instant), stats: self.stats, running, peers }
+        let running = self
+            .by_start()
+            .into_iter()
+            .map(|(_, test)| test.clone())
+            .collect();
+        let peers = self
+            .peers
+            .values()
+            .filter(|peer| peer.sent.is_some() && peer.out.is_none())
+            .count();
+        RunStatus {
+            at: now.at,
+            elapsed: self.elapsed(now.instant),
+            stats: self.stats,
+            running,
+            peers,
+        }
     }
 
     /// Returns the tests that have taken a third of their deadlines since the last call, in the order of their starts.
     pub fn slow(&mut self, now: Instant) -> Vec<RunningTest> {
         let elapsed = self.elapsed(now);
-        let slow = self.running.values_mut().filter(|running| !running.slow && running.is_slow(elapsed));
+        let slow = self
+            .running
+            .values_mut()
+            .filter(|running| !running.slow && running.is_slow(elapsed));
         let mut slow: Vec<RunningTest> = slow
             .map(|running| {
                 running.slow = true;
@@ -133,12 +183,18 @@ impl Progress {
             Place::Local => Some(outputs.remove(id).unwrap_or_default()),
             Place::Peer(_) => None,
         };
-        self.by_start().into_iter().map(|(id, test)| (test.clone(), output(id, test))).collect()
+        self.by_start()
+            .into_iter()
+            .map(|(id, test)| (test.clone(), output(id, test)))
+            .collect()
     }
 
     /// Takes into account that the tests on this machine were paused for this long.
     pub fn resumed(&mut self, paused: Duration) {
-        let here = self.running.values_mut().filter(|running| running.test.place == Place::Local);
+        let here = self
+            .running
+            .values_mut()
+            .filter(|running| running.test.place == Place::Local);
         here.for_each(|running| running.test.since += paused);
     }
 
@@ -155,7 +211,11 @@ impl Progress {
     }
 
     fn by_start(&self) -> Vec<(&CaseId, &RunningTest)> {
-        let mut running: Vec<_> = self.running.iter().map(|(id, running)| (id, &running.test)).collect();
+        let mut running: Vec<_> = self
+            .running
+            .iter()
+            .map(|(id, running)| (id, &running.test))
+            .collect();
         running.sort_by_key(|(_, test)| test.since);
         running
     }
@@ -165,14 +225,25 @@ impl Progress {
     pub fn end(&mut self, summary: Summary, not_run: Vec<CaseId>) -> RunEnd {
         let flaky = std::mem::take(&mut self.flaky);
         let peers = std::mem::take(&mut self.peers);
-        RunEnd { not_run, flaky, peers, ..RunEnd::of(summary) }
+        RunEnd {
+            not_run,
+            flaky,
+            peers,
+            ..RunEnd::of(summary)
+        }
     }
 
     fn count(&mut self, report: &TestReport) {
         if let Some(name) = report.place.peer() {
             match self.peers.get_mut(name) {
                 Some(peer) => peer.tests += 1,
-                None => drop(self.peers.insert(name.into(), PeerShare { tests: 1, ..PeerShare::default() })),
+                None => drop(self.peers.insert(
+                    name.into(),
+                    PeerShare {
+                        tests: 1,
+                        ..PeerShare::default()
+                    },
+                )),
             }
         }
         let counts = &mut self.stats.counts;
@@ -183,8 +254,14 @@ impl Progress {
             counts.expected += 1;
             if report.flaky() {
                 counts.flaky += 1;
-                let attempts = report.attempts().map(|one| (one.outcome, one.place.clone())).collect();
-                self.flaky.push(FlakyTest { name: report.name.clone(), attempts });
+                let attempts = report
+                    .attempts()
+                    .map(|one| (one.outcome, one.place.clone()))
+                    .collect();
+                self.flaky.push(FlakyTest {
+                    name: report.name.clone(),
+                    attempts,
+                });
             } else if report.outcome == Outcome::Skip {
                 counts.skipped += 1;
             } else if report.verdict().is_failure() {

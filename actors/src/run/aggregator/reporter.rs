@@ -32,7 +32,10 @@ pub(super) struct Reporters {
 
 impl Reporters {
     pub(super) fn new(reporters: Vec<Box<dyn Reporter>>) -> Self {
-        Self { reporters, over: false }
+        Self {
+            reporters,
+            over: false,
+        }
     }
 
     pub(super) fn want_ticks(&self) -> bool {
@@ -47,7 +50,12 @@ impl Reporters {
         for failure in self.each(|reporter| reporter.event(event)) {
             // Notify the other reporters. If one of them panics on the notice, that only goes to the log.
             let kind = EventKind::Notice(format!("a report is incomplete: {failure}"));
-            let notice = Event { at: event.at, elapsed: event.elapsed, stats: event.stats, kind };
+            let notice = Event {
+                at: event.at,
+                elapsed: event.elapsed,
+                stats: event.stats,
+                kind,
+            };
             self.each(|reporter| reporter.event(&notice));
         }
     }
@@ -93,7 +101,12 @@ mod tests {
     fn of(kind: EventKind) -> Event {
         let at = SystemTime::UNIX_EPOCH;
         let elapsed = Duration::ZERO;
-        Event { at, elapsed, stats: RunStats::default(), kind }
+        Event {
+            at,
+            elapsed,
+            stats: RunStats::default(),
+            kind,
+        }
     }
 
     struct Kept(Rc<RefCell<Vec<Event>>>);
@@ -158,11 +171,17 @@ mod tests {
     #[test]
     fn a_broken_reporter_is_disabled_and_the_others_are_notified() {
         let kept = Rc::default();
-        let mut reporters = Reporters::new(vec![Box::new(Broken), Box::new(Kept(Rc::clone(&kept)))]);
-        let event = of(EventKind::Listed { tests: 1, complete: false });
+        let mut reporters =
+            Reporters::new(vec![Box::new(Broken), Box::new(Kept(Rc::clone(&kept)))]);
+        let event = of(EventKind::Listed {
+            tests: 1,
+            complete: false,
+        });
         reporters.event(&event);
         reporters.event(&event);
-        let notice = of(EventKind::Notice("a report is incomplete: no space left".into()));
+        let notice = of(EventKind::Notice(
+            "a report is incomplete: no space left".into(),
+        ));
         assert_eq!(*kept.borrow(), [event.clone(), notice, event]);
     }
 }

@@ -28,7 +28,11 @@ impl WatchedEngines {
                 .filter(|path| path == program || is_of_engine(path))
                 .collect(),
         });
-        Self { programs, beside, elsewhere: OnceLock::new() }
+        Self {
+            programs,
+            beside,
+            elsewhere: OnceLock::new(),
+        }
     }
 
     /// Finds the other libraries, and reads all files that the cache in this file does not know.
@@ -38,7 +42,8 @@ impl WatchedEngines {
             let is_new = |path: &PathBuf| self.beside.iter().all(|(file, _)| file.path() != path);
             found.libraries.into_values().filter(is_new).collect()
         };
-        self.elsewhere.get_or_init(|| watched(&self.programs, libraries));
+        self.elsewhere
+            .get_or_init(|| watched(&self.programs, libraries));
         let Some(path) = cache else {
             for file in self.files(None) {
                 file.original();
@@ -46,7 +51,8 @@ impl WatchedEngines {
             return;
         };
         let mut cache = StatCache::load(path);
-        self.files(None).for_each(|file| file.read_original(&mut cache));
+        self.files(None)
+            .for_each(|file| file.read_original(&mut cache));
         if let Some(directory) = path.parent().filter(|_| !cache.is_empty()) {
             // If this fails, so does saving.
             let _ = flotilla_roots::create_dirs(directory);
@@ -61,10 +67,20 @@ impl WatchedEngines {
     }
 
     /// Returns this engine's files. Any other program may start any engine, so it gets the files of all engines.
-    pub(super) fn files(&self, program: Option<&Path>) -> impl Iterator<Item = &WatchedFile> + use<'_> {
-        let number = self.programs.iter().position(|known| Some(known.as_path()) == program);
-        let all = self.beside.iter().chain(self.elsewhere.get().into_iter().flatten());
-        all.filter(move |(_, of)| number.is_none_or(|number| of.contains(&number))).map(|(file, _)| file)
+    pub(super) fn files(
+        &self,
+        program: Option<&Path>,
+    ) -> impl Iterator<Item = &WatchedFile> + use<'_> {
+        let number = self
+            .programs
+            .iter()
+            .position(|known| Some(known.as_path()) == program);
+        let all = self
+            .beside
+            .iter()
+            .chain(self.elsewhere.get().into_iter().flatten());
+        all.filter(move |(_, of)| number.is_none_or(|number| of.contains(&number)))
+            .map(|(file, _)| file)
     }
 }
 
@@ -72,16 +88,26 @@ impl WatchedEngines {
 fn watched(programs: &[PathBuf], files_of: impl Fn(&PathBuf) -> Vec<PathBuf>) -> Vec<EngineFile> {
     let mut files: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
     for (number, program) in programs.iter().enumerate() {
-        files_of(program).into_iter().for_each(|path| files.entry(path).or_default().push(number));
+        files_of(program)
+            .into_iter()
+            .for_each(|path| files.entry(path).or_default().push(number));
     }
-    files.into_iter().filter_map(|(path, of)| Some((WatchedFile::from_now(path)?, of))).collect()
+    files
+        .into_iter()
+        .filter_map(|(path, of)| Some((WatchedFile::from_now(path)?, of)))
+        .collect()
 }
 
 /// Whether a file beside a program is a library, or data that V8 loads. Other data may be the output of tests.
 fn is_of_engine(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     !(name.ends_with(".bin") || name.ends_with(".dat"))
-        || ["snapshot_blob", "natives_blob", "v8_context_snapshot", "icudt"]
-            .iter()
-            .any(|known| name.starts_with(known))
+        || [
+            "snapshot_blob",
+            "natives_blob",
+            "v8_context_snapshot",
+            "icudt",
+        ]
+        .iter()
+        .any(|known| name.starts_with(known))
 }

@@ -23,7 +23,10 @@ pub(super) struct WatchedInputs {
 
 impl WatchedInputs {
     pub(super) fn new(root: &Path, scanned: Vec<ScannedFile>) -> Self {
-        let files = scanned.into_iter().map(|file| (file.into(), OnceLock::new())).collect();
+        let files = scanned
+            .into_iter()
+            .map(|file| (file.into(), OnceLock::new()))
+            .collect();
         Self {
             root: root.canonicalize().unwrap_or_else(|_| root.to_owned()),
             files,
@@ -34,21 +37,34 @@ impl WatchedInputs {
     /// Returns the number of each path.
     pub(super) fn numbers(&self) -> &HashMap<PathBuf, usize> {
         let numbered = || self.files.iter().enumerate().rev();
-        self.numbers
-            .get_or_init(|| numbered().map(|(number, (file, _))| (file.path().to_owned(), number)).collect())
+        self.numbers.get_or_init(|| {
+            numbered()
+                .map(|(number, (file, _))| (file.path().to_owned(), number))
+                .collect()
+        })
     }
 
     /// Returns at most `size` files. Successive turns go through all files, again and again.
     pub(super) fn part(&self, turn: usize, size: usize) -> impl Iterator<Item = &WatchedFile> {
         let parts = self.files.len().div_ceil(size).max(1);
-        let part = self.files.iter().map(|(file, _)| file).enumerate().skip(turn % parts * size).take(size);
+        let part = self
+            .files
+            .iter()
+            .map(|(file, _)| file)
+            .enumerate()
+            .skip(turn % parts * size)
+            .take(size);
         // A file with two places in the tree was scanned twice.
-        part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number)).map(|(_, file)| file)
+        part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number))
+            .map(|(_, file)| file)
     }
 
     /// Returns the paths of the files that a later scan lacks, or has with other content.
     pub(super) fn other_than(&self, later: &[ScannedFile]) -> Vec<PathBuf> {
-        let later: HashMap<&Path, _> = later.iter().map(|file| (&*file.path, file.digest)).collect();
+        let later: HashMap<&Path, _> = later
+            .iter()
+            .map(|file| (&*file.path, file.digest))
+            .collect();
         let files = self.files.iter().map(|(file, _)| file);
         let other = files.filter(|file| later.get(file.path()).copied() != file.original());
         other.map(|file| file.path().to_owned()).collect()
@@ -70,12 +86,17 @@ impl WatchedInputs {
                 open.extend(mentioned.get_or_init(|| self.mentioned_by(file)));
             }
         }
-        used.into_iter().map(|number| &self.files[number].0).collect()
+        used.into_iter()
+            .map(|number| &self.files[number].0)
+            .collect()
     }
 
     fn number(&self, place: &Path) -> Option<usize> {
         let path = self.root.join(place);
-        let past_links = || self.numbers().get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        let past_links = || {
+            self.numbers()
+                .get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+        };
         self.numbers().get(&path).or_else(past_links).copied()
     }
 
@@ -87,7 +108,11 @@ impl WatchedInputs {
         let paths: BTreeSet<&str> = words.filter(|word| word.contains(['.', '/'])).collect();
         let bases = [&self.root, file.path().parent().unwrap_or(&self.root)];
         // A leading slash follows a variable, as in `dir + "/a.js"`.
-        let paths = paths.iter().flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));
-        paths.filter_map(|path| self.numbers().get(&normalize(&path)).copied()).collect()
+        let paths = paths
+            .iter()
+            .flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));
+        paths
+            .filter_map(|path| self.numbers().get(&normalize(&path)).copied())
+            .collect()
     }
 }

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities};
-use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Question, TestDuration};
+use flotilla_messages::port::local::{
+    Answer, LocalMessage, Overview, PeerView, Question, TestDuration,
+};
 use flotilla_messages::wire::Hello;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use crate::kit::Endpoint;
 use crate::net::link::{
-    Admission, Close, End, Link, LinkEvent, LinkNews, Open, SendMessage, Settings, Timing, Tls, TlsError,
+    Admission, Close, End, Link, LinkEvent, LinkNews, Open, SendMessage, Settings, Timing, Tls,
+    TlsError,
 };
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
@@ -67,7 +70,9 @@ pub enum AskError {
     #[error("{0}")]
     Refused(String),
     /// The daemon's protocol version does not have the question, so it was not sent.
-    #[error("the running peerd is too old for this command; run `peerd restart`, or restart its service")]
+    #[error(
+        "the running peerd is too old for this command; run `peerd restart`, or restart its service"
+    )]
     Outdated,
     /// The daemon sent something other than the answer to the question.
     #[error("unexpected answer from peerd")]
@@ -105,11 +110,16 @@ impl Client {
     ///
     /// # Errors
     /// [`ConnectError`].
-    pub async fn connect(address: impl Into<Endpoint>, identity: &Identity) -> Result<Self, ConnectError> {
+    pub async fn connect(
+        address: impl Into<Endpoint>,
+        identity: &Identity,
+    ) -> Result<Self, ConnectError> {
         let address = address.into();
         for _ in 1..CONNECT_TRIES {
             match Self::connect_once(address.clone(), identity).await {
-                Err(ConnectError::Refused { end: End::Cut(_), .. }) => {}
+                Err(ConnectError::Refused {
+                    end: End::Cut(_), ..
+                }) => {}
                 other => return other,
             }
         }
@@ -119,16 +129,40 @@ impl Client {
     async fn connect_once(address: Endpoint, identity: &Identity) -> Result<Self, ConnectError> {
         let own = identity.fingerprint();
         // The link checks the daemon's key, rather than the handshake, so that the error can name another identity.
-        let tls = Tls::new(identity.signing_key(), Admission::AnyKey(TrustedKeys::from_iter([own])))?;
-        let timing = Timing { suspected: PATIENCE, lost: PATIENCE, ..Timing::default() };
-        let settings = Settings { timing, ..Settings::new(Hello::of_this_build(0)) };
+        let tls = Tls::new(
+            identity.signing_key(),
+            Admission::AnyKey(TrustedKeys::from_iter([own])),
+        )?;
+        let timing = Timing {
+            suspected: PATIENCE,
+            lost: PATIENCE,
+            ..Timing::default()
+        };
+        let settings = Settings {
+            timing,
+            ..Settings::new(Hello::of_this_build(0))
+        };
         let open = settings.open.clone();
         let (sender, mut news) = channel(16);
         let owner = LinkOwner(sender).start().recipient();
-        let link = Link::dial(0, address.clone(), Some(own), &tls, Rc::new(settings), owner);
+        let link = Link::dial(
+            0,
+            address.clone(),
+            Some(own),
+            &tls,
+            Rc::new(settings),
+            owner,
+        );
         loop {
             match news.recv().await {
-                Some(LinkEvent::Up(up)) => return Ok(Self { link, version: up.version, open, news }),
+                Some(LinkEvent::Up(up)) => {
+                    return Ok(Self {
+                        link,
+                        version: up.version,
+                        open,
+                        news,
+                    });
+                }
                 Some(LinkEvent::Ended(end)) => return Err(failed(address, end)),
                 Some(_) => {}
                 None => return Err(failed(address, End::Cut("the link has died".to_owned()))),
@@ -146,7 +180,10 @@ impl Client {
         {
             return Err(AskError::Outdated);
         }
-        let sent = self.link.send(SendMessage(LocalMessage::Ask(question))).await;
+        let sent = self
+            .link
+            .send(SendMessage(LocalMessage::Ask(question)))
+            .await;
         sent.map_err(|_| AskError::Gone("its link was closed".to_owned()))?
             .map_err(|error| AskError::Gone(error.to_string()))?;
         let answer = async {
@@ -206,7 +243,10 @@ impl Client {
         let mut all: Vec<TestDuration> = Vec::new();
         loop {
             let after = all.last().map(|last| last.test);
-            let question = Question::Durations { configuration: configuration.to_owned(), after };
+            let question = Question::Durations {
+                configuration: configuration.to_owned(),
+                after,
+            };
             let Answer::Durations { page, more } = self.ask(question).await? else {
                 return Err(AskError::Other);
             };
@@ -234,7 +274,9 @@ impl Client {
                 return Err(AskError::Other);
             };
             // Pages must advance. Otherwise a daemon could send pages without end.
-            let goes_on = page.first().is_none_or(|first| Some(first.fingerprint) > after);
+            let goes_on = page
+                .first()
+                .is_none_or(|first| Some(first.fingerprint) > after);
             let end = !more || page.is_empty();
             all.extend(page);
             match (goes_on, end) {
@@ -248,14 +290,19 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        self.link.do_send(Close { reason: "done".to_owned() });
+        self.link.do_send(Close {
+            reason: "done".to_owned(),
+        });
     }
 }
 
 fn failed(address: Endpoint, end: End) -> ConnectError {
     match end {
         End::Unreachable(reason) => ConnectError::Nobody { address, reason },
-        End::OtherKey { .. } => ConnectError::OtherIdentity { address, reason: end.to_string() },
+        End::OtherKey { .. } => ConnectError::OtherIdentity {
+            address,
+            reason: end.to_string(),
+        },
         end => ConnectError::Refused { address, end },
     }
 }

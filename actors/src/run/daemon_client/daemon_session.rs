@@ -50,7 +50,10 @@ pub struct DaemonSession {
 #[derive(Debug)]
 enum Request {
     SendMessage(Question),
-    Durations { configuration: String, answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>> },
+    Durations {
+        configuration: String,
+        answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>>,
+    },
     Watch(Recipient<PeerChange>),
     Permits(PermitSource),
 }
@@ -64,13 +67,19 @@ struct PermitSource {
 }
 
 impl PermitSource {
-    async fn ask(&mut self, client: &mut Client, tests: Vec<(u64, Exclusion)>) -> Result<(), AskError> {
+    async fn ask(
+        &mut self,
+        client: &mut Client,
+        tests: Vec<(u64, Exclusion)>,
+    ) -> Result<(), AskError> {
         let claimed = tests.len();
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
             return Err(AskError::Other);
         };
         if granted.len() < claimed && !std::mem::replace(&mut self.told, true) {
-            log::warn!("HEAVY tests and groups take turns with those of another run on this machine");
+            log::warn!(
+                "HEAVY tests and groups take turns with those of another run on this machine"
+            );
         }
         self.permits.grant(granted);
         Ok(())
@@ -91,7 +100,10 @@ impl DaemonSession {
         let rate = |peer: &PeerView| Some((peer.fingerprint, peer.performance?));
         let rates = peers.iter().filter_map(rate).collect();
         let known = KnownPeers::new(peers);
-        (Self { requests, rates }, actix_rt::spawn(serve(client, received, known)))
+        (
+            Self { requests, rates },
+            actix_rt::spawn(serve(client, received, known)),
+        )
     }
 
     /// Returns the speed of this peer in earlier runs, see [`Question::UpdatePerformance`].
@@ -101,13 +113,19 @@ impl DaemonSession {
 
     /// Reports the speed of this peer, see [`Question::UpdatePerformance`].
     pub fn update_performance(&self, peer: Fingerprint, permille: u32) {
-        self.request(Request::SendMessage(Question::UpdatePerformance { peer, permille }));
+        self.request(Request::SendMessage(Question::UpdatePerformance {
+            peer,
+            permille,
+        }));
     }
 
     /// Reports that this peer has refused the run for this reason, or else that it has run a test.
     pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
         let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
-        self.request(Request::SendMessage(Question::InformService { peer, refusal }));
+        self.request(Request::SendMessage(Question::InformService {
+            peer,
+            refusal,
+        }));
     }
 
     /// Reports how far the run is.
@@ -119,7 +137,10 @@ impl DaemonSession {
     pub fn unresponsive(&self, peer: Fingerprint, reason: &str) {
         // The daemon rejects longer reasons.
         let reason = reason.chars().take(200).collect();
-        self.request(Request::SendMessage(Question::Unresponsive { peer, reason }));
+        self.request(Request::SendMessage(Question::Unresponsive {
+            peer,
+            reason,
+        }));
     }
 
     /// Returns the durations of tests under `configuration`, as far as runners have reported them. The answer is
@@ -129,8 +150,13 @@ impl DaemonSession {
     /// The same as [`Client::durations`].
     pub async fn durations(&self, configuration: &str) -> Result<Vec<TestDuration>, AskError> {
         let (answer, answered) = oneshot::channel();
-        self.request(Request::Durations { configuration: configuration.to_owned(), answer });
-        answered.await.unwrap_or_else(|_| Err(AskError::Gone("its link was closed".to_owned())))
+        self.request(Request::Durations {
+            configuration: configuration.to_owned(),
+            answer,
+        });
+        answered
+            .await
+            .unwrap_or_else(|_| Err(AskError::Gone("its link was closed".to_owned())))
     }
 
     /// Reports the durations that tests had under `configuration`.
@@ -138,7 +164,10 @@ impl DaemonSession {
         for tests in tests.chunks(MAX_DURATIONS) {
             let configuration = configuration.to_owned();
             let tests = tests.to_vec();
-            self.request(Request::SendMessage(Question::InformDurations { configuration, tests }));
+            self.request(Request::SendMessage(Question::InformDurations {
+                configuration,
+                tests,
+            }));
         }
     }
 
@@ -150,7 +179,10 @@ impl DaemonSession {
     /// Returns the permits of a run that allows this many HEAVY tests at a time. If the daemon is lost, all are granted.
     pub fn permits(&self, max_heavy: usize) -> Arc<Permits> {
         let permits = Arc::new(Permits::new(max_heavy));
-        self.request(Request::Permits(PermitSource { permits: Arc::clone(&permits), told: false }));
+        self.request(Request::Permits(PermitSource {
+            permits: Arc::clone(&permits),
+            told: false,
+        }));
         permits
     }
 
@@ -176,7 +208,10 @@ impl KnownPeers {
         let names = PeerNames::of(peers);
         let usable = |peer: &PeerView| Some((peer.fingerprint, Target::reported(peer, &names)?));
         let trusted = |peer: &PeerView| {
-            let through = peer.chain.split_last().map_or(&[][..], |(_, through)| through);
+            let through = peer
+                .chain
+                .split_last()
+                .map_or(&[][..], |(_, through)| through);
             (peer.fingerprint, (names.name(peer), through.to_vec()))
         };
         Self {
@@ -188,16 +223,27 @@ impl KnownPeers {
     /// Returns what has changed since the last call.
     pub fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
         let before = std::mem::replace(self, Self::new(peers));
-        let lost = before.trusted.keys().filter(|key| !self.trusted.contains_key(key)).map(|key| {
-            let now = peers.iter().find(|peer| peer.fingerprint == *key);
-            PeerChange::Distrusted { key: *key, reason: before.reason(key, now) }
-        });
+        let lost = before
+            .trusted
+            .keys()
+            .filter(|key| !self.trusted.contains_key(key))
+            .map(|key| {
+                let now = peers.iter().find(|peer| peer.fingerprint == *key);
+                PeerChange::Distrusted {
+                    key: *key,
+                    reason: before.reason(key, now),
+                }
+            });
         // A peer keeps its first name in a run.
         let is_new = |(key, target): &(&Fingerprint, &Target)| {
-            before.usable.get(key).is_none_or(|known| known.reach != target.reach)
+            before
+                .usable
+                .get(key)
+                .is_none_or(|known| known.reach != target.reach)
         };
         let new = self.usable.iter().filter(is_new);
-        lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone()))).collect()
+        lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone())))
+            .collect()
     }
 }
 
@@ -207,12 +253,19 @@ impl KnownPeers {
         if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
             return format!("its key is no longer trusted here: it was {revocation}");
         }
-        let through = self.trusted.get(key).map(|(_, through)| through.as_slice()).unwrap_or_default();
+        let through = self
+            .trusted
+            .get(key)
+            .map(|(_, through)| through.as_slice())
+            .unwrap_or_default();
         if through.is_empty() {
             return "its key is no longer trusted here".to_owned();
         }
-        let name =
-            |key: &Fingerprint| self.trusted.get(key).map_or_else(|| key.short(), |(name, _)| name.clone());
+        let name = |key: &Fingerprint| {
+            self.trusted
+                .get(key)
+                .map_or_else(|| key.short(), |(name, _)| name.clone())
+        };
         let through = through.iter().map(name).collect::<Vec<_>>().join(", ");
         format!(
             "its key is no longer trusted here, as it was trusted only through {through} (to keep it, run `peerd approve \
@@ -286,7 +339,11 @@ mod tests {
             platform: None,
             software: None,
             load: None,
-            chain: if trusted { vec![fingerprint] } else { Vec::new() },
+            chain: if trusted {
+                vec![fingerprint]
+            } else {
+                Vec::new()
+            },
             trusts_me: Vec::new(),
             barred,
             heard: None,
@@ -305,14 +362,25 @@ mod tests {
 
     #[test]
     fn losing_trust_is_reported_once() {
-        let all = [view(1, true, false), view(2, true, false), view(3, true, false), view(4, false, false)];
+        let all = [
+            view(1, true, false),
+            view(2, true, false),
+            view(3, true, false),
+            view(4, false, false),
+        ];
         let mut known = KnownPeers::new(&all);
         assert_eq!(known.changes(&all), []);
         // Peer 1 is barred, peer 2 has no chain, peer 3 is forgotten.
-        let fewer = [view(1, true, true), view(2, false, false), view(4, false, false)];
+        let fewer = [
+            view(1, true, true),
+            view(2, false, false),
+            view(4, false, false),
+        ];
         let reason = "its key is no longer trusted here";
-        let lost = [1, 2, 3]
-            .map(|number| PeerChange::Distrusted { key: Fingerprint([number; 32]), reason: reason.into() });
+        let lost = [1, 2, 3].map(|number| PeerChange::Distrusted {
+            key: Fingerprint([number; 32]),
+            reason: reason.into(),
+        });
         assert_eq!(known.changes(&fewer), lost);
         assert_eq!(known.changes(&fewer), []);
         assert_eq!(known.changes(&all), []);
@@ -321,13 +389,20 @@ mod tests {
     /// Regression: revoking beta also lost gamma, and nothing said why, or how to keep it.
     #[test]
     fn a_peer_that_was_trusted_only_through_another_comes_with_the_command_that_keeps_it() {
-        let named = |number, name: &str| PeerView { name: Some(name.into()), ..view(number, true, false) };
+        let named = |number, name: &str| PeerView {
+            name: Some(name.into()),
+            ..view(number, true, false)
+        };
         let beta = named(1, "beta");
         let mut gamma = named(2, "gamma");
         gamma.chain = vec![beta.fingerprint, gamma.fingerprint];
         let mut known = KnownPeers::new(&[beta, gamma]);
         let changes = known.changes(&[view(1, false, true), view(2, false, false)]);
-        let [PeerChange::Distrusted { .. }, PeerChange::Distrusted { reason, .. }] = &changes[..] else {
+        let [
+            PeerChange::Distrusted { .. },
+            PeerChange::Distrusted { reason, .. },
+        ] = &changes[..]
+        else {
             panic!("{changes:?}")
         };
         assert_eq!(
@@ -341,9 +416,15 @@ mod tests {
     fn a_peer_that_another_has_revoked_comes_without_that_command() {
         let mut gamma = view(2, true, false);
         gamma.chain.insert(0, Fingerprint([1; 32]));
-        let revoked = PeerView { revocation: Some("revoked by beta".into()), ..view(2, false, false) };
+        let revoked = PeerView {
+            revocation: Some("revoked by beta".into()),
+            ..view(2, false, false)
+        };
         let reason = "its key is no longer trusted here: it was revoked by beta".into();
-        let lost = PeerChange::Distrusted { key: gamma.fingerprint, reason };
+        let lost = PeerChange::Distrusted {
+            key: gamma.fingerprint,
+            reason,
+        };
         assert_eq!(KnownPeers::new(&[gamma]).changes(&[revoked]), [lost]);
     }
 
@@ -352,7 +433,11 @@ mod tests {
         let at = |address: &str, obstacle: Option<&str>| {
             let address = Some(address.to_owned());
             let obstacle = obstacle.map(str::to_owned);
-            [PeerView { address, obstacle, ..view(1, true, false) }]
+            [PeerView {
+                address,
+                obstacle,
+                ..view(1, true, false)
+            }]
         };
         let usable = |name: &str, address: &str| {
             let name = name.to_owned();
@@ -368,7 +453,10 @@ mod tests {
         assert_eq!(known.changes(&here), usable("10.0.0.1", "10.0.0.1:9992"));
         assert_eq!(known.changes(&here), []);
         let local = at("[fe80::1%3]:9992", None);
-        assert_eq!(known.changes(&local), usable("fe80::1%3", "[fe80::1%3]:9992"));
+        assert_eq!(
+            known.changes(&local),
+            usable("fe80::1%3", "[fe80::1%3]:9992")
+        );
         assert_eq!(known.changes(&at("[fe80::1%3]:9992", Some("silent"))), []);
         assert_eq!(known.changes(&local).len(), 1);
     }

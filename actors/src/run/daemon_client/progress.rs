@@ -19,7 +19,13 @@ impl ProgressReporter {
     /// Creates the reporter of a run in the tree at `root`.
     pub fn new(daemon: DaemonSession, root: &Path) -> Self {
         let subject = Subject::new(&root.to_string_lossy(), "");
-        Self { daemon: Some(daemon), progress: RunProgress { subject, ..RunProgress::default() } }
+        Self {
+            daemon: Some(daemon),
+            progress: RunProgress {
+                subject,
+                ..RunProgress::default()
+            },
+        }
     }
 
     fn send(&mut self, stats: &RunStats, running: usize) {
@@ -58,7 +64,14 @@ impl Reporter for ProgressReporter {
     fn tick(&mut self, status: &RunStatus) {
         if status.elapsed.as_secs() > self.progress.seconds {
             self.progress.seconds = status.elapsed.as_secs();
-            self.send(&status.stats, status.running.iter().filter(|test| test.place == Place::Local).count());
+            self.send(
+                &status.stats,
+                status
+                    .running
+                    .iter()
+                    .filter(|test| test.place == Place::Local)
+                    .count(),
+            );
         }
     }
 }

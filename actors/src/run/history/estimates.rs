@@ -32,7 +32,11 @@ impl Means {
     }
 
     pub fn get(&self, key: u64) -> Option<f32> {
-        self.keys.binary_search(&key).ok().and_then(|at| self.millis.get(at)).copied()
+        self.keys
+            .binary_search(&key)
+            .ok()
+            .and_then(|at| self.millis.get(at))
+            .copied()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -67,14 +71,20 @@ impl DurationEstimates {
     /// Sets the durations from runs of other trees, as recorded by this host's daemon. They are used for tests that
     /// this tree has no durations of.
     pub fn set_from_daemon(&self, from_daemon: Vec<TestDuration>) {
-        let means = from_daemon.into_iter().map(|duration| (duration.test, duration.millis as f32)).collect();
+        let means = from_daemon
+            .into_iter()
+            .map(|duration| (duration.test, duration.millis as f32))
+            .collect();
         let _ = self.0.from_daemon.set(Means::new(means));
     }
 
     /// Waits at most `most` until the tree's own durations are read. Returns whether they are.
     pub fn wait(&self, most: Duration) -> bool {
         let read = self.0.read.lock().unwrap_or_else(PoisonError::into_inner);
-        let waited = self.0.was_read.wait_timeout_while(read, most, |read| !*read);
+        let waited = self
+            .0
+            .was_read
+            .wait_timeout_while(read, most, |read| !*read);
         *waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
@@ -94,14 +104,19 @@ impl DurationEstimates {
 
     /// Returns true if no durations are known so far.
     fn knows_nothing(&self) -> bool {
-        self.0.own.get().is_none_or(Means::is_empty) && self.0.from_daemon.get().is_none_or(Means::is_empty)
+        self.0.own.get().is_none_or(Means::is_empty)
+            && self.0.from_daemon.get().is_none_or(Means::is_empty)
     }
 
     /// Returns the same tests, with the first 1024 sorted by expected duration, the longest first. Listing starts once
     /// the tree's own durations are read, or after `most`; in that case some tests are listed without an expected
     /// duration.
     pub fn before(&self, cases: Arc<dyn Cases>, most: Duration) -> Arc<dyn Cases> {
-        Arc::new(Informed { known: self.clone(), cases, most })
+        Arc::new(Informed {
+            known: self.clone(),
+            cases,
+            most,
+        })
     }
 }
 
@@ -153,8 +168,14 @@ mod tests {
         assert_eq!(known.expected(1), None);
         assert!(!known.lacks_all(), "they are not read yet");
         known.set_from_daemon(vec![
-            TestDuration { test: 3, millis: 30 },
-            TestDuration { test: 1, millis: 10 },
+            TestDuration {
+                test: 3,
+                millis: 30,
+            },
+            TestDuration {
+                test: 1,
+                millis: 10,
+            },
         ]);
         assert_eq!(known.expected(1), Some(Duration::from_millis(10)));
         known.set_own(Means::new(vec![(2, 20.0), (1, 1500.0)]));
@@ -170,11 +191,19 @@ mod tests {
         let fake: Arc<dyn Cases> = Arc::new(crate::run::fake::Fake::scripts(3000, "true"));
         let listed = |known: &DurationEstimates| {
             let cases = known.before(Arc::clone(&fake), Duration::ZERO);
-            cases.entries().map(|entry| entry.history_key).collect::<Vec<_>>()
+            cases
+                .entries()
+                .map(|entry| entry.history_key)
+                .collect::<Vec<_>>()
         };
         let as_found: Vec<u64> = (0..3000).collect();
         assert_eq!(listed(&known), as_found);
-        known.set_own(Means::new(vec![(7, 5.0), (9, 500.0), (2500, 9000.0), (3, 200.0)]));
+        known.set_own(Means::new(vec![
+            (7, 5.0),
+            (9, 500.0),
+            (2500, 9000.0),
+            (3, 200.0),
+        ]));
         let mut listed = listed(&known);
         assert_eq!(listed[..4], [9, 3, 0, 1]);
         assert_eq!(listed[1021..1026], [1022, 1023, 7, 1024, 1025]);

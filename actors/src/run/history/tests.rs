@@ -30,32 +30,56 @@ impl Place {
     }
 
     fn book(&self) -> HistoryDb {
-        HistoryDb::open(&self.path(), CONFIGURATION, true).unwrap().unwrap()
+        HistoryDb::open(&self.path(), CONFIGURATION, true)
+            .unwrap()
+            .unwrap()
     }
 
     fn names(&self) -> Vec<String> {
         let name = |entry: fs::DirEntry| entry.file_name().into_string().unwrap();
-        let mut names: Vec<_> =
-            fs::read_dir(self.path().parent().unwrap()).unwrap().flatten().map(name).collect();
+        let mut names: Vec<_> = fs::read_dir(self.path().parent().unwrap())
+            .unwrap()
+            .flatten()
+            .map(name)
+            .collect();
         names.sort();
         names
     }
 
     fn sql(&self, sql: &str) {
-        Connection::open(self.path()).unwrap().execute_batch(sql).unwrap();
+        Connection::open(self.path())
+            .unwrap()
+            .execute_batch(sql)
+            .unwrap();
     }
 }
 
 fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
-    let result = Verdict { outcome, as_expected: outcome == Outcome::Pass };
+    let result = Verdict {
+        outcome,
+        as_expected: outcome == Outcome::Pass,
+    };
     let variation = "default".into();
-    NewVerdict { id: id.into(), variation, result, millis: Some(millis), flaky: false, content: 0 }
+    NewVerdict {
+        id: id.into(),
+        variation,
+        result,
+        millis: Some(millis),
+        flaky: false,
+        content: 0,
+    }
 }
 
 /// Starts the thread of a run. This program is the engine.
 fn start(path: &Path) -> HistoryWriter {
     let engine = EngineFiles(vec![std::env::current_exe().unwrap()]);
-    HistoryWriter::start(path.to_owned(), CONFIGURATION.into(), PathBuf::new(), engine).unwrap()
+    HistoryWriter::start(
+        path.to_owned(),
+        CONFIGURATION.into(),
+        PathBuf::new(),
+        engine,
+    )
+    .unwrap()
 }
 
 /// Records `noted` in the history as one run does, from its start to its end.
@@ -77,46 +101,55 @@ fn run(path: &Path, noted: &[NewVerdict]) -> Kept {
         timeout_fails: false,
     };
     let end = flotilla_messages::RunEnd::of(summary);
-    recorder.event(&event(flotilla_messages::EventKind::RunFinished(Box::new(end))));
+    recorder.event(&event(flotilla_messages::EventKind::RunFinished(Box::new(
+        end,
+    ))));
     keeper.end(Duration::from_secs(30))
 }
 
 fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
     let case = crate::run::fake::case(flotilla_messages::CaseId(1), &["true"]);
-    event(flotilla_messages::EventKind::Finished(Box::new(flotilla_messages::TestReport {
-        test: flotilla_messages::CaseId(1),
-        name: case.name,
-        id: noted.id.clone(),
-        outcome: noted.result.outcome,
-        as_expected: noted.result.as_expected,
-        why: None,
-        difference: None,
-        case: None,
-        output: noted.millis.map(|millis| flotilla_messages::Output {
-            exit: flotilla_messages::Exit::Code(0),
-            timed_out: false,
-            stdout: Default::default(),
-            stderr: Default::default(),
-            duration: Duration::from_millis(millis.into()),
-            memory: flotilla_messages::Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
-        }),
-        place: flotilla_messages::Place::Local,
-        attempt: 1,
-        times: Default::default(),
-        refuted: None,
-        changed: Default::default(),
-        earlier: Vec::new(),
-    })))
+    event(flotilla_messages::EventKind::Finished(Box::new(
+        flotilla_messages::TestReport {
+            test: flotilla_messages::CaseId(1),
+            name: case.name,
+            id: noted.id.clone(),
+            outcome: noted.result.outcome,
+            as_expected: noted.result.as_expected,
+            why: None,
+            difference: None,
+            case: None,
+            output: noted.millis.map(|millis| flotilla_messages::Output {
+                exit: flotilla_messages::Exit::Code(0),
+                timed_out: false,
+                stdout: Default::default(),
+                stderr: Default::default(),
+                duration: Duration::from_millis(millis.into()),
+                memory: flotilla_messages::Memory::default(),
+                left_behind: Vec::new(),
+                started: None,
+                cached: false,
+                warmth: None,
+            }),
+            place: flotilla_messages::Place::Local,
+            attempt: 1,
+            times: Default::default(),
+            refuted: None,
+            changed: Default::default(),
+            earlier: Vec::new(),
+        },
+    )))
 }
 
 fn event(kind: flotilla_messages::EventKind) -> flotilla_messages::Event {
     let at = std::time::SystemTime::UNIX_EPOCH;
     let elapsed = Duration::ZERO;
-    flotilla_messages::Event { at, elapsed, stats: Default::default(), kind }
+    flotilla_messages::Event {
+        at,
+        elapsed,
+        stats: Default::default(),
+        kind,
+    }
 }
 
 fn expected(path: &Path, id: &str) -> Option<Duration> {
@@ -130,7 +163,10 @@ fn expected(path: &Path, id: &str) -> Option<Duration> {
 fn what_a_run_came_to_is_known_to_the_next() {
     let place = Place::new();
     let path = place.path();
-    let first = run(&path, &[noted("a", Outcome::Pass, 100), noted("b", Outcome::Fail, 7)]);
+    let first = run(
+        &path,
+        &[noted("a", Outcome::Pass, 100), noted("b", Outcome::Fail, 7)],
+    );
     assert_eq!(first.notices, Vec::<String>::new());
     assert_eq!(first.durations.len(), 2);
     let second = run(&path, &[noted("a", Outcome::Crash, 300)]);
@@ -138,18 +174,31 @@ fn what_a_run_came_to_is_known_to_the_next() {
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
     assert_eq!(expected(&path, "c"), None);
     let a = place.book().record("a").unwrap().unwrap();
-    assert_eq!((a.last.outcome, a.previous.map(|p| p.outcome)), (Outcome::Crash, Some(Outcome::Pass)));
+    assert_eq!(
+        (a.last.outcome, a.previous.map(|p| p.outcome)),
+        (Outcome::Crash, Some(Outcome::Pass))
+    );
     assert_eq!((a.runs, a.unexpected, a.changes), (2, 1, 1));
     assert!(a.last_run > 1_700_000_000 && a.last_change == a.last_run);
     // Another configuration has no record of the test.
-    let other = HistoryDb::open(&path, "x64.debug with d8", false).unwrap().unwrap();
-    assert_eq!((other.means(&|| true).unwrap().len(), other.record("a").unwrap()), (0, None));
+    let other = HistoryDb::open(&path, "x64.debug with d8", false)
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        (
+            other.means(&|| true).unwrap().len(),
+            other.record("a").unwrap()
+        ),
+        (0, None)
+    );
 }
 
 #[test]
 fn reading_ends_when_nobody_is_waiting() {
     let place = Place::new();
-    let many: Vec<_> = (0..5000).map(|number| noted(&number.to_string(), Outcome::Pass, 1)).collect();
+    let many: Vec<_> = (0..5000)
+        .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
+        .collect();
     place.book().write(&many, 1).unwrap();
     assert_eq!(place.book().means(&|| false).unwrap().len(), 1024);
     assert_eq!(place.book().means(&|| true).unwrap().len(), 5000);
@@ -178,7 +227,10 @@ fn two_writers_at_once_lose_nothing() {
                 barrier.wait();
                 for round in 0..EACH {
                     let own = format!("{writer}/{round}");
-                    let noted = [noted("both", Outcome::Pass, 10), noted(&own, Outcome::Pass, 1)];
+                    let noted = [
+                        noted("both", Outcome::Pass, 10),
+                        noted(&own, Outcome::Pass, 1),
+                    ];
                     // Each thread may find the file locked by the other one. It tries again, as a run does.
                     loop {
                         let book = HistoryDb::open(path, CONFIGURATION, true).map(Option::unwrap);
@@ -204,24 +256,40 @@ fn a_damaged_file_is_set_aside_and_the_next_one_is_written() {
     for round in 1..=2 {
         // The write-ahead log would restore the file.
         let _ = fs::remove_file(path.with_file_name("history.sqlite-wal"));
-        fs::write(&path, "no database at all, but long enough to be looked at as if it were one".repeat(99))
-            .unwrap();
+        fs::write(
+            &path,
+            "no database at all, but long enough to be looked at as if it were one".repeat(99),
+        )
+        .unwrap();
         let kept = run(&path, &[noted("a", Outcome::Pass, 100)]);
         assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
         let said = &kept.notices[0];
-        assert!(said.contains("starting a new history: ") && said.contains("is damaged"), "{said}");
-        assert!(said.ends_with(&format!("the old file is now history.sqlite.damaged-{round}")), "{said}");
+        assert!(
+            said.contains("starting a new history: ") && said.contains("is damaged"),
+            "{said}"
+        );
+        assert!(
+            said.ends_with(&format!(
+                "the old file is now history.sqlite.damaged-{round}"
+            )),
+            "{said}"
+        );
         assert_eq!(expected(&path, "a"), Some(Duration::from_millis(100)));
     }
     let names = place.names();
-    assert!(names.contains(&"history.sqlite.damaged-2".to_owned()), "{names:?}");
+    assert!(
+        names.contains(&"history.sqlite.damaged-2".to_owned()),
+        "{names:?}"
+    );
 }
 
 #[test]
 fn damage_within_a_file_is_found_when_it_is_read_or_written() {
     let place = Place::new();
     let path = place.path();
-    let many: Vec<_> = (0..3000).map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100)).collect();
+    let many: Vec<_> = (0..3000)
+        .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
+        .collect();
     assert_eq!(run(&path, &many).notices, Vec::<String>::new());
     place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
     let mut bytes = fs::read(&path).unwrap();
@@ -231,14 +299,21 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
     fs::write(&path, bytes).unwrap();
     let kept = run(&path, &many[..10]);
     assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
-    assert!(kept.notices[0].contains("history.sqlite.damaged-1"), "{:?}", kept.notices);
+    assert!(
+        kept.notices[0].contains("history.sqlite.damaged-1"),
+        "{:?}",
+        kept.notices
+    );
     assert_eq!(place.book().means(&|| true).unwrap().len(), 10);
 }
 
 #[test]
 fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
     let place = Place::new();
-    place.book().write(&[noted("a", Outcome::Pass, 1)], 1).unwrap();
+    place
+        .book()
+        .write(&[noted("a", Outcome::Pass, 1)], 1)
+        .unwrap();
     assert_eq!(HistoryDb::set_aside(&place.path()).unwrap(), None);
     assert!(place.book().record("a").unwrap().is_some());
 }
@@ -250,7 +325,10 @@ fn a_newer_format_and_another_programs_file_are_left_alone() {
         ("PRAGMA application_id = 7", "belongs to another program"),
     ] {
         let place = Place::new();
-        place.book().write(&[noted("a", Outcome::Pass, 1)], 1).unwrap();
+        place
+            .book()
+            .write(&[noted("a", Outcome::Pass, 1)], 1)
+            .unwrap();
         place.sql(sql);
         place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
         let before = fs::read(place.path()).unwrap();
@@ -266,16 +344,26 @@ fn a_newer_format_and_another_programs_file_are_left_alone() {
 fn a_locked_file_is_read_and_unsaved_results_are_reported() {
     let place = Place::new();
     let path = place.path();
-    place.book().write(&[noted("a", Outcome::Pass, 100)], 1).unwrap();
+    place
+        .book()
+        .write(&[noted("a", Outcome::Pass, 100)], 1)
+        .unwrap();
     let holder = Connection::open(&path).unwrap();
     holder.execute_batch("BEGIN IMMEDIATE").unwrap();
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(100)));
     let kept = run(&path, &[noted("a", Outcome::Pass, 300)]);
     assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
-    assert!(kept.notices[0].contains("another process has locked"), "{:?}", kept.notices);
+    assert!(
+        kept.notices[0].contains("another process has locked"),
+        "{:?}",
+        kept.notices
+    );
     assert_eq!(kept.durations.len(), 1, "the daemon is told all the same");
     holder.execute_batch("ROLLBACK").unwrap();
-    assert_eq!(run(&path, &[noted("a", Outcome::Pass, 300)]).notices, Vec::<String>::new());
+    assert_eq!(
+        run(&path, &[noted("a", Outcome::Pass, 300)]).notices,
+        Vec::<String>::new()
+    );
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
 }
 
@@ -285,9 +373,14 @@ fn a_full_disk_loses_the_last_results_and_nothing_else() {
     let mut book = place.book();
     book.write(&[noted("a", Outcome::Pass, 100)], 1).unwrap();
     book.fill_disk();
-    let many: Vec<_> = (0..5000).map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100)).collect();
+    let many: Vec<_> = (0..5000)
+        .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
+        .collect();
     let error = book.write(&many, 2).unwrap_err();
-    assert!(!error.is_damaged() && !error.is_locked() && error.to_string().contains("full"), "{error}");
+    assert!(
+        !error.is_damaged() && !error.is_locked() && error.to_string().contains("full"),
+        "{error}"
+    );
     assert_eq!(place.book().means(&|| true).unwrap().len(), 1);
 }
 
@@ -296,7 +389,10 @@ fn a_directory_that_cannot_be_created_is_reported_once() {
     let place = Place::new();
     let file = place.0.path().join("file");
     fs::write(&file, "").unwrap();
-    let kept = run(&file.join("history.sqlite"), &[noted("a", Outcome::Pass, 100)]);
+    let kept = run(
+        &file.join("history.sqlite"),
+        &[noted("a", Outcome::Pass, 100)],
+    );
     assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
 }
 
@@ -306,10 +402,16 @@ fn a_file_that_is_locked_for_too_long_costs_bounded_memory() {
     place.book();
     let holder = Connection::open(place.path()).unwrap();
     holder.execute_batch("BEGIN IMMEDIATE").unwrap();
-    let many: Vec<_> = (0..110_000).map(|number| noted(&number.to_string(), Outcome::Pass, 1)).collect();
+    let many: Vec<_> = (0..110_000)
+        .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
+        .collect();
     let kept = run(&place.path(), &many);
     let lost = "10000 results were not saved in the history: its file was locked for too long";
-    assert!(kept.notices.iter().any(|notice| notice == lost), "{:?}", kept.notices);
+    assert!(
+        kept.notices.iter().any(|notice| notice == lost),
+        "{:?}",
+        kept.notices
+    );
     assert_eq!(kept.durations.len(), many.len());
 }
 
@@ -318,16 +420,32 @@ fn a_file_that_is_locked_for_too_long_costs_bounded_memory() {
 fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
     let place = Place::new();
     let unrun = || {
-        let mut ids = HistoryReader::open(&place.path()).unwrap().unwrap().unrun(CONFIGURATION).unwrap();
+        let mut ids = HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .unrun(CONFIGURATION)
+            .unwrap();
         ids.sort();
         ids
     };
-    let test = |id: &str| UnrunTest { id: id.into(), variation: "default".into() };
-    place.book().write(&[noted("a", Outcome::Pass, 1)], 1).unwrap();
+    let test = |id: &str| UnrunTest {
+        id: id.into(),
+        variation: "default".into(),
+    };
+    place
+        .book()
+        .write(&[noted("a", Outcome::Pass, 1)], 1)
+        .unwrap();
     assert_eq!(unrun(), Vec::<String>::new());
-    place.book().write_unrun(&[test("a"), test("b")], 2).unwrap();
+    place
+        .book()
+        .write_unrun(&[test("a"), test("b")], 2)
+        .unwrap();
     assert_eq!(unrun(), ["a", "b"]);
-    place.book().write(&[noted("b", Outcome::Fail, 1)], 3).unwrap();
+    place
+        .book()
+        .write(&[noted("b", Outcome::Fail, 1)], 3)
+        .unwrap();
     assert_eq!(unrun(), ["a"]);
     let days = 24 * 60 * 60;
     (1..=91).for_each(|day| assert!(place.book().prune(day * days).unwrap()));
@@ -336,7 +454,10 @@ fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
 
 /// Makes a file as version 2 wrote it, with one result.
 fn version_two(place: &Place) {
-    place.book().write(&[noted("a", Outcome::Pass, 100)], 50).unwrap();
+    place
+        .book()
+        .write(&[noted("a", Outcome::Pass, 100)], 50)
+        .unwrap();
     place.sql(
         "DROP TABLE unrun; DROP TABLE engines; PRAGMA user_version = 2; ALTER TABLE results DROP COLUMN content;
          ALTER TABLE tests DROP COLUMN variation; UPDATE results SET unexplained = 2",
@@ -347,7 +468,14 @@ fn version_two(place: &Place) {
 fn version_one(place: &Place) {
     version_two(place);
     let mut sql = String::from("DROP TABLE upkeep; PRAGMA user_version = 1;");
-    for column in ["changed_from", "flaky", "last_flaky", "flaky_last", "build", "unexplained"] {
+    for column in [
+        "changed_from",
+        "flaky",
+        "last_flaky",
+        "flaky_last",
+        "build",
+        "unexplained",
+    ] {
         sql.push_str(&format!("ALTER TABLE results DROP COLUMN {column};"));
     }
     place.sql(&sql);
@@ -359,12 +487,24 @@ fn a_file_of_version_one_is_read_as_it_is_and_brought_up_to_date_by_the_next_run
     version_one(&place);
     let past = HistoryReader::open(&place.path()).unwrap().unwrap();
     let kept = past.tests(CONFIGURATION, |_| true).unwrap();
-    assert_eq!((kept.len(), kept[0].id.as_str(), kept[0].record.flaky), (1, "a", 0));
-    assert_eq!(run(&place.path(), &[noted("a", Outcome::Fail, 300)]).notices, Vec::<String>::new());
+    assert_eq!(
+        (kept.len(), kept[0].id.as_str(), kept[0].record.flaky),
+        (1, "a", 0)
+    );
+    assert_eq!(
+        run(&place.path(), &[noted("a", Outcome::Fail, 300)]).notices,
+        Vec::<String>::new()
+    );
     let a = place.book().record("a").unwrap().unwrap();
-    assert_eq!((a.runs, a.changed_from, a.unexplained), (2, Some(Outcome::Pass), 0));
+    assert_eq!(
+        (a.runs, a.changed_from, a.unexplained),
+        (2, Some(Outcome::Pass), 0)
+    );
     assert_ne!(a.build, 0);
-    assert_eq!(expected(&place.path(), "a"), Some(Duration::from_millis(200)));
+    assert_eq!(
+        expected(&place.path(), "a"),
+        Some(Duration::from_millis(200))
+    );
     // A reader that was opened before the upgrade still works.
     assert_eq!(past.tests(CONFIGURATION, |_| true).unwrap().len(), 1);
 }
@@ -374,27 +514,54 @@ fn a_file_of_version_one_is_read_as_it_is_and_brought_up_to_date_by_the_next_run
 fn changes_that_version_two_took_for_unexplained_are_forgotten() {
     let place = Place::new();
     version_two(&place);
-    let tests = || HistoryReader::open(&place.path()).unwrap().unwrap().tests(CONFIGURATION, |_| true);
+    let tests = || {
+        HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .tests(CONFIGURATION, |_| true)
+    };
     let read = tests().unwrap();
-    assert_eq!((read[0].record.unexplained, read[0].variation.as_deref()), (0, None));
+    assert_eq!(
+        (read[0].record.unexplained, read[0].variation.as_deref()),
+        (0, None)
+    );
     run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
     let read = tests().unwrap();
-    assert_eq!((read[0].record.unexplained, read[0].variation.as_deref()), (0, Some("default")));
+    assert_eq!(
+        (read[0].record.unexplained, read[0].variation.as_deref()),
+        (0, Some("default"))
+    );
 }
 
 #[test]
 fn what_is_kept_can_be_looked_at_while_a_run_writes() {
     let place = Place::new();
     assert!(HistoryReader::open(&place.path()).unwrap().is_none());
-    let flaky = NewVerdict { flaky: true, ..noted("b", Outcome::Pass, 5) };
-    place.book().write(&[noted("a", Outcome::Fail, 100), flaky], 7).unwrap();
+    let flaky = NewVerdict {
+        flaky: true,
+        ..noted("b", Outcome::Pass, 5)
+    };
+    place
+        .book()
+        .write(&[noted("a", Outcome::Fail, 100), flaky], 7)
+        .unwrap();
     let writer = Connection::open(place.path()).unwrap();
-    writer.execute_batch("BEGIN IMMEDIATE; DELETE FROM results").unwrap();
+    writer
+        .execute_batch("BEGIN IMMEDIATE; DELETE FROM results")
+        .unwrap();
     let past = HistoryReader::open(&place.path()).unwrap().unwrap();
     assert_eq!(past.configurations().unwrap(), [CONFIGURATION]);
-    let mut failed = past.tests(CONFIGURATION, |test| test.record.failed_last()).unwrap();
+    let mut failed = past
+        .tests(CONFIGURATION, |test| test.record.failed_last())
+        .unwrap();
     failed.sort_by(|one, other| one.id.cmp(&other.id));
-    assert_eq!(failed.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(), ["a", "b"]);
+    assert_eq!(
+        failed
+            .iter()
+            .map(|kept| kept.id.as_str())
+            .collect::<Vec<_>>(),
+        ["a", "b"]
+    );
     assert_eq!(failed[1].record, place.book().record("b").unwrap().unwrap());
     assert!(past.tests("another", |_| true).unwrap().is_empty());
     writer.execute_batch("COMMIT").unwrap();
@@ -405,11 +572,21 @@ fn what_is_kept_can_be_looked_at_while_a_run_writes() {
 #[test]
 fn a_history_is_read_where_nothing_may_be_written() {
     let place = Place::new();
-    place.book().write(&[noted("a", Outcome::Fail, 100)], 7).unwrap();
+    place
+        .book()
+        .write(&[noted("a", Outcome::Fail, 100)], 7)
+        .unwrap();
     let allow = |file, directory| {
-        let set = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+        let set = |path: &Path, mode| {
+            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap()
+        };
         set(&place.path(), file);
-        place.path().ancestors().skip(1).take(3).for_each(|path| set(path, directory));
+        place
+            .path()
+            .ancestors()
+            .skip(1)
+            .take(3)
+            .for_each(|path| set(path, directory));
     };
     let reader = || {
         // Root may write anywhere. This changes only the thread's user.
@@ -417,12 +594,20 @@ fn a_history_is_read_where_nothing_may_be_written() {
             set_thread_uid(Uid::from_raw(65534)).unwrap();
         }
         assert!(fs::File::create(place.path().with_extension("new")).is_err());
-        HistoryReader::open(&place.path()).unwrap().unwrap().tests(CONFIGURATION, |_| true).unwrap().len()
+        HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .tests(CONFIGURATION, |_| true)
+            .unwrap()
+            .len()
     };
     // At first with the -wal file of an earlier run, then without.
     for _ in 0..2 {
         allow(0o444, 0o555);
-        assert_eq!(std::thread::scope(|scope| scope.spawn(reader).join().unwrap()), 1);
+        assert_eq!(
+            std::thread::scope(|scope| scope.spawn(reader).join().unwrap()),
+            1
+        );
         allow(0o644, 0o755);
         place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
     }
@@ -435,7 +620,8 @@ fn a_clock_that_jumps_makes_the_history_forget_nothing() {
     let place = Place::new();
     let mut book = place.book();
     (800..1000).for_each(|day| assert!(book.prune(day * DAY).unwrap()));
-    book.write(&[noted("a", Outcome::Fail, 1)], 1000 * DAY).unwrap();
+    book.write(&[noted("a", Outcome::Fail, 1)], 1000 * DAY)
+        .unwrap();
     for day in [1400, 1401, 5000, 1, 1001] {
         assert!(book.prune(day * DAY).unwrap());
     }
@@ -447,21 +633,45 @@ fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
     const DAY: u64 = 24 * 60 * 60;
     let place = Place::new();
     let mut book = place.book();
-    book.write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY).unwrap();
-    book.write(&[noted("new", Outcome::Pass, 1)], 1050 * DAY).unwrap();
-    let mut other = HistoryDb::open(&place.path(), "another", false).unwrap().unwrap();
-    other.write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY).unwrap();
-    let names = || HistoryReader::open(&place.path()).unwrap().unwrap().configurations().unwrap();
+    book.write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY)
+        .unwrap();
+    book.write(&[noted("new", Outcome::Pass, 1)], 1050 * DAY)
+        .unwrap();
+    let mut other = HistoryDb::open(&place.path(), "another", false)
+        .unwrap()
+        .unwrap();
+    other
+        .write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY)
+        .unwrap();
+    let names = || {
+        HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .configurations()
+            .unwrap()
+    };
     (1000..=1090).for_each(|day| assert!(book.prune(day * DAY).unwrap()));
     assert!(book.record("old").unwrap().is_some() && names().len() == 2);
     assert!(!book.prune(1091 * DAY - 1).unwrap(), "once a day is enough");
     assert!(book.prune(1091 * DAY).unwrap());
-    assert_eq!((book.record("old").unwrap(), names()), (None, vec![CONFIGURATION.to_owned()]));
+    assert_eq!(
+        (book.record("old").unwrap(), names()),
+        (None, vec![CONFIGURATION.to_owned()])
+    );
     let past = HistoryReader::open(&place.path()).unwrap().unwrap();
     let left = past.tests(CONFIGURATION, |_| true).unwrap();
-    assert_eq!(left.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(), ["new"]);
+    assert_eq!(
+        left.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(),
+        ["new"]
+    );
     // New results are stored under their configuration.
-    book.write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY).unwrap();
-    other.write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY).unwrap();
-    assert_eq!((book.record("old").unwrap().unwrap().runs, names().len()), (1, 2));
+    book.write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY)
+        .unwrap();
+    other
+        .write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY)
+        .unwrap();
+    assert_eq!(
+        (book.record("old").unwrap().unwrap().runs, names().len()),
+        (1, 2)
+    );
 }

@@ -84,8 +84,15 @@ impl HistoryWriter {
         // Before the first test can change anything.
         let thread = HistoryThread::new(path, configuration, root, engine);
         let life = move || thread.run(&of_thread, &taken, &|kept| drop(gives.send(kept)));
-        std::thread::Builder::new().name("history".into()).spawn(life)?;
-        Ok(Self { known, jobs, kept, noted: Rc::default() })
+        std::thread::Builder::new()
+            .name("history".into())
+            .spawn(life)?;
+        Ok(Self {
+            known,
+            jobs,
+            kept,
+            noted: Rc::default(),
+        })
     }
 
     /// Returns the known durations of the tests; more arrive while the history is being read.
@@ -125,7 +132,10 @@ impl HistoryWriter {
             return self.kept.recv_timeout(NOTHING_NOTED).unwrap_or_default();
         }
         // The results are saved before the checkpoint, after which the thread ends.
-        let kept = self.kept.recv_timeout(most).inspect(|_| drop(self.kept.recv_timeout(most)));
+        let kept = self
+            .kept
+            .recv_timeout(most)
+            .inspect(|_| drop(self.kept.recv_timeout(most)));
         kept.unwrap_or_else(|error| {
             let why = match error {
                 RecvTimeoutError::Timeout => "writing the file takes too long",
@@ -166,14 +176,19 @@ impl Recorder {
     /// the history thread may read the file when it is no longer the one that the test was judged by.
     #[must_use]
     pub fn rewriting_expected(self, rewrites_expected: bool) -> Self {
-        Self { rewrites_expected, ..self }
+        Self {
+            rewrites_expected,
+            ..self
+        }
     }
 
     fn hand_on(&mut self) {
         self.since = None;
         if !self.noted.is_empty() {
             // This fails only if the thread has died; `HistoryWriter::end` reports that.
-            let _ = self.jobs.send(WriterRequest::Note(std::mem::take(&mut self.noted)));
+            let _ = self
+                .jobs
+                .send(WriterRequest::Note(std::mem::take(&mut self.noted)));
         }
     }
 }
@@ -218,7 +233,10 @@ impl Reporter for Recorder {
     }
 
     fn tick(&mut self, status: &RunStatus) {
-        if self.since.is_some_and(|since| status.elapsed.saturating_sub(since) >= WAIT) {
+        if self
+            .since
+            .is_some_and(|since| status.elapsed.saturating_sub(since) >= WAIT)
+        {
             self.hand_on();
         }
     }
@@ -265,7 +283,12 @@ impl HistoryThread {
         }
     }
 
-    fn run(mut self, known: &DurationEstimates, jobs: &Receiver<WriterRequest>, done: &dyn Fn(Kept)) {
+    fn run(
+        mut self,
+        known: &DurationEstimates,
+        jobs: &Receiver<WriterRequest>,
+        done: &dyn Fn(Kept),
+    ) {
         let means = self.read(known);
         known.set_own(Means::new(means));
         loop {
@@ -311,7 +334,9 @@ impl HistoryThread {
 
     fn try_read(&mut self, known: &DurationEstimates) -> Result<Vec<(u64, f32)>, DatabaseError> {
         self.db = HistoryDb::open(&self.path, &self.configuration, false)?;
-        self.db.as_ref().map_or(Ok(Vec::new()), |db| db.means(&|| !known.reading_stopped()))
+        self.db
+            .as_ref()
+            .map_or(Ok(Vec::new()), |db| db.means(&|| !known.reading_stopped()))
     }
 
     /// Renames a damaged file; the next write creates a new one.
@@ -319,14 +344,22 @@ impl HistoryThread {
         self.db = None;
         match HistoryDb::set_aside(&self.path) {
             Ok(Some(aside)) => {
-                let name = aside.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                self.add_notice(format!("starting a new history: {error}; the old file is now {name}"));
+                let name = aside
+                    .file_name()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned();
+                self.add_notice(format!(
+                    "starting a new history: {error}; the old file is now {name}"
+                ));
             }
             // Another runner has renamed it already.
             Ok(None) => {}
             Err(stays) => {
                 self.given_up = true;
-                self.add_notice(format!("the history is not used: {error}; cannot rename the file: {stays}"));
+                self.add_notice(format!(
+                    "the history is not used: {error}; cannot rename the file: {stays}"
+                ));
             }
         }
     }
@@ -343,7 +376,10 @@ impl HistoryThread {
             .collect();
         if self.keep_durations {
             let durations = noted.iter().filter_map(|noted| {
-                Some(TestDuration { test: history_key(&noted.id), millis: noted.millis? })
+                Some(TestDuration {
+                    test: history_key(&noted.id),
+                    millis: noted.millis?,
+                })
             });
             let room = MAX_DURATIONS.saturating_sub(self.kept.durations.len());
             self.kept.durations.extend(durations.take(room));
@@ -376,7 +412,11 @@ impl HistoryThread {
         match self.try_write() {
             Err(error) if error.is_damaged() => {
                 self.set_aside(&error);
-                if self.given_up { Ok(()) } else { self.try_write() }
+                if self.given_up {
+                    Ok(())
+                } else {
+                    self.try_write()
+                }
             }
             written => written,
         }
@@ -406,7 +446,10 @@ impl HistoryThread {
     /// Removes old tests. An error is only logged: pruning can wait for another run, and a lasting problem is reported
     /// when something has to be written.
     fn prune(&mut self) {
-        if let Some(db) = self.db.as_mut().filter(|_| !self.given_up && self.locked.is_none())
+        if let Some(db) = self
+            .db
+            .as_mut()
+            .filter(|_| !self.given_up && self.locked.is_none())
             && let Err(error) = db.prune(unix_seconds())
         {
             log::info!("old results were not removed from the history: {error}");
@@ -429,7 +472,9 @@ fn opened<'a>(
         none => {
             let created = HistoryDb::open(path, configuration, true)?;
             // `open` with `create` set returns `None` only where nothing may be created.
-            Ok(none.insert(created.ok_or_else(|| DatabaseError::Foreign { path: path.to_owned() })?))
+            Ok(none.insert(created.ok_or_else(|| DatabaseError::Foreign {
+                path: path.to_owned(),
+            })?))
         }
     }
 }

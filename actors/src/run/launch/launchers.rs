@@ -42,14 +42,21 @@ impl Launchers {
     /// Starts nothing yet. `limit` is how long a launcher may make no progress.
     pub fn new(options: LaunchOptions, limit: Duration) -> Self {
         let binaries = Binaries::new(options.program.clone(), options.binaries.clone());
-        Self { options, binaries, limit, pilots: Rc::default() }
+        Self {
+            options,
+            binaries,
+            limit,
+            pilots: Rc::default(),
+        }
     }
 
     /// Submits the pilots, if the run has any, and serves them until [`close`](Self::close). `tell` gets lines for the
     /// user.
     pub async fn run_pilots(&self, tell: &dyn Fn(String)) {
         if let Some(slurm) = &self.options.slurm {
-            self.pilots.run(slurm, &self.options.program, &self.binaries, tell).await;
+            self.pilots
+                .run(slurm, &self.options.program, &self.binaries, tell)
+                .await;
         }
     }
 
@@ -68,7 +75,10 @@ impl Launchers {
         start: &WorkerStart,
         tell: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, LaunchError> {
-        let failed = |reason| LaunchError { reason, again: !matches!(start, WorkerStart::Pilot(_)) };
+        let failed = |reason| LaunchError {
+            reason,
+            again: !matches!(start, WorkerStart::Pilot(_)),
+        };
         loop {
             let mut stream = self.greeted(start, tell).await.map_err(failed)?;
             match begin(&mut *stream).await {
@@ -87,21 +97,32 @@ impl Launchers {
     pub async fn check(&self, start: &WorkerStart) -> Result<String, String> {
         match (start, &self.options.slurm) {
             (WorkerStart::Ssh(host), _) => {
-                let session = SshSession::open(host, &self.options, &self.binaries, self.limit).await;
+                let session =
+                    SshSession::open(host, &self.options, &self.binaries, self.limit).await;
                 let session = session.map_err(|reason| start.with_way_out(reason))?;
                 Ok(match session.lacks {
                     Some(binary) => {
-                        format!("{}; it will get runner ({})", session.platform, bytes(binary.size))
+                        format!(
+                            "{}; it will get runner ({})",
+                            session.platform,
+                            bytes(binary.size)
+                        )
                     }
                     None => format!("{}; it has this version of runner", session.platform),
                 })
             }
-            (WorkerStart::Pilot(_), Some(slurm)) => slurm::check(slurm, &self.options.program).await,
-            // A connection would use the worker up.
-            (WorkerStart::Socket(path), _) => {
-                path.metadata().map(|_| "the socket exists".into()).map_err(|error| error.to_string())
+            (WorkerStart::Pilot(_), Some(slurm)) => {
+                slurm::check(slurm, &self.options.program).await
             }
-            _ => self.greeted(start, &drop).await.map(|_| "its worker answers".into()),
+            // A connection would use the worker up.
+            (WorkerStart::Socket(path), _) => path
+                .metadata()
+                .map(|_| "the socket exists".into())
+                .map_err(|error| error.to_string()),
+            _ => self
+                .greeted(start, &drop)
+                .await
+                .map(|_| "its worker answers".into()),
         }
     }
 
@@ -110,22 +131,28 @@ impl Launchers {
         start: &WorkerStart,
         tell: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, String> {
-        let late = || format!("no worker answered in {} s (--peer-timeout)", self.limit.as_secs());
+        let late = || {
+            format!(
+                "no worker answered in {} s (--peer-timeout)",
+                self.limit.as_secs()
+            )
+        };
         match start {
             WorkerStart::Ssh(host) => {
-                let session = SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
+                let session =
+                    SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
                 Ok(Box::new(session.start(host, tell).await?))
             }
             WorkerStart::Command(command) => {
                 let argv = ["/bin/sh", "-c", command].map(Into::into).into();
-                let (mut stream, mut watch) =
-                    process::start(&self.options.program, argv).await.map_err(|error| error.to_string())?;
+                let (mut stream, mut watch) = process::start(&self.options.program, argv)
+                    .await
+                    .map_err(|error| error.to_string())?;
                 let explain = async {
                     sleep(SILENT).await;
-                    watch
-                        .last_words()
-                        .into_iter()
-                        .for_each(|words| tell(format!("is not ready yet; its command says: {words}")));
+                    watch.last_words().into_iter().for_each(|words| {
+                        tell(format!("is not ready yet; its command says: {words}"))
+                    });
                     std::future::pending().await
                 };
                 let greeting = tokio::select! {
@@ -134,12 +161,13 @@ impl Launchers {
                 };
                 match greeting {
                     Ok(Ok(_)) => Ok(Box::new(stream)),
-                    Ok(Err(stdout)) => {
-                        Err(format!("its command started no worker: {}", watch.failure(&stdout).await))
-                    }
-                    Err(_) => {
-                        Err(watch.last_words().map_or_else(late, |words| format!("{}: {words}", late())))
-                    }
+                    Ok(Err(stdout)) => Err(format!(
+                        "its command started no worker: {}",
+                        watch.failure(&stdout).await
+                    )),
+                    Err(_) => Err(watch
+                        .last_words()
+                        .map_or_else(late, |words| format!("{}: {words}", late()))),
                 }
             }
             WorkerStart::Socket(path) => {
@@ -147,9 +175,12 @@ impl Launchers {
                     .await
                     .map_err(|error| format!("cannot connect to {}: {error}", path.display()))?;
                 let mut stream = BufReader::new(stream);
-                let greeting =
-                    timeout(self.limit, find_line(&mut stream, &[WORKER])).await.map_err(|_| late())?;
-                greeting.map(|_| Box::new(stream) as _).map_err(|_| "it is not the socket of a worker".into())
+                let greeting = timeout(self.limit, find_line(&mut stream, &[WORKER]))
+                    .await
+                    .map_err(|_| late())?;
+                greeting
+                    .map(|_| Box::new(stream) as _)
+                    .map_err(|_| "it is not the socket of a worker".into())
             }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
         }

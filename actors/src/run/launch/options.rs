@@ -101,24 +101,34 @@ impl FromStr for SshHost {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.strip_prefix("ssh://").unwrap_or(text);
-        let (place, jobs) = text.split_once('*').map_or((text, None), |(place, jobs)| (place, Some(jobs)));
+        let (place, jobs) = text
+            .split_once('*')
+            .map_or((text, None), |(place, jobs)| (place, Some(jobs)));
         let (user, host) = place.split_at(place.rfind('@').map_or(0, |at| at + 1));
-        let (host, port) =
-            match (host.strip_prefix('[').and_then(|it| it.split_once(']')), host.split_once(':')) {
-                (Some((address, "")), _) => (address, None),
-                (Some((address, rest)), _) => (address, Some(rest.strip_prefix(':').unwrap_or_default())),
-                (None, Some((name, port))) if !port.contains(':') => (name, Some(port)),
-                (None, _) => (host, None),
-            };
+        let (host, port) = match (
+            host.strip_prefix('[').and_then(|it| it.split_once(']')),
+            host.split_once(':'),
+        ) {
+            (Some((address, "")), _) => (address, None),
+            (Some((address, rest)), _) => {
+                (address, Some(rest.strip_prefix(':').unwrap_or_default()))
+            }
+            (None, Some((name, port))) if !port.contains(':') => (name, Some(port)),
+            (None, _) => (host, None),
+        };
         let destination = format!("{user}{host}");
         if host.is_empty() || user == "@" || user.starts_with('-') || host.starts_with('-') {
             return Err("expected [USER@]HOST[:PORT][*JOBS]");
         }
         // ssh puts these names into commands for a shell, such as a ProxyCommand.
-        if !destination.chars().all(|letter| letter.is_ascii_alphanumeric() || "._@:%-".contains(letter)) {
+        if !destination
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "._@:%-".contains(letter))
+        {
             return Err("USER and HOST may have only letters, digits and ._@:%-");
         }
-        let number = |text: Option<&str>, wrong| text.map(str::parse).transpose().map_err(|_| wrong);
+        let number =
+            |text: Option<&str>, wrong| text.map(str::parse).transpose().map_err(|_| wrong);
         Ok(Self {
             destination,
             port: number(port, "the port must be a number from 1 to 65535")?,
@@ -135,13 +145,20 @@ mod tests {
     fn a_full_disk_is_told_with_the_setting_that_names_another() {
         let told = WorkerStart::Pilot(1).with_way_out("Disk quota exceeded (os error 122)".into());
         assert!(told.contains("; set launch.slurm.store to"), "{told}");
-        assert_eq!(WorkerStart::Pilot(1).with_way_out("its job has failed".into()), "its job has failed");
+        assert_eq!(
+            WorkerStart::Pilot(1).with_way_out("its job has failed".into()),
+            "its job has failed"
+        );
     }
 
     #[test]
     fn a_host_has_a_user_a_port_and_jobs() {
         let read = |text: &str| {
-            let SshHost { destination, port, jobs } = text.parse().ok()?;
+            let SshHost {
+                destination,
+                port,
+                jobs,
+            } = text.parse().ok()?;
             Some(format!(
                 "{destination} {} {}",
                 port.map_or(0, NonZeroU16::get),
@@ -156,8 +173,19 @@ mod tests {
         ] {
             assert_eq!(read(text).as_deref(), Some(expected));
         }
-        for text in ["", "ada@", "@a", "-oProxyCommand=x", "a b", "a:", "a:x", "a*0", "a*", "[::1]2", "[::1"]
-        {
+        for text in [
+            "",
+            "ada@",
+            "@a",
+            "-oProxyCommand=x",
+            "a b",
+            "a:",
+            "a:x",
+            "a*0",
+            "a*",
+            "[::1]2",
+            "[::1",
+        ] {
             assert_eq!(read(text), None, "{text}");
         }
     }

@@ -50,7 +50,8 @@ impl Drop for Terminator {
     fn drop(&mut self) {
         if locked(&self.1).status.is_none() {
             // It has no group of its own in its first moments.
-            let _ = kill_process_group(self.0, Signal::TERM).or_else(|_| kill_process(self.0, Signal::TERM));
+            let _ = kill_process_group(self.0, Signal::TERM)
+                .or_else(|_| kill_process(self.0, Signal::TERM));
         }
     }
 }
@@ -61,42 +62,73 @@ fn locked(state: &Mutex<CommandState>) -> MutexGuard<'_, CommandState> {
 
 /// Starts a command. It has no terminal, so it cannot prompt and gets no Ctrl-C, and it gets SIGTERM if this process
 /// dies. `program` is this program, which prepares that.
-pub(super) async fn start(program: &Path, argv: Vec<OsString>) -> io::Result<(CommandStream, CommandWatch)> {
+pub(super) async fn start(
+    program: &Path,
+    argv: Vec<OsString>,
+) -> io::Result<(CommandStream, CommandWatch)> {
     if let Some(name) = argv.first().filter(|name| which::which(name).is_err()) {
-        return Err(io::Error::other(format!("cannot start `{}`: no such program", name.display())));
+        return Err(io::Error::other(format!(
+            "cannot start `{}`: no such program",
+            name.display()
+        )));
     }
     let words = preparation::command(program.as_os_str(), &[PrepareStep::Attendant], argv);
     // The file may have been removed since the run began.
-    let mut command = Command::new(if program.exists() { program } else { "/proc/self/exe".as_ref() });
-    command.args(words.iter().skip(1)).env_remove(marker::VARIABLE);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut command = Command::new(if program.exists() {
+        program
+    } else {
+        "/proc/self/exe".as_ref()
+    });
+    command
+        .args(words.iter().skip(1))
+        .env_remove(marker::VARIABLE);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     let state = Arc::<Mutex<CommandState>>::default();
     let (started, outcome) = oneshot::channel();
     let (ending, ended) = watch::channel(());
     let shared = Arc::clone(&state);
     // A thread of its own: the children of the main thread are taken for orphans of tests.
-    std::thread::Builder::new().name("launch".into()).spawn(move || match command.spawn() {
-        Ok(mut child) => {
-            let pipes = child.stdout.take().map(OwnedFd::from).zip(child.stdin.take().map(OwnedFd::from));
-            let terminator = Terminator(Pid::from_child(&child), Arc::clone(&shared));
-            drop(started.send(
-                pipes.map(|pipes| (pipes, terminator)).ok_or_else(|| io::ErrorKind::BrokenPipe.into()),
-            ));
-            follow(child, &shared);
-            drop(ending);
-        }
-        Err(error) => drop(started.send(Err(error))),
-    })?;
+    std::thread::Builder::new()
+        .name("launch".into())
+        .spawn(move || match command.spawn() {
+            Ok(mut child) => {
+                let pipes = child
+                    .stdout
+                    .take()
+                    .map(OwnedFd::from)
+                    .zip(child.stdin.take().map(OwnedFd::from));
+                let terminator = Terminator(Pid::from_child(&child), Arc::clone(&shared));
+                drop(
+                    started.send(
+                        pipes
+                            .map(|pipes| (pipes, terminator))
+                            .ok_or_else(|| io::ErrorKind::BrokenPipe.into()),
+                    ),
+                );
+                follow(child, &shared);
+                drop(ending);
+            }
+            Err(error) => drop(started.send(Err(error))),
+        })?;
     let ((output, input), terminator) = outcome.await.map_err(io::Error::other)??;
-    let stream =
-        Duplex::new(pipe::Receiver::from_owned_fd(output)?, pipe::Sender::from_owned_fd(input)?, terminator);
+    let stream = Duplex::new(
+        pipe::Receiver::from_owned_fd(output)?,
+        pipe::Sender::from_owned_fd(input)?,
+        terminator,
+    );
     Ok((BufReader::new(stream), CommandWatch { state, ended }))
 }
 
 fn follow(mut child: Child, state: &Mutex<CommandState>) {
     let mut buffer = [0; KEPT];
     while let Some(Ok(count @ 1..)) = child.stderr.as_mut().map(|stderr| stderr.read(&mut buffer)) {
-        log::info!("a launcher says: {}", untrusted_text(buffer[..count].trim_ascii(), LONG));
+        log::info!(
+            "a launcher says: {}",
+            untrusted_text(buffer[..count].trim_ascii(), LONG)
+        );
         let kept = &mut locked(state).stderr;
         kept.extend_from_slice(&buffer[..count]);
         kept.drain(..kept.len().saturating_sub(KEPT));
@@ -111,7 +143,9 @@ pub(super) async fn output(
     argv: Vec<OsString>,
     limit: Duration,
 ) -> Result<[String; 2], String> {
-    let (mut stream, mut watch) = start(program, argv).await.map_err(|error| error.to_string())?;
+    let (mut stream, mut watch) = start(program, argv)
+        .await
+        .map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     timeout(limit, stream.read_to_end(&mut bytes))
         .await
@@ -119,7 +153,9 @@ pub(super) async fn output(
         .map_err(|error| error.to_string())?;
     let words = watch.failure(&[]).await;
     match watch.status() {
-        Some(status) if status.success() => Ok([String::from_utf8_lossy(&bytes).into_owned(), words]),
+        Some(status) if status.success() => {
+            Ok([String::from_utf8_lossy(&bytes).into_owned(), words])
+        }
         _ => Err(words),
     }
 }
@@ -145,15 +181,27 @@ impl CommandWatch {
     /// Returns the last lines of standard error as one line.
     pub(super) fn last_words(&self) -> Option<String> {
         let state = locked(&self.state);
-        last_lines(String::from_utf8_lossy(&state.stderr).rsplit(BEGUN).next()?.as_bytes())
+        last_lines(
+            String::from_utf8_lossy(&state.stderr)
+                .rsplit(BEGUN)
+                .next()?
+                .as_bytes(),
+        )
     }
 }
 
 /// Returns the last lines of a text as one line that is safe to print.
 pub(super) fn last_lines(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
-    let lines: Vec<&str> =
-        text.lines().map(|it| it.trim().trim_end_matches('.')).filter(|it| !it.is_empty()).collect();
-    (!lines.is_empty())
-        .then(|| untrusted_text(lines[lines.len().saturating_sub(SHOWN_LINES)..].join("; "), LONG))
+    let lines: Vec<&str> = text
+        .lines()
+        .map(|it| it.trim().trim_end_matches('.'))
+        .filter(|it| !it.is_empty())
+        .collect();
+    (!lines.is_empty()).then(|| {
+        untrusted_text(
+            lines[lines.len().saturating_sub(SHOWN_LINES)..].join("; "),
+            LONG,
+        )
+    })
 }

@@ -83,16 +83,29 @@ impl SshSession {
         let (stream, watch) = process::start(&options.program, argv(host, &options.ssh))
             .await
             .map_err(|error| error.to_string())?;
-        let mut session =
-            Self { stream, watch, limit: limit.min(LOGIN_TIMEOUT), platform: String::new(), lacks: None };
-        let uname = session.logged_in().await.map_err(|words| explained(words, host))?;
+        let mut session = Self {
+            stream,
+            watch,
+            limit: limit.min(LOGIN_TIMEOUT),
+            platform: String::new(),
+            lacks: None,
+        };
+        let uname = session
+            .logged_in()
+            .await
+            .map_err(|words| explained(words, host))?;
         session.limit = limit;
         session.platform = platform(&uname);
         let binary = binaries.of(&session.platform).await?;
         let jobs = host.jobs.map_or(0, u16::from);
         let store = options.ssh.store.as_deref().unwrap_or_default();
-        session.send(format!("{} {} {jobs} {store}\n", binary.name, binary.size).as_bytes()).await?;
-        let (answer, _) = session.line(&[SEND, WORKER]).await.map_err(|words| explained(words, host))?;
+        session
+            .send(format!("{} {} {jobs} {store}\n", binary.name, binary.size).as_bytes())
+            .await?;
+        let (answer, _) = session
+            .line(&[SEND, WORKER])
+            .await
+            .map_err(|words| explained(words, host))?;
         session.lacks = (answer == SEND).then_some(binary);
         Ok(session)
     }
@@ -103,9 +116,15 @@ impl SshSession {
         host: &SshHost,
         tell: &dyn Fn(String),
     ) -> Result<CommandStream, String> {
-        let Some(binary) = self.lacks.take() else { return Ok(self.stream) };
-        tell(format!("gets this version of runner ({})", bytes(binary.size)));
-        let unreadable = |error: io::Error| format!("cannot read {}: {error}", binary.path.display());
+        let Some(binary) = self.lacks.take() else {
+            return Ok(self.stream);
+        };
+        tell(format!(
+            "gets this version of runner ({})",
+            bytes(binary.size)
+        ));
+        let unreadable =
+            |error: io::Error| format!("cannot read {}: {error}", binary.path.display());
         let mut file = flotilla_roots::open(&binary.path).map_err(unreadable)?;
         let mut buffer = vec![0; 64 << 10];
         let mut hasher = Hasher::new();
@@ -124,7 +143,9 @@ impl SshSession {
             }
             self.send(piece).await?;
         }
-        self.line(&[WORKER]).await.map_err(|words| explained(words, host))?;
+        self.line(&[WORKER])
+            .await
+            .map_err(|words| explained(words, host))?;
         Ok(self.stream)
     }
 
@@ -133,8 +154,15 @@ impl SshSession {
         match self.line(&[HOST]).await {
             Ok((_, uname)) => Ok(uname),
             // A banner may be all that was printed, and would be no reason by itself.
-            Err(words) if self.watch.status().is_some_and(|status| status.code() != Some(SSH_ERROR)) => {
-                Err(format!("the login ended without running the command: {words}"))
+            Err(words)
+                if self
+                    .watch
+                    .status()
+                    .is_some_and(|status| status.code() != Some(SSH_ERROR)) =>
+            {
+                Err(format!(
+                    "the login ended without running the command: {words}"
+                ))
             }
             Err(words) => Err(words),
         }
@@ -157,7 +185,11 @@ impl SshSession {
     }
 
     fn late(&self) -> String {
-        let words = self.watch.last_words().map(|words| format!(": {words}")).unwrap_or_default();
+        let words = self
+            .watch
+            .last_words()
+            .map(|words| format!(": {words}"))
+            .unwrap_or_default();
         format!("no answer by ssh in {} s{words}", self.limit.as_secs())
     }
 }
@@ -166,15 +198,28 @@ fn argv(host: &SshHost, options: &SshOptions) -> Vec<OsString> {
     // Of two values for one option, ssh takes the first: the user's.
     let own = "-T -a -x -o BatchMode=yes -o ClearAllForwardings=yes -o RemoteCommand=none";
     let mut words = vec![options.program.clone().unwrap_or_else(|| "ssh".into())];
-    words.extend(options.args.iter().cloned().chain(own.split(' ').map(String::from)));
+    words.extend(
+        options
+            .args
+            .iter()
+            .cloned()
+            .chain(own.split(' ').map(String::from)),
+    );
     words.extend(host.port.map(|port| format!("-p{port}")));
-    words.extend(["--".into(), host.destination.clone(), SCRIPT.replace('\n', "")]);
+    words.extend([
+        "--".into(),
+        host.destination.clone(),
+        SCRIPT.replace('\n', ""),
+    ]);
     words.into_iter().map(OsString::from).collect()
 }
 
 /// Adds what the user can do about the last words of ssh, or of the host.
 fn explained(words: String, host: &SshHost) -> String {
-    let port = host.port.map(|port| format!("-p {port} ")).unwrap_or_default();
+    let port = host
+        .port
+        .map(|port| format!("-p {port} "))
+        .unwrap_or_default();
     let host = format!("{port}{}", host.destination);
     if words.contains("Host key verification failed") {
         format!("{words}; its host key is unknown or has changed: check it with `ssh {host}`")
@@ -182,8 +227,12 @@ fn explained(words: String, host: &SshHost) -> String {
         format!(
             "{words}; runner cannot type a password: use a key (`ssh-copy-id {host}`) or an open ControlMaster"
         )
-    } else if words.contains("GLIBC_") || words.contains(": not found") && words.contains("/runner-") {
-        format!("{words}; this build of runner does not run there: pass one that does with --worker-binaries")
+    } else if words.contains("GLIBC_")
+        || words.contains(": not found") && words.contains("/runner-")
+    {
+        format!(
+            "{words}; this build of runner does not run there: pass one that does with --worker-binaries"
+        )
     } else {
         words
     }
@@ -196,9 +245,17 @@ mod tests {
     #[test]
     fn the_script_has_nothing_that_csh_or_fish_would_expand() {
         let words = argv(&"ada@board:22".parse().unwrap(), &SshOptions::default());
-        let [.., port, _, destination, script] = &words[..] else { unreachable!() };
+        let [.., port, _, destination, script] = &words[..] else {
+            unreachable!()
+        };
         assert_eq!([port, destination], ["-p22", "ada@board"]);
-        let quoted = script.to_str().unwrap().strip_prefix("sh -c '").unwrap().strip_suffix('\'').unwrap();
+        let quoted = script
+            .to_str()
+            .unwrap()
+            .strip_prefix("sh -c '")
+            .unwrap()
+            .strip_suffix('\'')
+            .unwrap();
         assert!(!quoted.contains(['\'', '!', '\\', '\n']));
     }
 }

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::{
-    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture, WrapFuture,
+    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, ResponseFuture,
+    WrapFuture,
 };
 use flotilla_messages::Cases;
 use flotilla_messages::inputs::Digest;
@@ -33,8 +34,8 @@ use crate::run::daemon_client::PeerChange;
 use crate::run::launch::Launchers;
 use crate::run::options::{PeersOptions, RunOptions};
 use crate::run::proxy::{
-    CaseMaker, Distrust, FilesRead, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent, StopProxy,
-    Target,
+    CaseMaker, Distrust, FilesRead, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent,
+    StopProxy, Target,
 };
 use crate::run::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 
@@ -141,7 +142,10 @@ impl Peers {
         };
         Self {
             dialler: dialler(&peers),
-            limits: PeerLimits { output_cap: options.output_cap, timeout: peers.timeout },
+            limits: PeerLimits {
+                output_cap: options.output_cap,
+                timeout: peers.timeout,
+            },
             core: PeersCore::new(idle_local_executor.is_some(), peers.infra_wait),
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
@@ -170,18 +174,23 @@ impl Peers {
     fn estimate(&self, started: Instant, join: Option<Duration>, context: &mut Context<Self>) {
         run_later(context, ESTIMATE_EVERY, move |this, context| {
             let join = join.unwrap_or_else(|| this.join_time().expected());
-            context.spawn(this.scheduler.send(TimeLeft).into_actor(this).map(move |left, this, context| {
-                match left.ok().flatten().filter(|_| !this.over) {
-                    Some(left) if is_worthwhile(reactor_now() - started, left, join) => this.begin(context),
+            context.spawn(this.scheduler.send(TimeLeft).into_actor(this).map(
+                move |left, this, context| match left.ok().flatten().filter(|_| !this.over) {
+                    Some(left) if is_worthwhile(reactor_now() - started, left, join) => {
+                        this.begin(context)
+                    }
                     Some(_) => this.estimate(started, Some(join), context),
                     None => {}
-                }
-            }));
+                },
+            ));
         });
     }
 
     fn join_time(&self) -> JoinTime {
-        JoinTime::new(self.options.cache.with_file_name("joins"), &self.options.inputs.root)
+        JoinTime::new(
+            self.options.cache.with_file_name("joins"),
+            &self.options.inputs.root,
+        )
     }
 
     /// Called when peers have become worthwhile.
@@ -193,7 +202,9 @@ impl Peers {
         let launchers = Rc::clone(&self.launchers);
         let aggregator = self.aggregator.clone();
         actix_rt::spawn(async move {
-            launchers.run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text))).await;
+            launchers
+                .run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text)))
+                .await;
         });
         if !self.options.peers.is_empty() {
             self.scan_once(context);
@@ -210,13 +221,22 @@ impl Peers {
 
     /// Records why a peer runs no tests for now.
     fn idle(&self, peer: &str, reason: &str) {
-        let news = PeerNews { peer: peer.to_owned(), part: PeerPart::Idle { reason: reason.to_owned() } };
-        self.aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
+        let news = PeerNews {
+            peer: peer.to_owned(),
+            part: PeerPart::Idle {
+                reason: reason.to_owned(),
+            },
+        };
+        self.aggregator
+            .do_send(AggregatorMsg::Event(EventKind::Peer(news)));
     }
 
     /// The same for all peers, as long as none is dialled.
     fn all_idle(&self, reason: &str) {
-        self.options.peers.iter().for_each(|peer| self.idle(&peer.name, reason));
+        self.options
+            .peers
+            .iter()
+            .for_each(|peer| self.idle(&peer.name, reason));
     }
 
     /// Finds the inputs, on a thread that the run's end does not wait for.
@@ -228,11 +248,14 @@ impl Peers {
         let again = self.job.is_some();
         let life = move || {
             if again {
-                selection.chosen.retain(|place| selection.root.join(place).symlink_metadata().is_ok());
+                selection
+                    .chosen
+                    .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
             }
             let mut cache = StatCache::load(cache);
             let offer = |batch| own.do_send(FilesRead(batch));
-            let scanned = match starting_threads(|| scan_in_batches(&selection, &mut cache, &offer)) {
+            let scanned = match starting_threads(|| scan_in_batches(&selection, &mut cache, &offer))
+            {
                 Ok(scanned) => scanned.map_err(|error| error.to_string()),
                 Err(error) => Err(format!("cannot start a thread for the inputs: {error}")),
             };
@@ -246,8 +269,13 @@ impl Peers {
                 log::warn!("the next run will read all inputs again: {error}");
             }
         };
-        if let Err(error) = std::thread::Builder::new().name("inputs".into()).spawn(life) {
-            context.notify(Scanned(Err(format!("cannot start a thread for the inputs: {error}"))));
+        if let Err(error) = std::thread::Builder::new()
+            .name("inputs".into())
+            .spawn(life)
+        {
+            context.notify(Scanned(Err(format!(
+                "cannot start a thread for the inputs: {error}"
+            ))));
         }
     }
 
@@ -262,9 +290,18 @@ impl Peers {
         }));
     }
 
-    fn bring_in(&mut self, ScannedInputs { tree, changed }: ScannedInputs, context: &mut Context<Self>) {
+    fn bring_in(
+        &mut self,
+        ScannedInputs { tree, changed }: ScannedInputs,
+        context: &mut Context<Self>,
+    ) {
         let counts = tree.counts;
-        log::info!("inputs: {} files, {} bytes, {} files read", counts.files, counts.bytes, counts.read);
+        log::info!(
+            "inputs: {} files, {} bytes, {} files read",
+            counts.files,
+            counts.bytes,
+            counts.read
+        );
         if let Some(notice) = tree.unsent.notice() {
             self.aggregator.do_send(AggregatorMsg::notice(notice));
         }
@@ -277,7 +314,10 @@ impl Peers {
         };
         let job = Rc::new(JobTerms {
             dialler: self.dialler.clone(),
-            packet: WorkPacket { root: tree.root, ..self.packet.clone() },
+            packet: WorkPacket {
+                root: tree.root,
+                ..self.packet.clone()
+            },
             tree: Arc::new(tree),
             changed,
             max_heavy: self.max_heavy,
@@ -308,11 +348,13 @@ impl Peers {
             }
         });
         if self.core.has_reserve() {
-            context.spawn(self.scheduler.send(PeersWanted).into_actor(self).map(|wanted, this, context| {
-                if let Ok(Some(peers)) = wanted {
-                    this.handle(Input::Wanted(peers), context);
-                }
-            }));
+            context.spawn(self.scheduler.send(PeersWanted).into_actor(self).map(
+                |wanted, this, context| {
+                    if let Ok(Some(peers)) = wanted {
+                        this.handle(Input::Wanted(peers), context);
+                    }
+                },
+            ));
         }
     }
 
@@ -322,7 +364,9 @@ impl Peers {
                 self.early_links.close();
                 self.all_idle(why);
             }
-            Input::Usable(target) if !self.core.knows(target.key) => self.idle(&target.name, UNNEEDED),
+            Input::Usable(target) if !self.core.knows(target.key) => {
+                self.idle(&target.name, UNNEEDED)
+            }
             _ => {}
         }
         let mut effects = std::mem::take(&mut self.effects);
@@ -351,26 +395,38 @@ impl Peers {
                 }
             }
             Effect::Part { peer, part } => {
-                self.aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(PeerNews { peer, part })));
+                self.aggregator
+                    .do_send(AggregatorMsg::Event(EventKind::Peer(PeerNews {
+                        peer,
+                        part,
+                    })));
             }
             Effect::Notice(text) => self.aggregator.do_send(AggregatorMsg::notice(text)),
             Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
             Effect::NoneLeft { reason } => {
                 if let Some(executor) = self.idle_local_executor {
-                    self.scheduler
-                        .do_send(ExecutorEvent { executor, kind: ExecutorEventKind::Lost { reason } });
+                    self.scheduler.do_send(ExecutorEvent {
+                        executor,
+                        kind: ExecutorEventKind::Lost { reason },
+                    });
                 }
             }
         }
     }
 
     fn dial(&mut self, number: usize, target: Target) {
-        let Some(job) = self.rescans.offered.get(&number).or(self.job.as_ref()) else { return };
+        let Some(job) = self.rescans.offered.get(&number).or(self.job.as_ref()) else {
+            return;
+        };
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
         let early_link = self.early_links.take(&target);
-        self.proxies
-            .insert(number, PeerProxy::new(executor, target, Rc::clone(job)).taking_over(early_link).start());
+        self.proxies.insert(
+            number,
+            PeerProxy::new(executor, target, Rc::clone(job))
+                .taking_over(early_link)
+                .start(),
+        );
         self.executors.insert(executor, number);
     }
 
@@ -387,8 +443,11 @@ impl Peers {
 fn dialler(options: &PeersOptions) -> PortDialler {
     let mut hello = Hello::of_this_build(0);
     hello.versions.oldest = hello.versions.oldest.max(options.oldest_version);
-    let settings =
-        link::Settings { timing: options.timing, level: log::Level::Debug, ..link::Settings::new(hello) };
+    let settings = link::Settings {
+        timing: options.timing,
+        level: log::Level::Debug,
+        ..link::Settings::new(hello)
+    };
     PortDialler {
         identity: Arc::clone(&options.identity),
         trusted: options.trusted.iter().copied().collect(),
@@ -423,7 +482,8 @@ impl Handler<FilesRead> for Peers {
     type Result = ();
 
     fn handle(&mut self, files: FilesRead, _: &mut Self::Context) {
-        self.early_links.offer(&files, &self.options.peers, &self.dialler);
+        self.early_links
+            .offer(&files, &self.options.peers, &self.dialler);
     }
 }
 
@@ -455,7 +515,9 @@ impl Handler<ProxyEvent> for Peers {
         | ProxyEvent::Service { executor, .. }
         | ProxyEvent::Over { executor, .. }
         | ProxyEvent::Sending { executor, .. }) = event;
-        let Some(&peer) = self.executors.get(&executor) else { return };
+        let Some(&peer) = self.executors.get(&executor) else {
+            return;
+        };
         match event {
             _ if self.over => {}
             ProxyEvent::Service { key, refusal, .. } => {
@@ -464,27 +526,42 @@ impl Handler<ProxyEvent> for Peers {
                 }
             }
             ProxyEvent::Sending { sent, total, .. } => {
-                let Some(peer) = self.core.name(peer).map(str::to_owned) else { return };
-                self.aggregator.do_send(AggregatorMsg::Event(EventKind::Sending { peer, sent, total }));
+                let Some(peer) = self.core.name(peer).map(str::to_owned) else {
+                    return;
+                };
+                self.aggregator
+                    .do_send(AggregatorMsg::Event(EventKind::Sending {
+                        peer,
+                        sent,
+                        total,
+                    }));
             }
             ProxyEvent::Caveat { caveat, .. } => {
-                let Some(name) = self.core.name(peer) else { return };
-                self.aggregator.do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
+                let Some(name) = self.core.name(peer) else {
+                    return;
+                };
+                self.aggregator
+                    .do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
             }
             ProxyEvent::Notice { text, .. } => {
                 self.handle(Input::Answers(peer), context);
-                let Some(name) = self.core.name(peer) else { return };
+                let Some(name) = self.core.name(peer) else {
+                    return;
+                };
                 if !self.core.is_here(peer) {
                     self.idle(name, &format!("it {text}"));
                 }
-                self.aggregator.do_send(AggregatorMsg::notice(format!("{name} {text}")));
+                self.aggregator
+                    .do_send(AggregatorMsg::notice(format!("{name} {text}")));
             }
             ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),
             ProxyEvent::Outdated { .. } => self.handle(Input::Outdated(peer), context),
             ProxyEvent::Unneeded { .. } => self.handle(Input::Unneeded(peer), context),
             ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
             ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
-            ProxyEvent::Joined { key, sent, after, .. } => {
+            ProxyEvent::Joined {
+                key, sent, after, ..
+            } => {
                 self.handle(Input::Joined { peer, sent, after }, context);
                 self.rate(executor, key);
                 // A worker's time says nothing about daemons: it may have waited in a queue.
@@ -494,9 +571,24 @@ impl Handler<ProxyEvent> for Peers {
                     actix_rt::task::spawn_blocking(move || history.record(took));
                 }
             }
-            ProxyEvent::Over { key, reason, joined, again, .. } => {
+            ProxyEvent::Over {
+                key,
+                reason,
+                joined,
+                again,
+                ..
+            } => {
                 self.proxies.remove(&peer);
-                self.handle(Input::Over { peer, key, reason, joined, again }, context);
+                self.handle(
+                    Input::Over {
+                        peer,
+                        key,
+                        reason,
+                        joined,
+                        again,
+                    },
+                    context,
+                );
             }
         }
     }
@@ -529,9 +621,15 @@ impl Handler<PeerChange> for Peers {
                 }
             }
             // No peer is dialled before the inputs are known.
-            PeerChange::Distrusted { key, .. } => self.options.peers.retain(|known| known.key != Some(key)),
+            PeerChange::Distrusted { key, .. } => {
+                self.options.peers.retain(|known| known.key != Some(key))
+            }
             PeerChange::Usable(target) => {
-                let known = self.options.peers.iter_mut().find(|known| known.key == target.key);
+                let known = self
+                    .options
+                    .peers
+                    .iter_mut()
+                    .find(|known| known.key == target.key);
                 match known {
                     // It keeps its first name.
                     Some(known) => known.reach = target.reach,
@@ -551,8 +649,11 @@ impl Handler<StopPeers> for Peers {
         self.over = true;
         self.early_links.close();
         self.handle(Input::End, context);
-        let keys: BTreeMap<ExecutorId, Option<Fingerprint>> =
-            self.executors.iter().map(|(&executor, &number)| (executor, self.core.key(number))).collect();
+        let keys: BTreeMap<ExecutorId, Option<Fingerprint>> = self
+            .executors
+            .iter()
+            .map(|(&executor, &number)| (executor, self.core.key(number)))
+            .collect();
         let proxies: Vec<_> = std::mem::take(&mut self.proxies).into_values().collect();
         let open = self.dialler.settings.open.clone();
         let daemon = self.options.daemon.take();

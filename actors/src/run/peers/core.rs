@@ -275,7 +275,9 @@ impl PeersCore {
             }
             Input::Unusable(why) => {
                 if !self.alone {
-                    effects.push(Effect::Notice(format!("all tests run on this machine: {why}")));
+                    effects.push(Effect::Notice(format!(
+                        "all tests run on this machine: {why}"
+                    )));
                 }
                 self.reasons.push(why);
                 self.look_whether_any_is_left(effects);
@@ -293,7 +295,11 @@ impl PeersCore {
                 }
             }
             Input::JobDied(peer) => {
-                if let Some(peer) = self.peers.get_mut(peer).filter(|peer| peer.dead_jobs < MAX_DEAD_JOBS) {
+                if let Some(peer) = self
+                    .peers
+                    .get_mut(peer)
+                    .filter(|peer| peer.dead_jobs < MAX_DEAD_JOBS)
+                {
                     peer.fruitless_joins = 0;
                     peer.dials = 0;
                     peer.dead_jobs = peer.dead_jobs + 1;
@@ -314,13 +320,24 @@ impl PeersCore {
                     effects.push(idle(&peer.target.name, format!("it was {busy}")));
                 }
             }
-            Input::Over { peer, key, reason, joined, again } => {
+            Input::Over {
+                peer,
+                key,
+                reason,
+                joined,
+                again,
+            } => {
                 // A run that stops dismisses all its peers, and waits for none.
                 let is_loss = self.here > 0 && reason.is_some();
                 if self.left(now, peer, key) {
                     match reason {
                         Some(reason) => {
-                            let end = ProxyEnd { reason, joined, again, answered: key.is_some() };
+                            let end = ProxyEnd {
+                                reason,
+                                joined,
+                                again,
+                                answered: key.is_some(),
+                            };
                             self.proxy_ended(now, peer, end, effects);
                             self.dial_reserve(0, effects);
                         }
@@ -336,7 +353,11 @@ impl PeersCore {
                 }
             }
             Input::PauseOver(peer) => {
-                if self.peers.get(peer).is_some_and(|peer| peer.state == PeerState::Pausing) {
+                if self
+                    .peers
+                    .get(peer)
+                    .is_some_and(|peer| peer.state == PeerState::Pausing)
+                {
                     self.dial(peer, effects);
                 }
             }
@@ -352,7 +373,9 @@ impl PeersCore {
 
     /// Whether the peer has joined, and not left since.
     pub fn is_here(&self, peer: usize) -> bool {
-        self.peers.get(peer).is_some_and(|peer| matches!(peer.state, PeerState::Here(_)))
+        self.peers
+            .get(peer)
+            .is_some_and(|peer| matches!(peer.state, PeerState::Here(_)))
     }
 
     /// Whether a peer with this key belongs to the run.
@@ -388,7 +411,10 @@ impl PeersCore {
 
     fn usable(&mut self, target: Target, effects: &mut Vec<Effect>) {
         self.distrusted.retain(|key| Some(*key) != target.key);
-        let known = self.peers.iter().position(|peer| peer.target.key == target.key);
+        let known = self
+            .peers
+            .iter()
+            .position(|peer| peer.target.key == target.key);
         let Some((number, peer)) = known.and_then(|at| Some((at, self.peers.get_mut(at)?))) else {
             self.add(target);
             return self.dial_reserve(0, effects);
@@ -403,20 +429,37 @@ impl PeersCore {
     }
 
     fn dial(&mut self, number: usize, effects: &mut Vec<Effect>) {
-        let Some(peer) = self.peers.get_mut(number) else { return };
+        let Some(peer) = self.peers.get_mut(number) else {
+            return;
+        };
         let first = peer.dials == 0 && !peer.known;
         peer.dials += 1;
         peer.state = PeerState::Dialled;
         peer.moved = false;
-        effects.push(Effect::Dial { peer: number, target: peer.target.clone() });
+        effects.push(Effect::Dial {
+            peer: number,
+            target: peer.target.clone(),
+        });
         if first {
-            effects.push(Effect::Part { peer: peer.target.name.clone(), part: PeerPart::Asked });
+            effects.push(Effect::Part {
+                peer: peer.target.name.clone(),
+                part: PeerPart::Asked,
+            });
         }
     }
 
-    fn joined(&mut self, now: Instant, number: usize, sent: u64, after: Duration, effects: &mut Vec<Effect>) {
+    fn joined(
+        &mut self,
+        now: Instant,
+        number: usize,
+        sent: u64,
+        after: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
         let dialled = |peer: &&mut RunPeer| peer.state == PeerState::Dialled;
-        let Some(peer) = self.peers.get_mut(number).filter(dialled) else { return };
+        let Some(peer) = self.peers.get_mut(number).filter(dialled) else {
+            return;
+        };
         let again = if peer.known { " again" } else { "" };
         peer.state = PeerState::Here(now);
         peer.known = true;
@@ -430,15 +473,24 @@ impl PeersCore {
         let name = peer.target.name.clone();
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
-            _ => format!("{name} joined{again} ({} sent in {:.1} s)", bytes(sent), after.as_secs_f64()),
+            _ => format!(
+                "{name} joined{again} ({} sent in {:.1} s)",
+                bytes(sent),
+                after.as_secs_f64()
+            ),
         };
-        effects.push(Effect::Part { peer: name, part: PeerPart::Joined { sent } });
+        effects.push(Effect::Part {
+            peer: name,
+            part: PeerPart::Joined { sent },
+        });
         effects.push(Effect::Notice(text));
     }
 
     /// Handles the end of a proxy. Returns true if the peer was in a state that has a proxy.
     fn left(&mut self, now: Instant, number: usize, key: Option<Fingerprint>) -> bool {
-        let Some(peer) = self.peers.get_mut(number) else { return false };
+        let Some(peer) = self.peers.get_mut(number) else {
+            return false;
+        };
         self.answering.remove(&number);
         // Another key at that address is another peer.
         peer.target.key = key.or(peer.target.key);
@@ -451,18 +503,36 @@ impl PeersCore {
 
     /// Gives a peer up because the scheduler dismissed it. The scheduler has reported the reason.
     fn dismissed(&mut self, number: usize) {
-        let Some(peer) = self.peers.get_mut(number) else { return };
+        let Some(peer) = self.peers.get_mut(number) else {
+            return;
+        };
         peer.state = PeerState::Dismissed;
-        self.reasons.push(format!("{} gets no more tests", peer.target.name));
+        self.reasons
+            .push(format!("{} gets no more tests", peer.target.name));
     }
 
-    fn proxy_ended(&mut self, now: Instant, number: usize, end: ProxyEnd, effects: &mut Vec<Effect>) {
-        let ProxyEnd { reason, joined, again, answered } = end;
+    fn proxy_ended(
+        &mut self,
+        now: Instant,
+        number: usize,
+        end: ProxyEnd,
+        effects: &mut Vec<Effect>,
+    ) {
+        let ProxyEnd {
+            reason,
+            joined,
+            again,
+            answered,
+        } = end;
         let since = |then| now.saturating_duration_since(then);
         let has_nobody = self.has_nobody();
-        let time_left =
-            self.deserted.filter(|_| has_nobody).map(|then| self.wait.saturating_sub(since(then)));
-        let Some(peer) = self.peers.get_mut(number) else { return };
+        let time_left = self
+            .deserted
+            .filter(|_| has_nobody)
+            .map(|then| self.wait.saturating_sub(since(then)));
+        let Some(peer) = self.peers.get_mut(number) else {
+            return;
+        };
         let name = peer.target.name.clone();
         let key = peer.target.key;
         let reason = match &peer.target.reach {
@@ -474,12 +544,17 @@ impl PeersCore {
         if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MAX_RESCANS {
             peer.state = PeerState::Pausing;
             peer.rescans = peer.rescans + 1;
-            effects.push(Effect::Notice(format!("{name} gets the inputs as they are now: {reason}")));
+            effects.push(Effect::Notice(format!(
+                "{name} gets the inputs as they are now: {reason}"
+            )));
             return effects.push(Effect::Rescan(number));
         }
         let again = again && trusted;
         if let (true, Some(key)) = (again, key) {
-            effects.push(Effect::Unresponsive { key, reason: reason.clone() });
+            effects.push(Effect::Unresponsive {
+                key,
+                reason: reason.clone(),
+            });
         }
         if let PeerState::Here(then) = peer.state
             && since(then) >= STEADY
@@ -492,24 +567,47 @@ impl PeersCore {
         // The daemon vouches for a peer with a key, but notices an outage only after seconds. Without this, one failed
         // dial to each peer would end the run.
         let is_vouched_for = !seen && has_nobody && key.is_some();
-        let is_absent = has_nobody && time_left.map_or(peer.dials > MAX_DIALS_ALONE, |left| left.is_zero());
+        let is_absent =
+            has_nobody && time_left.map_or(peer.dials > MAX_DIALS_ALONE, |left| left.is_zero());
         let enough = self.alone && (is_absent || peer.fruitless_joins >= MAX_FRUITLESS_JOINS);
         if again && (seen || is_vouched_for) && !enough {
             peer.state = PeerState::Pausing;
-            let restarting = !joined && peer.left.as_ref().is_some_and(|(then, _)| since(*then) < RESTARTING);
-            let pause = if restarting { FIRST_PAUSE } else { pause(peer.dials) };
+            let restarting = !joined
+                && peer
+                    .left
+                    .as_ref()
+                    .is_some_and(|(then, _)| since(*then) < RESTARTING);
+            let pause = if restarting {
+                FIRST_PAUSE
+            } else {
+                pause(peer.dials)
+            };
             let pause = time_left.map_or(pause, |left| pause.min(left).max(FIRST_PAUSE));
-            log::info!("reconnecting to {name} in {:.1} s: {reason}", pause.as_secs_f32());
+            log::info!(
+                "reconnecting to {name} in {:.1} s: {reason}",
+                pause.as_secs_f32()
+            );
             if joined {
                 peer.left = Some((now, reason.clone()));
-                effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
+                effects.push(Effect::Part {
+                    peer: name,
+                    part: PeerPart::Out { reason },
+                });
             } else if is_vouched_for {
-                effects.push(Effect::Notice(format!("{name} is not used for now: {reason}")));
-                effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
+                effects.push(Effect::Notice(format!(
+                    "{name} is not used for now: {reason}"
+                )));
+                effects.push(Effect::Part {
+                    peer: name,
+                    part: PeerPart::Out { reason },
+                });
             } else if !peer.known {
                 effects.push(idle(&name, reason));
             }
-            effects.push(Effect::Pause { peer: number, pause });
+            effects.push(Effect::Pause {
+                peer: number,
+                pause,
+            });
             return;
         }
         peer.state = PeerState::GivenUp;
@@ -520,12 +618,19 @@ impl PeersCore {
             Some((_, left)) if !joined => format!("{left}; then {reason}"),
             _ => reason,
         };
-        let used = if peer.known { "is no longer used" } else { "is not used" };
+        let used = if peer.known {
+            "is no longer used"
+        } else {
+            "is not used"
+        };
         let line = format!("{name} {used}: {reason}");
         // The pilots of one job fail alike.
-        let is_told =
-            peer.target.reach.is_awaited() && self.reasons.iter().any(|told| told.ends_with(&reason));
-        effects.push(Effect::Part { peer: name, part: PeerPart::Out { reason } });
+        let is_told = peer.target.reach.is_awaited()
+            && self.reasons.iter().any(|told| told.ends_with(&reason));
+        effects.push(Effect::Part {
+            peer: name,
+            part: PeerPart::Out { reason },
+        });
         // The scheduler has reported the loss of a peer that had joined. A notice is also due if no tests run on this
         // machine: the other peers may run them all. If there are none, the run ends with this reason.
         let ends_run = self.alone && self.remaining() == 0;
@@ -541,13 +646,20 @@ impl PeersCore {
             match peer.state {
                 // The proxy knows which key it has seen, and compares it.
                 PeerState::Dialled | PeerState::Here(_) => {
-                    effects.push(Effect::Distrust { peer: number, key, reason: reason.to_owned() });
+                    effects.push(Effect::Distrust {
+                        peer: number,
+                        key,
+                        reason: reason.to_owned(),
+                    });
                 }
                 PeerState::Reserve | PeerState::Pausing if peer.target.key == Some(key) => {
                     peer.state = PeerState::GivenUp;
                     effects.push(idle(&peer.target.name, reason.to_owned()));
                 }
-                PeerState::Reserve | PeerState::Pausing | PeerState::GivenUp | PeerState::Dismissed => {}
+                PeerState::Reserve
+                | PeerState::Pausing
+                | PeerState::GivenUp
+                | PeerState::Dismissed => {}
             }
         }
         self.look_whether_any_is_left(effects);
@@ -555,7 +667,8 @@ impl PeersCore {
 
     /// Returns the number of peers that run tests, or may yet.
     fn remaining(&self) -> usize {
-        let is_out = |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
+        let is_out =
+            |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
         self.peers.iter().filter(|peer| !is_out(peer)).count()
     }
 
@@ -564,7 +677,11 @@ impl PeersCore {
             return;
         }
         let peers = self.remaining();
-        let candidates = Candidates { peers, reserve: self.has_reserve(), wait: self.wait };
+        let candidates = Candidates {
+            peers,
+            reserve: self.has_reserve(),
+            wait: self.wait,
+        };
         if peers > 0 && std::mem::replace(&mut self.candidates, candidates) != candidates {
             effects.push(Effect::Candidates(candidates));
         }
@@ -573,16 +690,23 @@ impl PeersCore {
                 [] => "there are no peers".to_owned(),
                 reasons => reasons.join("; "),
             };
-            effects.push(Effect::NoneLeft { reason: format!("no usable peers: {reasons}") });
+            effects.push(Effect::NoneLeft {
+                reason: format!("no usable peers: {reasons}"),
+            });
         }
     }
 }
 
 fn idle(peer: &str, reason: String) -> Effect {
-    Effect::Part { peer: peer.to_owned(), part: PeerPart::Idle { reason } }
+    Effect::Part {
+        peer: peer.to_owned(),
+        part: PeerPart::Idle { reason },
+    }
 }
 
 /// Returns the pause after this many dials.
 fn pause(dials: u32) -> Duration {
-    FIRST_PAUSE.saturating_mul(1 << dials.saturating_sub(1).min(16)).min(LONGEST_PAUSE)
+    FIRST_PAUSE
+        .saturating_mul(1 << dials.saturating_sub(1).min(16))
+        .min(LONGEST_PAUSE)
 }

@@ -14,7 +14,11 @@ const KEY: Fingerprint = Fingerprint([7; 32]);
 const WAIT: Duration = Duration::from_secs(100);
 
 fn target(name: &str, address: u8, key: Option<Fingerprint>) -> Target {
-    Target { name: name.into(), reach: Reach::Port(([10, 0, 0, address], 9992).into()), key }
+    Target {
+        name: name.into(),
+        reach: Reach::Port(([10, 0, 0, address], 9992).into()),
+        key,
+    }
 }
 
 struct World {
@@ -25,15 +29,34 @@ struct World {
 impl World {
     /// Creates a world with one peer, which is dialled.
     fn new(alone: bool, key: Option<Fingerprint>) -> Self {
-        let mut world = Self { core: PeersCore::new(alone, WAIT), now: Instant::now() };
+        let mut world = Self {
+            core: PeersCore::new(alone, WAIT),
+            now: Instant::now(),
+        };
         let bob = target("bob", 1, key);
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
-        let asked = Effect::Part { peer: "bob".into(), part: PeerPart::Asked };
-        assert_eq!(effects[..2], [Effect::Dial { peer: 0, target: bob }, asked]);
+        let asked = Effect::Part {
+            peer: "bob".into(),
+            part: PeerPart::Asked,
+        };
+        assert_eq!(
+            effects[..2],
+            [
+                Effect::Dial {
+                    peer: 0,
+                    target: bob
+                },
+                asked
+            ]
+        );
         assert_eq!(
             effects[2..],
             *alone
-                .then_some(Effect::Candidates(Candidates { peers: 1, reserve: false, wait: WAIT }))
+                .then_some(Effect::Candidates(Candidates {
+                    peers: 1,
+                    reserve: false,
+                    wait: WAIT
+                }))
                 .as_slice()
         );
         world
@@ -46,11 +69,21 @@ impl World {
     }
 
     fn join(&mut self) -> Vec<Effect> {
-        self.handle(Input::Joined { peer: 0, sent: 12_345, after: Duration::from_millis(250) })
+        self.handle(Input::Joined {
+            peer: 0,
+            sent: 12_345,
+            after: Duration::from_millis(250),
+        })
     }
 
     fn over(&mut self, key: Option<Fingerprint>, joined: bool, again: bool) -> Vec<Effect> {
-        self.handle(Input::Over { peer: 0, key, reason: Some("reset".into()), joined, again })
+        self.handle(Input::Over {
+            peer: 0,
+            key,
+            reason: Some("reset".into()),
+            joined,
+            again,
+        })
     }
 }
 
@@ -73,7 +106,10 @@ fn notices(effects: &[Effect]) -> Vec<&str> {
 }
 
 fn dials(effects: &[Effect]) -> usize {
-    effects.iter().filter(|effect| matches!(effect, Effect::Dial { .. })).count()
+    effects
+        .iter()
+        .filter(|effect| matches!(effect, Effect::Dial { .. }))
+        .count()
 }
 
 #[test]
@@ -91,10 +127,16 @@ fn a_peer_that_never_answered_is_given_up_immediately() {
 #[test]
 fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
     let mut world = World::new(true, Some(KEY));
-    assert_eq!(notices(&world.over(None, false, true)), ["bob is not used for now: reset"]);
+    assert_eq!(
+        notices(&world.over(None, false, true)),
+        ["bob is not used for now: reset"]
+    );
     let last = (2..100).find(|_| {
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
-        matches!(world.over(None, false, true)[..], [.., Effect::NoneLeft { .. }])
+        matches!(
+            world.over(None, false, true)[..],
+            [.., Effect::NoneLeft { .. }]
+        )
     });
     assert_eq!(last, Some(MAX_DIALS_ALONE + 1));
 }
@@ -104,16 +146,26 @@ fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     let mut world = World::new(true, Some(KEY));
     for _ in 0..MAX_RESCANS {
         world.handle(Input::Outdated(0));
-        assert!(world.over(Some(KEY), false, false).contains(&Effect::Rescan(0)));
+        assert!(
+            world
+                .over(Some(KEY), false, false)
+                .contains(&Effect::Rescan(0))
+        );
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
     world.handle(Input::Outdated(0));
-    assert!(matches!(world.over(Some(KEY), false, false).last(), Some(Effect::NoneLeft { .. })));
+    assert!(matches!(
+        world.over(Some(KEY), false, false).last(),
+        Some(Effect::NoneLeft { .. })
+    ));
 }
 
 /// Returns a world with a hundred peers, of which the fifth has [`KEY`].
 fn crowd() -> World {
-    let mut world = World { core: PeersCore::new(true, WAIT), now: Instant::now() };
+    let mut world = World {
+        core: PeersCore::new(true, WAIT),
+        now: Instant::now(),
+    };
     let peers = (0..100).map(|number| target("bob", number, (number == 4).then_some(KEY)));
     assert_eq!(dials(&world.handle(Input::Begin(peers.collect()))), 4);
     world
@@ -123,12 +175,25 @@ fn crowd() -> World {
 fn only_the_peers_that_are_wanted_are_dialled() {
     let mut world = crowd();
     let told = world.handle(Input::Wanted(0));
-    assert_eq!(notices(&told), ["leaving out 96 of 100 peers for now: there is too little work for them"]);
+    assert_eq!(
+        notices(&told),
+        ["leaving out 96 of 100 peers for now: there is too little work for them"]
+    );
     assert_eq!(world.handle(Input::Wanted(0)), []);
-    assert_eq!([10, 10].map(|peers| dials(&world.handle(Input::Wanted(peers)))), [6, 0]);
+    assert_eq!(
+        [10, 10].map(|peers| dials(&world.handle(Input::Wanted(peers)))),
+        [6, 0]
+    );
     world.handle(Input::Waits { peer: 0, ahead: 1 });
-    assert_eq!(dials(&world.handle(Input::Wanted(10))), 1, "for the busy one");
-    assert_eq!([500; 4].map(|peers| dials(&world.handle(Input::Wanted(peers)))), [24, 24, 24, 17]);
+    assert_eq!(
+        dials(&world.handle(Input::Wanted(10))),
+        1,
+        "for the busy one"
+    );
+    assert_eq!(
+        [500; 4].map(|peers| dials(&world.handle(Input::Wanted(peers)))),
+        [24, 24, 24, 17]
+    );
     assert!(!world.core.has_reserve());
 }
 
@@ -136,17 +201,28 @@ fn only_the_peers_that_are_wanted_are_dialled() {
 fn peers_that_are_off_are_replaced_by_ones_that_are_still_trusted() {
     let mut world = crowd();
     assert_eq!(dials(&crowd().over(None, false, true)), 2);
-    world.handle(Input::Distrusted { key: KEY, reason: "revoked".into() });
+    world.handle(Input::Distrusted {
+        key: KEY,
+        reason: "revoked".into(),
+    });
     let effects = world.over(None, false, true);
-    let first = effects.iter().find(|effect| matches!(effect, Effect::Dial { .. }));
-    assert!(matches!(first, Some(Effect::Dial { peer: 5, .. })), "{effects:?}");
+    let first = effects
+        .iter()
+        .find(|effect| matches!(effect, Effect::Dial { .. }));
+    assert!(
+        matches!(first, Some(Effect::Dial { peer: 5, .. })),
+        "{effects:?}"
+    );
 }
 
 #[test]
 fn the_same_refusal_is_told_once() {
     let mut world = World::new(false, Some(KEY));
     assert_eq!(notices(&world.over(Some(KEY), false, false)).len(), 1);
-    assert_eq!(dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))), 1);
+    assert_eq!(
+        dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))),
+        1
+    );
     assert_eq!(world.over(Some(KEY), false, false), []);
 }
 
@@ -156,10 +232,16 @@ fn pauses_grow_until_a_peer_has_stayed() {
     let mut seen = Vec::new();
     for _ in 0..7 {
         let effects = world.over(Some(KEY), false, true);
-        assert!(effects.contains(&Effect::Unresponsive { key: KEY, reason: "reset".into() }));
+        assert!(effects.contains(&Effect::Unresponsive {
+            key: KEY,
+            reason: "reset".into()
+        }));
         seen.extend(pauses(&effects));
         let target = target("bob", 1, Some(KEY));
-        assert_eq!(world.handle(Input::PauseOver(0)), [Effect::Dial { peer: 0, target }]);
+        assert_eq!(
+            world.handle(Input::PauseOver(0)),
+            [Effect::Dial { peer: 0, target }]
+        );
     }
     assert_eq!(seen, [500, 1000, 2000, 4000, 8000, 15_000, 15_000]);
     let brief = STEADY - Duration::from_secs(1);
@@ -182,7 +264,10 @@ fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
                 world.handle(excuse.clone());
             }
             world.now += STEADY;
-            matches!(world.over(Some(KEY), true, true)[..], [.., Effect::NoneLeft { .. }])
+            matches!(
+                world.over(Some(KEY), true, true)[..],
+                [.., Effect::NoneLeft { .. }]
+            )
         });
         assert_eq!(last, excuse.is_none().then_some(MAX_FRUITLESS_JOINS));
     }
@@ -191,15 +276,26 @@ fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
 #[test]
 fn changes_of_a_peer_are_reported() {
     let mut world = World::new(false, None);
-    assert_eq!(notices(&world.join()), ["bob joined (12.3 kB sent in 0.2 s)"]);
+    assert_eq!(
+        notices(&world.join()),
+        ["bob joined (12.3 kB sent in 0.2 s)"]
+    );
     // Regression: "lost bob" of the scheduler was followed by a notice with the same news.
     let effects = world.over(Some(KEY), true, true);
     assert_eq!(notices(&effects), [""; 0]);
     world.handle(Input::PauseOver(0));
     let effects = world.over(None, false, false);
-    assert_eq!(notices(&effects), ["bob is no longer used: reset; then reset"]);
-    let part = PeerPart::Out { reason: "reset; then reset".into() };
-    assert!(effects.contains(&Effect::Part { peer: "bob".into(), part }));
+    assert_eq!(
+        notices(&effects),
+        ["bob is no longer used: reset; then reset"]
+    );
+    let part = PeerPart::Out {
+        reason: "reset; then reset".into(),
+    };
+    assert!(effects.contains(&Effect::Part {
+        peer: "bob".into(),
+        part
+    }));
 }
 
 #[test]
@@ -222,7 +318,10 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
     world.join();
     let left = world.now;
     let mut effects = world.over(Some(KEY), true, true);
-    assert_eq!(notices(&effects), ["no peer is left: waiting up to 100 s for one to answer (--infra-wait)"]);
+    assert_eq!(
+        notices(&effects),
+        ["no peer is left: waiting up to 100 s for one to answer (--infra-wait)"]
+    );
     while let [pause] = pauses(&effects)[..] {
         assert_eq!(pause == 500, world.now - left < Duration::from_secs(60));
         world.now += Duration::from_millis(pause);
@@ -263,24 +362,47 @@ fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
 #[test]
 fn without_peers_and_local_jobs_a_run_says_so() {
     for alone in [false, true] {
-        let mut world = World { core: PeersCore::new(alone, WAIT), now: Instant::now() };
+        let mut world = World {
+            core: PeersCore::new(alone, WAIT),
+            now: Instant::now(),
+        };
         let effects = world.handle(Input::Unusable("no inputs".into()));
         let reason = "no usable peers: no inputs".to_owned();
         let notice = Effect::Notice("all tests run on this machine: no inputs".into());
-        assert_eq!(effects, [if alone { Effect::NoneLeft { reason } } else { notice }]);
+        assert_eq!(
+            effects,
+            [if alone {
+                Effect::NoneLeft { reason }
+            } else {
+                notice
+            }]
+        );
     }
 }
 
 #[test]
 fn a_key_that_lost_its_trust_is_not_dialled_again() {
     let mut world = World::new(true, None);
-    let distrusted = || Input::Distrusted { key: KEY, reason: "revoked".into() };
-    let distrust = Effect::Distrust { peer: 0, key: KEY, reason: "revoked".into() };
+    let distrusted = || Input::Distrusted {
+        key: KEY,
+        reason: "revoked".into(),
+    };
+    let distrust = Effect::Distrust {
+        peer: 0,
+        key: KEY,
+        reason: "revoked".into(),
+    };
     assert_eq!(World::new(true, None).handle(distrusted()), [distrust]);
     world.over(Some(KEY), false, true);
     assert!(matches!(
         world.handle(distrusted())[..],
-        [Effect::Part { part: PeerPart::Idle { .. }, .. }, Effect::NoneLeft { .. }]
+        [
+            Effect::Part {
+                part: PeerPart::Idle { .. },
+                ..
+            },
+            Effect::NoneLeft { .. }
+        ]
     ));
     assert_eq!(world.handle(Input::PauseOver(0)), []);
 }
@@ -290,9 +412,15 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
 fn a_key_that_loses_its_trust_while_its_proxy_ends_is_not_dialled_until_it_is_usable() {
     let mut world = World::new(false, Some(KEY));
     world.join();
-    world.handle(Input::Distrusted { key: KEY, reason: "revoked".into() });
+    world.handle(Input::Distrusted {
+        key: KEY,
+        reason: "revoked".into(),
+    });
     assert_eq!(pauses(&world.over(Some(KEY), true, true)), []);
-    assert_eq!(dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))), 1);
+    assert_eq!(
+        dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))),
+        1
+    );
     assert_eq!(pauses(&world.over(Some(KEY), false, true)), [500]);
 }
 
@@ -302,27 +430,73 @@ fn a_peer_that_comes_back_or_later_joins_and_one_that_moves_is_found_again() {
     let mut world = World::new(false, Some(KEY));
     world.over(None, false, true);
     let bob = |address| target("bob", address, Some(KEY));
-    assert_eq!(world.handle(Input::Usable(bob(1)))[0], Effect::Dial { peer: 0, target: bob(1) });
-    assert_eq!(world.handle(Input::Usable(bob(2))), [], "the dial is not over");
-    assert_eq!(pauses(&world.over(None, false, true)), [500], "it was made to the old address");
-    assert_eq!(world.handle(Input::PauseOver(0)), [Effect::Dial { peer: 0, target: bob(2) }]);
+    assert_eq!(
+        world.handle(Input::Usable(bob(1)))[0],
+        Effect::Dial {
+            peer: 0,
+            target: bob(1)
+        }
+    );
+    assert_eq!(
+        world.handle(Input::Usable(bob(2))),
+        [],
+        "the dial is not over"
+    );
+    assert_eq!(
+        pauses(&world.over(None, false, true)),
+        [500],
+        "it was made to the old address"
+    );
+    assert_eq!(
+        world.handle(Input::PauseOver(0)),
+        [Effect::Dial {
+            peer: 0,
+            target: bob(2)
+        }]
+    );
     world.join();
     assert_eq!(world.handle(Input::Usable(bob(3))), [], "its link will end");
     world.over(Some(KEY), true, true);
-    assert_eq!(world.handle(Input::PauseOver(0)), [Effect::Dial { peer: 0, target: bob(3) }]);
+    assert_eq!(
+        world.handle(Input::PauseOver(0)),
+        [Effect::Dial {
+            peer: 0,
+            target: bob(3)
+        }]
+    );
     let eve = target("eve", 4, Some(Fingerprint([8; 32])));
     let joins = world.handle(Input::Usable(eve.clone()));
-    assert_eq!(joins[0], Effect::Dial { peer: 1, target: eve });
+    assert_eq!(
+        joins[0],
+        Effect::Dial {
+            peer: 1,
+            target: eve
+        }
+    );
     // The scheduler wants nothing more from it.
-    world.handle(Input::Over { peer: 0, key: Some(KEY), reason: None, joined: true, again: false });
+    world.handle(Input::Over {
+        peer: 0,
+        key: Some(KEY),
+        reason: None,
+        joined: true,
+        again: false,
+    });
     assert_eq!(world.handle(Input::Usable(bob(5))), []);
 }
 
 #[derive(Clone, Debug)]
 enum Step {
     Join(usize),
-    Usable { peer: usize, address: u8 },
-    Over { peer: usize, key: bool, reason: bool, again: bool },
+    Usable {
+        peer: usize,
+        address: u8,
+    },
+    Over {
+        peer: usize,
+        key: bool,
+        reason: bool,
+        again: bool,
+    },
     PauseOver(usize),
     Distrusted(usize),
     Wait(u64),
@@ -330,7 +504,12 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let over = (0..4_usize, any::<bool>(), prop::bool::weighted(0.9), prop::bool::weighted(0.8));
+    let over = (
+        0..4_usize,
+        any::<bool>(),
+        prop::bool::weighted(0.9),
+        prop::bool::weighted(0.8),
+    );
     let step = prop_oneof![
         4 => (0..4_usize).prop_map(Step::Join),
         2 => (0..4_usize, 0..3_u8).prop_map(|(peer, address)| Step::Usable { peer, address }),
@@ -381,23 +560,35 @@ struct Model {
 
 impl Model {
     fn all_are_out(&self) -> bool {
-        self.peers.values().all(|is| matches!(is, Is::Gone | Is::Dismissed))
+        self.peers
+            .values()
+            .all(|is| matches!(is, Is::Gone | Is::Dismissed))
     }
 
     fn handle(&mut self, input: Input) {
         let mut effects = Vec::new();
         self.core.handle(self.now, input, &mut effects);
-        assert!(!self.over || effects.is_empty(), "something follows the end: {effects:?}");
+        assert!(
+            !self.over || effects.is_empty(),
+            "something follows the end: {effects:?}"
+        );
         for effect in effects {
             match effect {
                 Effect::Dial { peer, .. } => {
                     let was = self.peers.insert(peer, Is::Dialled);
                     let may_be_dialled = matches!(was, None | Some(Is::Pausing));
-                    assert!(may_be_dialled || (self.news && was == Some(Is::Gone)), "dialled while {was:?}");
+                    assert!(
+                        may_be_dialled || (self.news && was == Some(Is::Gone)),
+                        "dialled while {was:?}"
+                    );
                     *self.failed.entry(peer).or_default() += 1;
                 }
                 Effect::Pause { peer, pause } => {
-                    assert_eq!(self.peers.insert(peer, Is::Pausing), Some(Is::Gone), "two pauses");
+                    assert_eq!(
+                        self.peers.insert(peer, Is::Pausing),
+                        Some(Is::Gone),
+                        "two pauses"
+                    );
                     assert!((500..=15_000).contains(&pause.as_millis()));
                     let nobody = !self.peers.values().any(|is| *is == Is::Here);
                     let patient = match self.last_left {
@@ -437,7 +628,11 @@ impl Model {
                     self.peers.insert(peer, Is::Here);
                     self.failed.insert(peer, 0);
                 }
-                self.handle(Input::Joined { peer, sent: 0, after: Duration::ZERO });
+                self.handle(Input::Joined {
+                    peer,
+                    sent: 0,
+                    after: Duration::ZERO,
+                });
             }
             Step::Usable { peer, address } => {
                 // The model knows a peer by its number: a new one gets the next.
@@ -455,10 +650,19 @@ impl Model {
                 self.news = false;
                 let stays = matches!(was, Some(Is::Dialled | Is::Here | Is::Dismissed));
                 let now = self.peers.get(&peer).copied();
-                let wanted = if stays || self.none_left || self.over { was } else { Some(Is::Dialled) };
+                let wanted = if stays || self.none_left || self.over {
+                    was
+                } else {
+                    Some(Is::Dialled)
+                };
                 assert_eq!(now, wanted, "it was {was:?}");
             }
-            Step::Over { peer, key: answered, reason, again } => {
+            Step::Over {
+                peer,
+                key: answered,
+                reason,
+                again,
+            } => {
                 let was = self.peers.get(&peer).copied();
                 let has_proxy = matches!(was, Some(Is::Dialled | Is::Here));
                 if has_proxy {
@@ -471,8 +675,17 @@ impl Model {
                 let reason = reason.then(|| "reset".to_owned());
                 let comes_back = again && reason.is_some();
                 let is_dismissed = reason.is_none();
-                self.handle(Input::Over { peer, key, reason, joined, again });
-                assert!(comes_back || !has_proxy || self.peers[&peer] == Is::Gone, "it was to stay away");
+                self.handle(Input::Over {
+                    peer,
+                    key,
+                    reason,
+                    joined,
+                    again,
+                });
+                assert!(
+                    comes_back || !has_proxy || self.peers[&peer] == Is::Gone,
+                    "it was to stay away"
+                );
                 if has_proxy && is_dismissed && !self.over {
                     self.peers.insert(peer, Is::Dismissed);
                 }
@@ -480,7 +693,10 @@ impl Model {
             Step::PauseOver(peer) => {
                 let waits = self.peers.get(&peer) == Some(&Is::Pausing) && !self.over;
                 self.handle(Input::PauseOver(peer));
-                assert!(!waits || self.peers[&peer] == Is::Dialled, "it was to be dialled");
+                assert!(
+                    !waits || self.peers[&peer] == Is::Dialled,
+                    "it was to be dialled"
+                );
             }
             Step::Distrusted(peer) => {
                 // Only peers whose key is known. The others have a proxy that compares the key.
@@ -488,7 +704,10 @@ impl Model {
                 if pausing && self.core.key(peer) == Some(key(peer)) && !self.over {
                     self.peers.insert(peer, Is::Gone);
                 }
-                self.handle(Input::Distrusted { key: key(peer), reason: "revoked".into() });
+                self.handle(Input::Distrusted {
+                    key: key(peer),
+                    reason: "revoked".into(),
+                });
             }
             Step::Wait(seconds) => self.now += Duration::from_secs(seconds),
             Step::End => {
@@ -497,7 +716,10 @@ impl Model {
             }
         }
         let none = self.all_are_out();
-        assert!(self.over || !self.alone || none == self.none_left, "the run is not told");
+        assert!(
+            self.over || !self.alone || none == self.none_left,
+            "the run is not told"
+        );
     }
 }
 

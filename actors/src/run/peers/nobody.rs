@@ -13,7 +13,13 @@ impl Nobody {
     /// Starts the executor and returns its [`Join`], which takes no leases.
     pub(in crate::run) fn join(executor: ExecutorId) -> Join {
         let orders = Self.start().recipient();
-        Join { executor, place: Place::Local, credit: 0, max_heavy: 1, orders }
+        Join {
+            executor,
+            place: Place::Local,
+            credit: 0,
+            max_heavy: 1,
+            orders,
+        }
     }
 }
 

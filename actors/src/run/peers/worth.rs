@@ -36,19 +36,38 @@ pub(super) struct JoinTime {
 
 impl JoinTime {
     pub(super) fn new(file: PathBuf, root: &Path) -> Self {
-        Self { file, tree: Digest::of(root.as_os_str().as_encoded_bytes()) }
+        Self {
+            file,
+            tree: Digest::of(root.as_os_str().as_encoded_bytes()),
+        }
     }
 
     pub(super) fn expected(&self) -> Duration {
-        let own = self.records().into_iter().find(|record| self.is_own(record));
+        let own = self
+            .records()
+            .into_iter()
+            .find(|record| self.is_own(record));
         own.and_then(|record| record.last_chunk().copied())
-            .map_or(ASSUMED, |millis| Duration::from_millis(u32::from_be_bytes(millis).into()))
+            .map_or(ASSUMED, |millis| {
+                Duration::from_millis(u32::from_be_bytes(millis).into())
+            })
     }
 
     pub(super) fn record(&self, took: Duration) {
-        let millis = u32::try_from(took.as_millis()).unwrap_or(u32::MAX).to_be_bytes();
-        let others = self.records().into_iter().filter(|record| !self.is_own(record)).take(MAX_TREES - 1);
-        let body: Vec<u8> = self.tree.0[..8].iter().copied().chain(millis).chain(others.flatten()).collect();
+        let millis = u32::try_from(took.as_millis())
+            .unwrap_or(u32::MAX)
+            .to_be_bytes();
+        let others = self
+            .records()
+            .into_iter()
+            .filter(|record| !self.is_own(record))
+            .take(MAX_TREES - 1);
+        let body: Vec<u8> = self.tree.0[..8]
+            .iter()
+            .copied()
+            .chain(millis)
+            .chain(others.flatten())
+            .collect();
         if let Err(error) = sealed::write(&self.file, &MAGIC, &body) {
             log::info!("cannot write {}: {error}", self.file.display());
         }
@@ -59,7 +78,11 @@ impl JoinTime {
     }
 
     fn records(&self) -> Vec<[u8; RECORD]> {
-        sealed::read(&self.file, &MAGIC).unwrap_or_default().as_chunks().0.to_vec()
+        sealed::read(&self.file, &MAGIC)
+            .unwrap_or_default()
+            .as_chunks()
+            .0
+            .to_vec()
     }
 }
 
@@ -80,10 +103,14 @@ mod tests {
     #[test]
     fn each_tree_has_the_time_of_its_last_join() {
         let dir = tempfile::tempdir().unwrap();
-        let [a, b, c] = ["a", "b", "c"].map(|root| JoinTime::new(dir.path().join("joins"), root.as_ref()));
+        let [a, b, c] =
+            ["a", "b", "c"].map(|root| JoinTime::new(dir.path().join("joins"), root.as_ref()));
         for (tree, seconds) in [(&a, 1), (&b, 2), (&a, 3)] {
             tree.record(Duration::from_secs(seconds));
         }
-        assert_eq!([a, b, c].map(|tree| tree.expected().as_millis()), [3000, 2000, 500]);
+        assert_eq!(
+            [a, b, c].map(|tree| tree.expected().as_millis()),
+            [3000, 2000, 500]
+        );
     }
 }

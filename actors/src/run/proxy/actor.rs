@@ -10,7 +10,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use actix::{Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, Recipient, SpawnHandle};
+use actix::{
+    Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, Recipient, SpawnHandle,
+};
 use flotilla_messages::ChangedInputs;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::Place;
@@ -32,7 +34,9 @@ use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
 use super::wire_case::{relocate, relocate_programs};
 use crate::content::inputs::Tree;
-use crate::execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
+use crate::execution::executor::{
+    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order,
+};
 use crate::kit::reactor_now;
 use crate::kit::shell::{CoreActor, run_later};
 use crate::net::link::{Close, Link, LinkEvent, LinkNews, SendMessage};
@@ -174,15 +178,27 @@ impl PeerProxy {
 
     fn report_service(&self, refusal: Option<String>) {
         if let Some(key) = self.key() {
-            self.job.owner.do_send(ProxyEvent::Service { executor: self.executor, key, refusal });
+            self.job.owner.do_send(ProxyEvent::Service {
+                executor: self.executor,
+                key,
+                refusal,
+            });
         }
     }
 
     fn packet(&self, (recipient, exporter): (Fingerprint, [u8; 32])) -> WorkPacket {
         let issued = crate::kit::unix_seconds();
-        let mut packet = WorkPacket { recipient, exporter, issued, ..self.job.packet.clone() };
+        let mut packet = WorkPacket {
+            recipient,
+            exporter,
+            issued,
+            ..self.job.packet.clone()
+        };
         if let Engine::Native(native) = &packet.engine {
-            relocate_programs(packet.trials.iter_mut().map(|trial| &mut trial.program), &native.elsewhere);
+            relocate_programs(
+                packet.trials.iter_mut().map(|trial| &mut trial.program),
+                &native.elsewhere,
+            );
         }
         packet
     }
@@ -217,7 +233,11 @@ impl PeerProxy {
                 transfer::Effect::Send(digests) => self.send_blobs(digests, context),
                 transfer::Effect::Exchange(digests) => self.exchange_large(&digests, context),
                 transfer::Effect::Report { sent, total } => {
-                    self.job.owner.do_send(ProxyEvent::Sending { executor: self.executor, sent, total });
+                    self.job.owner.do_send(ProxyEvent::Sending {
+                        executor: self.executor,
+                        sent,
+                        total,
+                    });
                 }
             }
         }
@@ -227,7 +247,10 @@ impl PeerProxy {
         if digests.is_empty() {
             return;
         }
-        let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
+        let bytes = digests
+            .iter()
+            .map(|digest| self.job.tree.size(digest))
+            .sum();
         self.transfer(transfer::Input::Queue { digests, bytes }, context);
     }
 }
@@ -255,7 +278,9 @@ impl CoreActor for PeerProxy {
             Effect::SendBlobs(digests) => {
                 self.transfer(transfer::Input::Asked, context);
                 // Workers cannot reach one another.
-                let large = |digest: &Digest| self.peer.is_some() && self.job.tree.size(digest) >= LARGE_BLOB;
+                let large = |digest: &Digest| {
+                    self.peer.is_some() && self.job.tree.size(digest) >= LARGE_BLOB
+                };
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
                 self.send_own(small, context);
                 self.transfer(transfer::Input::Large(large), context);
@@ -270,14 +295,20 @@ impl CoreActor for PeerProxy {
             }
             Effect::Make(leases) => {
                 let sent = self.job.changed.clone();
-                self.job.cases.do_send(Make { leases, sent, to: context.address().recipient() });
+                self.job.cases.do_send(Make {
+                    leases,
+                    sent,
+                    to: context.address().recipient(),
+                });
             }
             Effect::Send(mut message) => {
                 // The case that is kept and reported has the paths of this machine; only the sent copy is relocated.
                 if let (WorkMessage::Assign(leases), Engine::Native(native)) =
                     (&mut message, &self.job.packet.engine)
                 {
-                    leases.iter_mut().for_each(|lease| relocate(&mut lease.case, &native.elsewhere));
+                    leases
+                        .iter_mut()
+                        .for_each(|lease| relocate(&mut lease.case, &native.elsewhere));
                 }
                 self.send(message);
             }
@@ -302,18 +333,33 @@ impl CoreActor for PeerProxy {
                 let executor = self.executor;
                 let sent = self.transfer.packed();
                 let after = self.begun.elapsed();
-                self.job.owner.do_send(ProxyEvent::Joined { executor, key: self.key(), sent, after });
+                self.job.owner.do_send(ProxyEvent::Joined {
+                    executor,
+                    key: self.key(),
+                    sent,
+                    after,
+                });
             }
             Effect::Waits { ahead } => {
-                self.job.owner.do_send(ProxyEvent::Waits { executor: self.executor, ahead });
+                self.job.owner.do_send(ProxyEvent::Waits {
+                    executor: self.executor,
+                    ahead,
+                });
             }
             Effect::Worked => {
                 self.report_service(None);
-                self.job.owner.do_send(ProxyEvent::Worked { executor: self.executor });
+                self.job.owner.do_send(ProxyEvent::Worked {
+                    executor: self.executor,
+                });
             }
-            Effect::Unneeded => self.job.owner.do_send(ProxyEvent::Unneeded { executor: self.executor }),
+            Effect::Unneeded => self.job.owner.do_send(ProxyEvent::Unneeded {
+                executor: self.executor,
+            }),
             Effect::Notice(text) => {
-                self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
+                self.job.owner.do_send(ProxyEvent::Notice {
+                    executor: self.executor,
+                    text,
+                });
             }
             Effect::News(mut what) => {
                 if let ExecutorEventKind::Finished { lease, ending } = &mut what
@@ -321,12 +367,27 @@ impl CoreActor for PeerProxy {
                 {
                     ending.set_changed(changed);
                 }
-                if matches!(what, ExecutorEventKind::Died { death: Death::JobHost, .. }) {
-                    self.job.owner.do_send(ProxyEvent::JobDied { executor: self.executor });
+                if matches!(
+                    what,
+                    ExecutorEventKind::Died {
+                        death: Death::JobHost,
+                        ..
+                    }
+                ) {
+                    self.job.owner.do_send(ProxyEvent::JobDied {
+                        executor: self.executor,
+                    });
                 }
-                self.job.news.do_send(ExecutorEvent { executor: self.executor, kind: what });
+                self.job.news.do_send(ExecutorEvent {
+                    executor: self.executor,
+                    kind: what,
+                });
             }
-            Effect::Over { reason, joined, again } => {
+            Effect::Over {
+                reason,
+                joined,
+                again,
+            } => {
                 let bye = reason.clone().unwrap_or_else(|| "the run is over".into());
                 if let Some(link) = &self.link {
                     link.do_send(Close { reason: bye });
@@ -342,7 +403,13 @@ impl CoreActor for PeerProxy {
                 self.grant(grants);
                 let executor = self.executor;
                 let key = self.key();
-                self.job.owner.do_send(ProxyEvent::Over { executor, key, reason, joined, again });
+                self.job.owner.do_send(ProxyEvent::Over {
+                    executor,
+                    key,
+                    reason,
+                    joined,
+                    again,
+                });
             }
         }
     }
@@ -363,12 +430,20 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
     fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) {
         let input = match news.what {
             LinkEvent::Up(up) => {
-                self.peer = matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
+                self.peer =
+                    matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
                 self.name_node(&up.hello.name);
                 self.slots = up.hello.jobs as usize;
                 self.packing = Packing::of_version(up.version);
-                if let Some(caveat) = up.hello.confinement.and_then(flotilla_messages::Extent::caveat) {
-                    self.job.owner.do_send(ProxyEvent::Caveat { executor: self.executor, caveat });
+                if let Some(caveat) = up
+                    .hello
+                    .confinement
+                    .and_then(flotilla_messages::Extent::caveat)
+                {
+                    self.job.owner.do_send(ProxyEvent::Caveat {
+                        executor: self.executor,
+                        caveat,
+                    });
                 }
                 Input::Up
             }
@@ -411,7 +486,11 @@ impl Handler<MadeCases> for PeerProxy {
     fn handle(&mut self, MadeCases(made, changed): MadeCases, context: &mut Self::Context) {
         self.changed.extend(changed);
         for (lease, case) in &made {
-            if let Some(reason) = case.as_ref().ok().and_then(|case| self.job.tree.unsent.bars(case)) {
+            if let Some(reason) = case
+                .as_ref()
+                .ok()
+                .and_then(|case| self.job.tree.unsent.bars(case))
+            {
                 self.input(Input::Unsent(*lease, reason.to_owned()), context);
             }
         }

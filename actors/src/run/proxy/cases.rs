@@ -45,7 +45,10 @@ impl CaseMaker {
     /// # Errors
     /// The system cannot start a thread.
     pub fn start(cases: Arc<dyn Cases>, watch: Option<Arc<InputWatch>>) -> io::Result<Addr<Self>> {
-        let maker = move || Self { cases: Arc::clone(&cases), watch: watch.clone() };
+        let maker = move || Self {
+            cases: Arc::clone(&cases),
+            watch: watch.clone(),
+        };
         starting_threads(move || SyncArbiter::start(1, maker))
     }
 
@@ -76,12 +79,21 @@ impl Handler<Make> for CaseMaker {
         for lease in leases {
             let case = self.make(lease);
             bytes += case.as_ref().map_or(0, |case| size(case));
-            let files =
-                self.watch.as_ref().map(|watch| watch.on_peer(lease.test, case.as_deref().ok(), &sent));
-            changed.extend(files.filter(|files| !files.is_empty()).map(|files| (lease.id, files)));
+            let files = self
+                .watch
+                .as_ref()
+                .map(|watch| watch.on_peer(lease.test, case.as_deref().ok(), &sent));
+            changed.extend(
+                files
+                    .filter(|files| !files.is_empty())
+                    .map(|files| (lease.id, files)),
+            );
             made.push((lease.id, case));
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {
-                to.do_send(MadeCases(std::mem::take(&mut made), std::mem::take(&mut changed)));
+                to.do_send(MadeCases(
+                    std::mem::take(&mut made),
+                    std::mem::take(&mut changed),
+                ));
                 bytes = 0;
             }
         }

@@ -24,9 +24,19 @@ pub async fn check_port(
 ) -> Result<String, String> {
     let admission = Admission::TrustedKeys(keys.into_iter().collect());
     let tls = Tls::new(identity.signing_key(), admission).map_err(|error| error.to_string())?;
-    let settings = Rc::new(Settings { level: log::Level::Debug, ..Settings::new(Hello::of_this_build(0)) });
+    let settings = Rc::new(Settings {
+        level: log::Level::Debug,
+        ..Settings::new(Hello::of_this_build(0))
+    });
     let (answer, answered) = oneshot::channel();
-    Link::dial(0, address, None, &tls, Rc::clone(&settings), PortCheck(Some(answer)).start().recipient());
+    Link::dial(
+        0,
+        address,
+        None,
+        &tls,
+        Rc::clone(&settings),
+        PortCheck(Some(answer)).start().recipient(),
+    );
     let result = answered.await.map_err(|error| error.to_string())?;
     settings.open.drained().await;
     result
@@ -44,10 +54,15 @@ impl Handler<LinkNews<WorkMessage>> for PortCheck {
     fn handle(&mut self, news: LinkNews<WorkMessage>, _: &mut Self::Context) {
         let result = match news.what {
             LinkEvent::Up(up) => {
-                up.link.do_send(Close { reason: "it was only a check".into() });
+                up.link.do_send(Close {
+                    reason: "it was only a check".into(),
+                });
                 let Hello { os, arch, jobs, .. } = up.hello;
                 let plural = if jobs == 1 { "" } else { "s" };
-                Ok(format!("{}; {jobs} job{plural}", untrusted_text(format!("{arch}-{os}"), NAME)))
+                Ok(format!(
+                    "{}; {jobs} job{plural}",
+                    untrusted_text(format!("{arch}-{os}"), NAME)
+                ))
             }
             LinkEvent::Ended(end) => Err(end.to_string()),
             _ => return,

@@ -15,14 +15,18 @@ use std::time::Duration;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::outcome::MAX_LEFT_BEHIND;
-use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{
+    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+};
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 
 use super::share::KnownShare;
 use super::stall::{Awaited, StallWatch};
 use super::wire_case::size;
-use crate::execution::executor::{Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult};
+use crate::execution::executor::{
+    Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult,
+};
 use crate::net::link::{End, words_of_peer};
 
 /// Maximum number of answers from a peer about leases that it does not have. Some are honest: a withdrawal may cross a
@@ -152,7 +156,10 @@ enum Out {
     /// Its case is being made.
     Making,
     /// The peer has it.
-    There { case: Box<TestCase>, withdrawn: bool },
+    There {
+        case: Box<TestCase>,
+        withdrawn: bool,
+    },
 }
 
 /// The state machine of a proxy.
@@ -218,7 +225,10 @@ impl ProxyCore {
             Input::Said(message) => self.on_message(message, effects),
             Input::Ended(end) => {
                 let hint = if end.is_port_closed() {
-                    format!("; is peerd running there, with Work on TCP port {}?", self.port)
+                    format!(
+                        "; is peerd running there, with Work on TCP port {}?",
+                        self.port
+                    )
                 } else if end.is_no_answer() {
                     format!("; a firewall may be blocking TCP port {}", self.port)
                 } else {
@@ -264,7 +274,9 @@ impl ProxyCore {
     /// Gives the peer up if it has kept the run waiting for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         effects.extend(self.share.tick().map(Effect::Notice));
-        self.unused_ticks = self.unused_ticks.map(|ticks| ticks + u32::from(self.has_credit));
+        self.unused_ticks = self
+            .unused_ticks
+            .map(|ticks| ticks + u32::from(self.has_credit));
         let mut has_tests = false;
         for out in self.leases.values() {
             if let Out::There { case, .. } = out {
@@ -280,7 +292,9 @@ impl ProxyCore {
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
             // An idle peer owes nothing, and the link has its own limits for dialling.
-            ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => return,
+            ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => {
+                return;
+            }
         };
         if let Some(reason) = self.stall.tick(awaited) {
             self.give_up(reason, effects);
@@ -308,7 +322,9 @@ impl ProxyCore {
             }
             (WorkMessage::Draining, _) => {
                 if !mem::replace(&mut self.drains, true) {
-                    effects.push(Effect::Notice("is draining: it starts no more tests for now".into()));
+                    effects.push(Effect::Notice(
+                        "is draining: it starts no more tests for now".into(),
+                    ));
                 }
             }
             (WorkMessage::WantAll, ProxyState::Preparing) if !self.has_asked => {
@@ -329,11 +345,15 @@ impl ProxyCore {
                 self.state = ProxyState::Serving;
                 self.stall.progressed();
                 self.has_credit = credit > 0;
-                effects.push(Effect::Join { credit: bounded(credit) });
+                effects.push(Effect::Join {
+                    credit: bounded(credit),
+                });
             }
             (WorkMessage::Ready { credit }, ProxyState::Serving) => {
                 self.has_credit = credit > 0;
-                effects.push(Effect::News(ExecutorEventKind::Ready { credit: bounded(credit) }));
+                effects.push(Effect::News(ExecutorEventKind::Ready {
+                    credit: bounded(credit),
+                }));
             }
             (WorkMessage::News(news), ProxyState::Serving) => {
                 for news in news {
@@ -344,10 +364,18 @@ impl ProxyCore {
                 }
             }
             (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
-                self.end(Some(Death::JobHost), untrusted_text(reason, LONG), true, effects);
+                self.end(
+                    Some(Death::JobHost),
+                    untrusted_text(reason, LONG),
+                    true,
+                    effects,
+                );
             }
             (WorkMessage::Refused { reason }, _) => {
-                self.give_up(words_of_peer("it says", &untrusted_text(reason, LONG)), effects);
+                self.give_up(
+                    words_of_peer("it says", &untrusted_text(reason, LONG)),
+                    effects,
+                );
             }
             (message, state) => {
                 let what = kind(&message);
@@ -364,17 +392,26 @@ impl ProxyCore {
                     let name = case.name.clone();
                     let timeout = case.timeout;
                     let lease = LeaseId(lease);
-                    effects.push(Effect::News(ExecutorEventKind::Started { lease, name, timeout }));
+                    effects.push(Effect::News(ExecutorEventKind::Started {
+                        lease,
+                        name,
+                        timeout,
+                    }));
                 }
                 _ => self.strayed(effects),
             },
-            RemoteNews::Finished { lease, ending, queued } => {
+            RemoteNews::Finished {
+                lease,
+                ending,
+                queued,
+            } => {
                 let lease = LeaseId(lease);
                 match self.leases.remove(&lease) {
                     Some(Out::There { case, withdrawn }) => {
                         effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
                         // A peer without credit does not get the test again, so it may return it.
-                        let withdrawn = withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
+                        let withdrawn =
+                            withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
                         let ending = ended(case, ending, withdrawn, self.output_cap);
                         // Tests that were withdrawn or returned are leased again, so they are no progress.
                         if !withdrawn && ending.as_expected().is_some() {
@@ -398,7 +435,8 @@ impl ProxyCore {
     fn assign(&mut self, leases: Vec<Lease>, effects: &mut Vec<Effect>) {
         match self.state {
             ProxyState::Serving => {
-                self.leases.extend(leases.iter().map(|lease| (lease.id, Out::Making)));
+                self.leases
+                    .extend(leases.iter().map(|lease| (lease.id, Out::Making)));
                 self.unused_ticks = None;
                 effects.push(Effect::Make(leases));
             }
@@ -413,7 +451,9 @@ impl ProxyCore {
         let mut bytes = 0;
         for (lease, made) in made {
             // A missing lease was withdrawn meanwhile.
-            let Some(out @ Out::Making) = self.leases.get_mut(&lease) else { continue };
+            let Some(out @ Out::Making) = self.leases.get_mut(&lease) else {
+                continue;
+            };
             match made {
                 Ok(case) => {
                     let size = size(&case);
@@ -424,14 +464,23 @@ impl ProxyCore {
                         effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
                         continue;
                     }
-                    if ready.len() >= MAX_LEASES || (bytes + size > ASSIGN_BYTES && !ready.is_empty()) {
+                    if ready.len() >= MAX_LEASES
+                        || (bytes + size > ASSIGN_BYTES && !ready.is_empty())
+                    {
                         effects.push(Effect::Send(WorkMessage::Assign(mem::take(&mut ready))));
                         bytes = 0;
                     }
                     bytes += size;
                     let keep_output = self.keep_output;
-                    ready.push(RemoteLease { lease: lease.0, case: (*case).clone(), keep_output });
-                    *out = Out::There { case, withdrawn: false };
+                    ready.push(RemoteLease {
+                        lease: lease.0,
+                        case: (*case).clone(),
+                        keep_output,
+                    });
+                    *out = Out::There {
+                        case,
+                        withdrawn: false,
+                    };
                 }
                 Err(failed) => {
                     self.leases.remove(&lease);
@@ -463,7 +512,9 @@ impl ProxyCore {
                 _ => {}
             }
         }
-        let messages = there.chunks(MAX_LEASES).map(|leases| WorkMessage::Withdraw(leases.to_vec()));
+        let messages = there
+            .chunks(MAX_LEASES)
+            .map(|leases| WorkMessage::Withdraw(leases.to_vec()));
         effects.extend(messages.map(Effect::Send));
     }
 
@@ -474,14 +525,24 @@ impl ProxyCore {
         }
         self.state = ProxyState::Stopped;
         effects.extend(mem::take(&mut self.leases).into_keys().map(withdrawn));
-        effects.push(Effect::Over { reason: None, joined, again: false });
+        effects.push(Effect::Over {
+            reason: None,
+            joined,
+            again: false,
+        });
     }
 
     fn give_up(&mut self, reason: String, effects: &mut Vec<Effect>) {
         self.end(None, reason, false, effects);
     }
 
-    fn end(&mut self, death: Option<Death>, reason: String, again: bool, effects: &mut Vec<Effect>) {
+    fn end(
+        &mut self,
+        death: Option<Death>,
+        reason: String,
+        again: bool,
+        effects: &mut Vec<Effect>,
+    ) {
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Over;
         self.leases.clear();
@@ -491,7 +552,11 @@ impl ProxyCore {
         if self.unused_ticks >= Some(UNNEEDED_TICKS) {
             effects.push(Effect::Unneeded);
         }
-        effects.push(Effect::Over { reason: Some(reason), joined, again });
+        effects.push(Effect::Over {
+            reason: Some(reason),
+            joined,
+            again,
+        });
     }
 
     fn strayed(&mut self, effects: &mut Vec<Effect>) {
@@ -507,24 +572,41 @@ impl ProxyCore {
 }
 
 fn withdrawn(lease: LeaseId) -> Effect {
-    Effect::News(ExecutorEventKind::Finished { lease, ending: LeaseResult::Withdrawn })
+    Effect::News(ExecutorEventKind::Finished {
+        lease,
+        ending: LeaseResult::Withdrawn,
+    })
 }
 
 /// Converts a peer's answer about a test to a lease result.
-fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool, output_cap: usize) -> LeaseResult {
+fn ended(
+    case: Box<TestCase>,
+    ending: RemoteEnding,
+    withdrawn: bool,
+    output_cap: usize,
+) -> LeaseResult {
     match ending {
         RemoteEnding::Judged(mut run) => {
             run.output.stdout.cut_to(output_cap);
             run.output.stderr.cut_to(output_cap);
             // The judge's texts come from the peer, too.
             run.judgement.why = run.judgement.why.map(|why| untrusted_lines(why, LONG));
-            run.difference = run.difference.map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
+            run.difference = run
+                .difference
+                .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
             run.output.left_behind.truncate(MAX_LEFT_BEHIND);
-            run.output.left_behind.iter_mut().for_each(|left| left.name = untrusted_text(&left.name, NAME));
+            run.output
+                .left_behind
+                .iter_mut()
+                .for_each(|left| left.name = untrusted_text(&left.name, NAME));
             LeaseResult::Judged(Box::new(Judged::new(*case, run)))
         }
         RemoteEnding::Failed { outcome, reason } => {
-            let outcome = if outcome == Outcome::Crash { Outcome::Crash } else { Outcome::Fail };
+            let outcome = if outcome == Outcome::Crash {
+                Outcome::Crash
+            } else {
+                Outcome::Fail
+            };
             LeaseResult::Failed(Box::new(Failed {
                 outcome,
                 ..Failed::of(*case, untrusted_lines(reason, LONG))
@@ -532,9 +614,13 @@ fn ended(case: Box<TestCase>, ending: RemoteEnding, withdrawn: bool, output_cap:
         }
         RemoteEnding::Withdrawn if withdrawn => LeaseResult::Withdrawn,
         // Not `Withdrawn`: otherwise the peer would get the test again and again.
-        RemoteEnding::Withdrawn => LeaseResult::Unable { reason: "it returned the test".into() },
+        RemoteEnding::Withdrawn => LeaseResult::Unable {
+            reason: "it returned the test".into(),
+        },
         RemoteEnding::Unable { .. } if withdrawn => LeaseResult::Withdrawn,
-        RemoteEnding::Unable { reason } => LeaseResult::Unable { reason: untrusted_text(reason, LONG) },
+        RemoteEnding::Unable { reason } => LeaseResult::Unable {
+            reason: untrusted_text(reason, LONG),
+        },
     }
 }
 

@@ -34,6 +34,13 @@ impl PortDialler {
     ) -> Result<Addr<Link<WorkMessage>>, TlsError> {
         let keys = key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
         let tls = Tls::new(self.identity.signing_key(), Admission::TrustedKeys(keys))?;
-        Ok(Link::dial(number, address, key, &tls, Rc::clone(&self.settings), owner))
+        Ok(Link::dial(
+            number,
+            address,
+            key,
+            &tls,
+            Rc::clone(&self.settings),
+            owner,
+        ))
     }
 }

@@ -37,7 +37,10 @@ pub struct EarlyLink {
     link: Addr<Link<WorkMessage>>,
     state: EarlyState,
     /// The files to send, and the other end of that queue until the peer wants them.
-    batches: (UnboundedSender<FileBatch>, Option<UnboundedReceiver<FileBatch>>),
+    batches: (
+        UnboundedSender<FileBatch>,
+        Option<UnboundedReceiver<FileBatch>>,
+    ),
     /// Whether the peer understands an offer, and has not got one.
     may_offer: bool,
     room: EarlyRoom,
@@ -89,9 +92,13 @@ struct PackedEarly(FileBatch, Pack, OwnedSemaphorePermit);
 impl EarlyLink {
     /// Dials a peer, if it is a daemon.
     pub fn dial(dialler: &PortDialler, target: &Target) -> Option<Addr<Self>> {
-        let Reach::Port(address) = target.reach else { return None };
+        let Reach::Port(address) = target.reach else {
+            return None;
+        };
         let context = Context::new();
-        let link = dialler.dial(0, address, target.key, context.address().recipient()).ok()?;
+        let link = dialler
+            .dial(0, address, target.key, context.address().recipient())
+            .ok()?;
         let progress = EarlyProgress {
             link: link.clone(),
             begun: Instant::now(),
@@ -114,7 +121,9 @@ impl EarlyLink {
 
     /// Handles an event that comes before the proxy is there.
     fn keep(&mut self, news: LinkNews<WorkMessage>, context: &mut Context<Self>) {
-        let EarlyState::Scanning(progress) = &mut self.state else { return };
+        let EarlyState::Scanning(progress) = &mut self.state else {
+            return;
+        };
         match &news.what {
             _ if progress.news.len() >= MAX_KEPT => return self.close(context),
             LinkEvent::Up(up) => {
@@ -123,7 +132,9 @@ impl EarlyLink {
             }
             LinkEvent::Message(WorkMessage::Queue { ahead: 0 }) => {
                 // What it said about the wait is out of date.
-                progress.news.retain(|earlier| !matches!(earlier.what, LinkEvent::Message(_)));
+                progress
+                    .news
+                    .retain(|earlier| !matches!(earlier.what, LinkEvent::Message(_)));
                 if std::mem::take(&mut self.may_offer) {
                     self.link.do_send(SendMessage(WorkMessage::OfferEarly));
                 }
@@ -143,7 +154,9 @@ impl EarlyLink {
 
     /// Sends one batch after the other, as fast as the peer takes them. Does nothing the second time.
     fn send_batches(&mut self, packing: Packing, context: &mut Context<Self>) {
-        let Some(batches) = self.batches.1.take() else { return };
+        let Some(batches) = self.batches.1.take() else {
+            return;
+        };
         let sending = pack_batches(batches, packing, context.address().recipient());
         self.sending = Some(context.spawn(sending.into_actor(self).map(|_, _, _| ())));
     }
@@ -159,7 +172,9 @@ impl EarlyLink {
     fn close(&mut self, context: &mut Context<Self>) {
         if let EarlyState::Scanning(_) = self.state {
             self.state = EarlyState::Closed;
-            self.link.do_send(Close { reason: "its inputs were not ready".into() });
+            self.link.do_send(Close {
+                reason: "its inputs were not ready".into(),
+            });
             context.stop();
         }
     }
@@ -179,7 +194,10 @@ async fn pack_batches(
         let make = move || batch.pack(&mut packer).map(|pack| (batch, pack, packer));
         let (batch, pack, used) = tokio::task::spawn_blocking(make).await.ok()?.ok()?;
         packer = used;
-        let part = Arc::clone(&window).acquire_many_owned(pack.data.len().min(WINDOW) as u32).await.ok()?;
+        let part = Arc::clone(&window)
+            .acquire_many_owned(pack.data.len().min(WINDOW) as u32)
+            .await
+            .ok()?;
         to.send(PackedEarly(batch, pack, part)).await.ok()?;
     }
 }
@@ -232,8 +250,13 @@ impl Handler<PackedEarly> for EarlyLink {
         match &mut self.state {
             EarlyState::Scanning(progress) if self.room.take(&pack) => {
                 // The link's own queue stays empty until the network's buffers are full, which takes most of a scan.
-                let behind =
-                    self.unconfirmed.iter().rev().skip(1).map(OwnedSemaphorePermit::num_permits).sum();
+                let behind = self
+                    .unconfirmed
+                    .iter()
+                    .rev()
+                    .skip(1)
+                    .map(OwnedSemaphorePermit::num_permits)
+                    .sum();
                 progress.packing.found_queue(&pack, behind);
                 self.unconfirmed.push_back(part);
                 progress.blobs.extend(batch.digests());
@@ -249,7 +272,9 @@ impl Handler<TakeOver> for EarlyLink {
     type Result = Option<Box<EarlyProgress>>;
 
     fn handle(&mut self, TakeOver(proxy): TakeOver, context: &mut Self::Context) -> Self::Result {
-        let EarlyState::Scanning(_) = self.state else { return None };
+        let EarlyState::Scanning(_) = self.state else {
+            return None;
+        };
         self.stop_sending(context);
         match std::mem::replace(&mut self.state, EarlyState::TakenOver(proxy)) {
             EarlyState::Scanning(progress) => Some(progress),

@@ -66,7 +66,12 @@ pub type Grants = Vec<(ExecutorId, Grant)>;
 
 impl ExchangePeer {
     fn new(holder: Holder) -> Self {
-        Self { holder, serves: false, silent: false, blobs: BTreeMap::new() }
+        Self {
+            holder,
+            serves: false,
+            silent: false,
+            blobs: BTreeMap::new(),
+        }
     }
 
     /// Gives this source to the blobs that it waits for and that `takes` accepts, and returns them.
@@ -83,20 +88,30 @@ impl ExchangePeer {
 
     /// Returns the peers that it fetches from.
     fn holders(&self) -> BTreeSet<ExecutorId> {
-        self.blobs.values().filter_map(|state| state.holder()).collect()
+        self.blobs
+            .values()
+            .filter_map(|state| state.holder())
+            .collect()
     }
 }
 
 impl SourceState {
     fn holder(self) -> Option<ExecutorId> {
-        if let Self::From(holder) = self { Some(holder) } else { None }
+        if let Self::From(holder) = self {
+            Some(holder)
+        } else {
+            None
+        }
     }
 }
 
 impl Exchange {
     /// Handles a peer's request for large blobs. A blob that the peer requests a second time is sent from this machine.
     pub fn asks(&mut self, peer: ExecutorId, holder: Holder, digests: &[Digest]) -> Grants {
-        let asker = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
+        let asker = self
+            .peers
+            .entry(peer)
+            .or_insert_with(|| ExchangePeer::new(holder));
         let mut again = Vec::new();
         let mut failed = Vec::new();
         for digest in digests {
@@ -109,7 +124,9 @@ impl Exchange {
             }
         }
         for holder in failed {
-            self.peers.entry(holder).and_modify(|holder| holder.serves = false);
+            self.peers
+                .entry(holder)
+                .and_modify(|holder| holder.serves = false);
         }
         let mut grants = self.grant_waiting();
         if !again.is_empty() {
@@ -120,7 +137,10 @@ impl Exchange {
 
     /// Records that a peer has all inputs, whether it had to request any or not.
     pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> Grants {
-        let peer = self.peers.entry(peer).or_insert_with(|| ExchangePeer::new(holder));
+        let peer = self
+            .peers
+            .entry(peer)
+            .or_insert_with(|| ExchangePeer::new(holder));
         peer.serves = true;
         peer.silent = false;
         peer.blobs.clear();
@@ -141,12 +161,18 @@ impl Exchange {
 
     /// Whether the peer has requested large blobs, and is neither ready nor gone.
     pub fn is_receiving(&self, peer: ExecutorId) -> bool {
-        self.peers.get(&peer).is_some_and(|peer| !peer.blobs.is_empty())
+        self.peers
+            .get(&peer)
+            .is_some_and(|peer| !peer.blobs.is_empty())
     }
 
     /// Records whether a peer is silent.
     pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> Grants {
-        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.silent != silent) else {
+        let Some(peer) = self
+            .peers
+            .get_mut(&peer)
+            .filter(|peer| peer.silent != silent)
+        else {
             return Vec::new();
         };
         peer.silent = silent;
@@ -156,9 +182,15 @@ impl Exchange {
     /// Grants waiting peers the blobs that have a source now.
     fn grant_waiting(&mut self) -> Grants {
         let mut holders = self.holders();
-        let blobs = self.peers.values().filter(|peer| !peer.silent).flat_map(|peer| &peer.blobs);
-        let mut underway: BTreeSet<Digest> =
-            blobs.filter(|(_, state)| **state != SourceState::Waits).map(|(digest, _)| *digest).collect();
+        let blobs = self
+            .peers
+            .values()
+            .filter(|peer| !peer.silent)
+            .flat_map(|peer| &peer.blobs);
+        let mut underway: BTreeSet<Digest> = blobs
+            .filter(|(_, state)| **state != SourceState::Waits)
+            .map(|(digest, _)| *digest)
+            .collect();
         let mut grants = Vec::new();
         for (&number, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.silent) {
             let Some((&(served, from), &holder)) = holders.first_key_value() else {
@@ -186,7 +218,12 @@ impl Exchange {
         }
         heard()
             .filter(|(_, peer)| peer.serves)
-            .map(|(number, peer)| ((served.get(number).copied().unwrap_or(0), *number), peer.holder))
+            .map(|(number, peer)| {
+                (
+                    (served.get(number).copied().unwrap_or(0), *number),
+                    peer.holder,
+                )
+            })
             .collect()
     }
 }
@@ -198,7 +235,10 @@ mod tests {
     use super::*;
 
     fn holder(number: u32) -> Holder {
-        Holder { key: Fingerprint([number as u8; 32]), job: [0; 32] }
+        Holder {
+            key: Fingerprint([number as u8; 32]),
+            job: [0; 32],
+        }
     }
 
     fn digest(number: u8) -> Digest {
@@ -214,7 +254,10 @@ mod tests {
     }
 
     fn from(number: u32, there: u32) -> (ExecutorId, Grant) {
-        (ExecutorId(number), Grant::Elsewhere(vec![digest(1)], holder(there)))
+        (
+            ExecutorId(number),
+            Grant::Elsewhere(vec![digest(1)], holder(there)),
+        )
     }
 
     #[test]
@@ -229,7 +272,11 @@ mod tests {
             [from(2, 1), from(3, 1), from(4, 1)],
             "three at a time"
         );
-        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(5, 2)], "each that has it serves others");
+        assert_eq!(
+            exchange.ready(ExecutorId(2), holder(2)),
+            [from(5, 2)],
+            "each that has it serves others"
+        );
         assert_eq!(asks(&mut exchange, 6, 1), [from(6, 2)], "the less busy one");
     }
 
@@ -249,7 +296,11 @@ mod tests {
         asks(&mut exchange, 2, 1);
         exchange.ready(ExecutorId(1), holder(1));
         assert_eq!(asks(&mut exchange, 2, 1), [own(2)]);
-        assert_eq!(asks(&mut exchange, 2, 1), [own(2)], "as often as it asks, which is bounded elsewhere");
+        assert_eq!(
+            asks(&mut exchange, 2, 1),
+            [own(2)],
+            "as often as it asks, which is bounded elsewhere"
+        );
     }
 
     #[test]
@@ -267,7 +318,10 @@ mod tests {
         let mut exchange = Exchange::default();
         (1..=7).for_each(|number| drop(asks(&mut exchange, number, 1)));
         assert_eq!(exchange.silent(ExecutorId(1), true), [own(2)]);
-        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(3, 2), from(4, 2), from(5, 2)]);
+        assert_eq!(
+            exchange.ready(ExecutorId(2), holder(2)),
+            [from(3, 2), from(4, 2), from(5, 2)]
+        );
         assert_eq!(exchange.silent(ExecutorId(6), true), []);
         assert_eq!(exchange.silent(ExecutorId(3), true), [from(7, 2)]);
     }
@@ -287,7 +341,10 @@ mod tests {
         let blobs = [1, 2, 3].map(digest);
         (1..=3).for_each(|number| drop(exchange.ready(ExecutorId(number), holder(number))));
         let grants = exchange.asks(ExecutorId(4), holder(4), &blobs);
-        assert_eq!(grants, [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]);
+        assert_eq!(
+            grants,
+            [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]
+        );
     }
 
     #[test]

@@ -15,7 +15,10 @@ const BUSY_QUEUE: usize = 32 << 10;
 /// one step down. The last effort has many steps: a slow link does not run dry as soon as its queue is empty.
 const STEPS: [Effort; 16] = {
     use Effort::{High, Least, Low, Medium, Most};
-    [Least, Least, Least, Low, Medium, Medium, High, High, Most, Most, Most, Most, Most, Most, Most, Most]
+    [
+        Least, Least, Least, Low, Medium, Medium, High, High, Most, Most, Most, Most, Most, Most,
+        Most, Most,
+    ]
 };
 
 /// The step of a new link.
@@ -38,15 +41,21 @@ impl Default for Packing {
 impl Packing {
     /// The packing for a link of this protocol version.
     pub(super) fn of_version(version: u16) -> Self {
-        Self { omits_digests: version >= OMITTED_DIGESTS_VERSION, step: Arc::new(FIRST_STEP.into()) }
+        Self {
+            omits_digests: version >= OMITTED_DIGESTS_VERSION,
+            step: Arc::new(FIRST_STEP.into()),
+        }
     }
 
     /// Records that a pack found this many bytes waiting before it. A small pack says nothing: it took no time to make.
     pub(super) fn found_queue(&self, pack: &Pack, bytes: usize) {
         if pack.unpacked as usize >= LARGEST_PACK / 4 {
             let step = self.step.load(Relaxed);
-            let next =
-                if bytes >= BUSY_QUEUE { (step + 2).min(STEPS.len() - 1) } else { step.saturating_sub(1) };
+            let next = if bytes >= BUSY_QUEUE {
+                (step + 2).min(STEPS.len() - 1)
+            } else {
+                step.saturating_sub(1)
+            };
             self.step.store(next, Relaxed);
         }
     }
@@ -91,19 +100,29 @@ mod tests {
     fn only_pack(packing: &Packing) -> Pack {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("text"), include_str!("packing.rs")).unwrap();
-        let selection =
-            Selection { root: dir.path().into(), chosen: vec!["text".into()], ..Selection::default() };
+        let selection = Selection {
+            root: dir.path().into(),
+            chosen: vec!["text".into()],
+            ..Selection::default()
+        };
         let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
         let mut first = None;
         packing
-            .pack(&tree, tree.files.keys().copied().collect(), |pack| first.replace(pack).is_none())
+            .pack(&tree, tree.files.keys().copied().collect(), |pack| {
+                first.replace(pack).is_none()
+            })
             .unwrap();
         first.unwrap()
     }
 
     #[test]
     fn older_peers_get_all_digests() {
-        let states = |version| only_pack(&Packing::of_version(version)).unpack().unwrap().states_digests();
+        let states = |version| {
+            only_pack(&Packing::of_version(version))
+                .unpack()
+                .unwrap()
+                .states_digests()
+        };
         assert_eq!([6, 7].map(states), [true, false]);
     }
 
@@ -111,9 +130,15 @@ mod tests {
     fn packs_get_smaller_when_the_link_has_a_queue() {
         let packing = Packing::default();
         let find = |size: usize, bytes| {
-            STEPS
-                .iter()
-                .for_each(|_| packing.found_queue(&Pack { unpacked: size as u32, data: Vec::new() }, bytes));
+            STEPS.iter().for_each(|_| {
+                packing.found_queue(
+                    &Pack {
+                        unpacked: size as u32,
+                        data: Vec::new(),
+                    },
+                    bytes,
+                )
+            });
         };
         find(LARGEST_PACK, 0);
         assert_eq!(packing.effort(), Effort::Least);

@@ -22,17 +22,29 @@ impl<'a> PeerNames<'a> {
     pub fn of(peers: &'a [PeerView]) -> Self {
         let mut trusted = BTreeMap::new();
         // Strangers can call themselves anything, and run no tests.
-        for name in peers.iter().filter(|peer| !peer.chain.is_empty()).filter_map(|peer| peer.name.as_deref())
+        for name in peers
+            .iter()
+            .filter(|peer| !peer.chain.is_empty())
+            .filter_map(|peer| peer.name.as_deref())
         {
             *trusted.entry(name).or_default() += 1;
         }
-        Self { trusted, own: host_name() }
+        Self {
+            trusted,
+            own: host_name(),
+        }
     }
 
     /// Returns the name of a peer; its address if it has no name, or else the first digits of its fingerprint.
     pub fn name(&self, peer: &PeerView) -> String {
-        let address = peer.address.as_deref().and_then(|address| address.parse().ok());
-        let place = address.map_or_else(|| peer.fingerprint.short(), |address| shown_address(&address));
+        let address = peer
+            .address
+            .as_deref()
+            .and_then(|address| address.parse().ok());
+        let place = address.map_or_else(
+            || peer.fingerprint.short(),
+            |address| shown_address(&address),
+        );
         match peer.name.as_deref().filter(|name| *name != self.own) {
             None => place,
             Some(name) if self.trusted.get(name).is_some_and(|peers| *peers > 1) => {
@@ -45,7 +57,11 @@ impl<'a> PeerNames<'a> {
 
 /// Returns the address of a Work port as users know it: without the port if that is the default.
 pub fn shown_address(address: &SocketAddr) -> String {
-    if address.port() == WORK_PORT { host_text(address) } else { address.to_string() }
+    if address.port() == WORK_PORT {
+        host_text(address)
+    } else {
+        address.to_string()
+    }
 }
 
 #[cfg(test)]
@@ -64,7 +80,11 @@ mod tests {
             platform: None,
             software: None,
             load: None,
-            chain: if trusted { vec![fingerprint] } else { Vec::new() },
+            chain: if trusted {
+                vec![fingerprint]
+            } else {
+                Vec::new()
+            },
             trusts_me: Vec::new(),
             barred: false,
             heard: None,
@@ -93,12 +113,28 @@ mod tests {
             peer(6, None, None, true),
             peer(7, Some("beta"), Some("10.0.0.7:9992"), false),
         ];
-        let names = PeerNames { own: "vm".into(), ..PeerNames::of(&peers) };
-        assert_eq!(names.name(&peer(8, Some("vm"), Some("10.0.0.8:9992"), true)), "10.0.0.8");
+        let names = PeerNames {
+            own: "vm".into(),
+            ..PeerNames::of(&peers)
+        };
+        assert_eq!(
+            names.name(&peer(8, Some("vm"), Some("10.0.0.8:9992"), true)),
+            "10.0.0.8"
+        );
         let named: Vec<String> = peers[..6].iter().map(|peer| names.name(peer)).collect();
         let digits = "0404040404040404";
         let shared = format!("ci ({digits})");
         let last = "0606060606060606";
-        assert_eq!(named, ["beta", "ci (10.0.0.2)", "ci (10.0.0.3:4000)", &shared, "10.0.0.5", last]);
+        assert_eq!(
+            named,
+            [
+                "beta",
+                "ci (10.0.0.2)",
+                "ci (10.0.0.3:4000)",
+                &shared,
+                "10.0.0.5",
+                last
+            ]
+        );
     }
 }

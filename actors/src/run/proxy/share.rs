@@ -37,12 +37,27 @@ impl KnownShare {
         }
         self.told = self.current;
         self.quiet = QUIET_TICKS;
-        let Some(Share { clients, slots, local_run }) = self.current else {
+        let Some(Share {
+            clients,
+            slots,
+            local_run,
+        }) = self.current
+        else {
             return Some("is no longer shared".into());
         };
-        let with = if local_run { " with a run of its own" } else { "" };
-        let part = if clients > 1 { format!("1/{clients} of ") } else { String::new() };
+        let with = if local_run {
+            " with a run of its own"
+        } else {
+            ""
+        };
+        let part = if clients > 1 {
+            format!("1/{clients} of ")
+        } else {
+            String::new()
+        };
         let plural = if slots == 1 { "" } else { "s" };
-        Some(format!("is shared{with}: this run has {part}{slots} job slot{plural}"))
+        Some(format!(
+            "is shared{with}: this run has {part}{slots} job slot{plural}"
+        ))
     }
 }

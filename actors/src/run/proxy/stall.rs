@@ -44,7 +44,12 @@ pub(super) struct StallWatch {
 
 impl StallWatch {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { timeout, waited: Duration::ZERO, granted: Duration::ZERO, shared: false }
+        Self {
+            timeout,
+            waited: Duration::ZERO,
+            granted: Duration::ZERO,
+            shared: false,
+        }
     }
 
     /// The peer has delivered what was awaited.
@@ -54,7 +59,9 @@ impl StallWatch {
 
     /// The peer has taken this many bytes of inputs.
     pub(super) fn took(&mut self, bytes: u64) {
-        self.waited = self.waited.saturating_sub(time_for(bytes, SLOWEST_TRANSFER));
+        self.waited = self
+            .waited
+            .saturating_sub(time_for(bytes, SLOWEST_TRANSFER));
     }
 
     /// The peer is to get this many bytes from another one.
@@ -64,8 +71,14 @@ impl StallWatch {
 
     /// The peer has this test, and may be running it.
     pub(super) fn has(&mut self, case: &TestCase) {
-        let setup = case.setup.as_ref().map_or(Duration::ZERO, |setup| setup.timeout);
-        let limit = case.timeout.saturating_add(case.term_grace.unwrap_or_default()).saturating_add(setup);
+        let setup = case
+            .setup
+            .as_ref()
+            .map_or(Duration::ZERO, |setup| setup.timeout);
+        let limit = case
+            .timeout
+            .saturating_add(case.term_grace.unwrap_or_default())
+            .saturating_add(setup);
         self.granted = self.granted.max(limit);
     }
 
@@ -77,11 +90,15 @@ impl StallWatch {
             Awaited::Turn => (QUEUE_FACTOR, "was still busy with other clients after"),
             Awaited::Drain => (QUEUE_FACTOR, "was still draining after"),
             Awaited::Ready => (1, "was not ready for tests after"),
-            Awaited::Result | Awaited::Slot => {
-                (if self.shared { QUEUE_FACTOR } else { 1 }, "finished no test in")
-            }
+            Awaited::Result | Awaited::Slot => (
+                if self.shared { QUEUE_FACTOR } else { 1 },
+                "finished no test in",
+            ),
         };
-        let limit = self.timeout.saturating_mul(factor).saturating_add(self.granted);
+        let limit = self
+            .timeout
+            .saturating_mul(factor)
+            .saturating_add(self.granted);
         (self.waited > limit).then(|| format!("it {what} {} s (--peer-timeout)", limit.as_secs()))
     }
 }

@@ -49,7 +49,16 @@ impl Reach {
 impl Target {
     /// Returns the peer that this host's daemon reports, if it can be used.
     pub fn reported(peer: &PeerView, names: &PeerNames<'_>) -> Option<Self> {
-        let address = peer.address.as_deref().filter(|_| peer.obstacle.is_none())?.parse().ok()?;
-        Some(Self { name: names.name(peer), reach: Reach::Port(address), key: Some(peer.fingerprint) })
+        let address = peer
+            .address
+            .as_deref()
+            .filter(|_| peer.obstacle.is_none())?
+            .parse()
+            .ok()?;
+        Some(Self {
+            name: names.name(peer),
+            reach: Reach::Port(address),
+            key: Some(peer.fingerprint),
+        })
     }
 }

@@ -128,19 +128,28 @@ impl Transfer {
     }
 
     fn report(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.reported_at.is_some_and(|at| now.saturating_duration_since(at) >= REPORT_EVERY) {
+        if self
+            .reported_at
+            .is_some_and(|at| now.saturating_duration_since(at) >= REPORT_EVERY)
+        {
             self.reported_at = Some(now);
             self.reporting = true;
             // The blobs handed on last may still be on their way.
             let sent = self.sent.min(self.asked.saturating_sub(1));
-            effects.push(Effect::Report { sent, total: self.asked });
+            effects.push(Effect::Report {
+                sent,
+                total: self.asked,
+            });
         }
     }
 
     /// Sends the last report, if there was one before: nothing is in transit anymore.
     fn last_report(&mut self, effects: &mut Vec<Effect>) {
         if std::mem::take(&mut self.reporting) {
-            effects.push(Effect::Report { sent: self.asked, total: self.asked });
+            effects.push(Effect::Report {
+                sent: self.asked,
+                total: self.asked,
+            });
         }
     }
 }
@@ -165,17 +174,44 @@ mod tests {
     fn a_quick_transfer_is_not_reported_and_a_slow_one_to_its_end() {
         let mut transfer = Transfer::default();
         let start = Instant::now();
-        let pack = || Input::PackSent { packed: 4, unpacked: 30 };
+        let pack = || Input::PackSent {
+            packed: 4,
+            unpacked: 30,
+        };
         handle(&mut transfer, start, Input::Asked);
-        let send = handle(&mut transfer, start, Input::Queue { digests: vec![blob(1)], bytes: 50 });
+        let send = handle(
+            &mut transfer,
+            start,
+            Input::Queue {
+                digests: vec![blob(1)],
+                bytes: 50,
+            },
+        );
         assert_eq!(send, [Effect::Send(vec![blob(1)])]);
         assert_eq!(handle(&mut transfer, start + REPORT_EVERY / 2, pack()), []);
         let report = handle(&mut transfer, start + REPORT_EVERY, pack());
-        assert_eq!(report, [Effect::Report { sent: 49, total: 50 }], "headers count, and some is on its way");
+        assert_eq!(
+            report,
+            [Effect::Report {
+                sent: 49,
+                total: 50
+            }],
+            "headers count, and some is on its way"
+        );
         assert_eq!(handle(&mut transfer, start + REPORT_EVERY, pack()), []);
         let last = handle(&mut transfer, start + REPORT_EVERY, Input::Complete);
-        assert_eq!(last, [Effect::Report { sent: 50, total: 50 }]);
-        assert_eq!(handle(&mut transfer, start + REPORT_EVERY, Input::Stop), [], "once");
+        assert_eq!(
+            last,
+            [Effect::Report {
+                sent: 50,
+                total: 50
+            }]
+        );
+        assert_eq!(
+            handle(&mut transfer, start + REPORT_EVERY, Input::Stop),
+            [],
+            "once"
+        );
         assert_eq!(transfer.packed(), 12);
     }
 
@@ -185,9 +221,18 @@ mod tests {
         let mut transfer = Transfer::default();
         let now = Instant::now();
         let mut handle = |input| handle(&mut transfer, now, input);
-        assert_eq!(handle(Input::Large(vec![blob(9)])), [Effect::Exchange(vec![blob(9)])]);
-        handle(Input::Queue { digests: vec![blob(1)], bytes: 1 });
-        handle(Input::Queue { digests: vec![blob(2)], bytes: 1 });
+        assert_eq!(
+            handle(Input::Large(vec![blob(9)])),
+            [Effect::Exchange(vec![blob(9)])]
+        );
+        handle(Input::Queue {
+            digests: vec![blob(1)],
+            bytes: 1,
+        });
+        handle(Input::Queue {
+            digests: vec![blob(2)],
+            bytes: 1,
+        });
         assert_eq!(handle(Input::Large(vec![blob(8)])), []);
         assert_eq!(handle(Input::BatchSent), [Effect::Send(vec![blob(2)])]);
         assert_eq!(handle(Input::BatchSent), [Effect::Exchange(vec![blob(8)])]);

@@ -17,7 +17,9 @@ pub(super) fn relocate_programs<'a>(
     elsewhere: &[Elsewhere],
 ) {
     for program in programs {
-        let Program::Shell(Arg::Text(path)) = program else { continue };
+        let Program::Shell(Arg::Text(path)) = program else {
+            continue;
+        };
         let placed = elsewhere.iter().find_map(|Elsewhere { place, path: dir }| {
             let below = Path::new(path).strip_prefix(dir).ok()?;
             Some(Path::new(place).join(below).to_string_lossy().into_owned())
@@ -36,7 +38,11 @@ pub(super) fn size(case: &TestCase) -> usize {
     const AROUND: usize = 24;
     let arg = |arg: &Arg| match arg {
         Arg::Text(text) | Arg::Path(text) => text.len(),
-        Arg::Embedded { before, path, after } => before.len() + path.len() + after.len(),
+        Arg::Embedded {
+            before,
+            path,
+            after,
+        } => before.len() + path.len() + after.len(),
         Arg::Compiled | Arg::Harness => 0,
     };
     let program = |program: &Program| match program {
@@ -44,42 +50,96 @@ pub(super) fn size(case: &TestCase) -> usize {
         Program::Builtin => 0,
     };
     let setup = case.setup.as_deref().map_or(0, |setup| {
-        let env = setup.env.iter().map(|(name, value)| name.len() + value.len());
-        let texts = setup.args.iter().map(arg).chain(env).chain(setup.unset_env.iter().map(String::len));
+        let env = setup
+            .env
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        let texts = setup
+            .args
+            .iter()
+            .map(arg)
+            .chain(env)
+            .chain(setup.unset_env.iter().map(String::len));
         FIXED + program(&setup.program) + texts.map(|text| text + AROUND).sum::<usize>()
     });
-    let TestName { suite, name, variant, detail } = &case.name;
+    let TestName {
+        suite,
+        name,
+        variant,
+        detail,
+    } = &case.name;
     let names = [suite, name, variant, &case.id]
         .into_iter()
         .chain(detail)
         .chain(&case.group)
         .chain(&case.expectation.reason);
-    let texts = names.chain(&case.variant_flags).chain(&case.prefix).chain(&case.unset_env).map(String::len);
+    let texts = names
+        .chain(&case.variant_flags)
+        .chain(&case.prefix)
+        .chain(&case.unset_env)
+        .map(String::len);
     let patterns = match &case.judge {
-        Judge::Checks(Checks { stdout, stderr, skip, .. }) => {
+        Judge::Checks(Checks {
+            stdout,
+            stderr,
+            skip,
+            ..
+        }) => {
             let of = |patterns: &Patterns| {
-                patterns.required.iter().chain(&patterns.forbidden).map(String::len).collect::<Vec<_>>()
+                patterns
+                    .required
+                    .iter()
+                    .chain(&patterns.forbidden)
+                    .map(String::len)
+                    .collect::<Vec<_>>()
             };
-            let of_skip = skip.stdout.iter().chain(&skip.stderr).map(String::len).collect();
+            let of_skip = skip
+                .stdout
+                .iter()
+                .chain(&skip.stderr)
+                .map(String::len)
+                .collect();
             [of(stdout), of(stderr), of_skip].concat()
         }
         _ => Vec::new(),
     };
-    let env = case.env.iter().map(|(name, value)| name.len() + value.len());
+    let env = case
+        .env
+        .iter()
+        .map(|(name, value)| name.len() + value.len());
     let process = case.process.as_deref();
-    let supplied = process.iter().flat_map(|process| &process.supplied).map(|(name, _)| name.len());
+    let supplied = process
+        .iter()
+        .flat_map(|process| &process.supplied)
+        .map(|(name, _)| name.len());
     let input = process.and_then(|process| process.input());
-    let args = case.all_args().chain(&case.expected_file).chain(input).map(arg).chain(supplied);
+    let args = case
+        .all_args()
+        .chain(&case.expected_file)
+        .chain(input)
+        .map(arg)
+        .chain(supplied);
     let part = |part: &Part| match part {
-        Part::Text(text) | Part::File(text) | Part::QuotedFile(text) | Part::QuotedPath(text) => text.len(),
+        Part::Text(text) | Part::File(text) | Part::QuotedFile(text) | Part::QuotedPath(text) => {
+            text.len()
+        }
     };
-    let recipe = case
-        .all_recipes()
-        .flat_map(|recipe| recipe.all_parts().map(part).chain(recipe.beside.iter().map(String::len)));
+    let recipe = case.all_recipes().flat_map(|recipe| {
+        recipe
+            .all_parts()
+            .map(part)
+            .chain(recipe.beside.iter().map(String::len))
+    });
     FIXED
         + program(&case.program)
         + setup
         + process.map_or(0, |_| FIXED)
         + case.warm.as_ref().map_or(0, |_| FIXED)
-        + args.chain(texts).chain(patterns).chain(recipe).chain(env).map(|text| text + AROUND).sum::<usize>()
+        + args
+            .chain(texts)
+            .chain(patterns)
+            .chain(recipe)
+            .chain(env)
+            .map(|text| text + AROUND)
+            .sum::<usize>()
 }

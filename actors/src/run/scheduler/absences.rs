@@ -40,9 +40,15 @@ impl Absences {
 
     /// Whether a peer besides the `present` ones may still come.
     pub(super) fn is_any_awaited(&self, now: Instant, present: usize) -> bool {
-        let Candidates { peers, reserve, wait } = self.candidates;
+        let Candidates {
+            peers,
+            reserve,
+            wait,
+        } = self.candidates;
         reserve
             || (present < peers
-                && self.since.is_some_and(|since| now.saturating_duration_since(since) < wait))
+                && self
+                    .since
+                    .is_some_and(|since| now.saturating_duration_since(since) < wait))
     }
 }

@@ -126,7 +126,9 @@ impl Scheduler {
         limit: FailureLimit,
         history: Box<dyn History>,
     ) -> Self {
-        self.core = SchedulerCore::new(confirm, history).with_reruns(reruns).with_limit(limit);
+        self.core = SchedulerCore::new(confirm, history)
+            .with_reruns(reruns)
+            .with_limit(limit);
         self
     }
 
@@ -163,7 +165,9 @@ impl Scheduler {
             self.perform(effect);
         }
         self.effects = effects;
-        self.demand.wants_more.store(self.core.wants_more(), Ordering::Relaxed);
+        self.demand
+            .wants_more
+            .store(self.core.wants_more(), Ordering::Relaxed);
         if self.core.is_ending() {
             self.demand.stop.store(true, Ordering::Relaxed);
         }
@@ -172,7 +176,8 @@ impl Scheduler {
     fn perform(&mut self, effect: Effect) {
         match effect {
             Effect::Assign { executor, leases } => {
-                self.span.get_or_insert_with(|| (Instant::now(), Instant::now()));
+                self.span
+                    .get_or_insert_with(|| (Instant::now(), Instant::now()));
                 self.order(executor, Order::Assign(leases));
             }
             Effect::Withdraw { executor, leases } => self.order(executor, Order::Withdraw(leases)),
@@ -193,14 +198,18 @@ impl Scheduler {
 
     /// Tells the reports and the run's owner why the run cannot go on.
     fn break_off(&mut self, cause: String) {
-        self.aggregator.do_send(AggregatorMsg::Broken(cause.clone()));
+        self.aggregator
+            .do_send(AggregatorMsg::Broken(cause.clone()));
         self.watch.send(RunEvent::Broken(cause));
     }
 
     /// Logs the progress of the run, and ends the case reader with the run.
     fn note(&mut self, message: &AggregatorMsg) {
         match message {
-            AggregatorMsg::Event(EventKind::Listed { tests, complete: true }) => {
+            AggregatorMsg::Event(EventKind::Listed {
+                tests,
+                complete: true,
+            }) => {
                 log::info!("found all {tests} tests");
             }
             AggregatorMsg::Verdict { .. } => {
@@ -232,7 +241,10 @@ impl Actor for Scheduler {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        self.reader = Some(CaseReader::new(Arc::clone(&self.cases), context.address().recipient()));
+        self.reader = Some(CaseReader::new(
+            Arc::clone(&self.cases),
+            context.address().recipient(),
+        ));
         context.run_interval(TICK, |this, _| {
             if this.core.wants_ticks() {
                 this.handle(Input::Tick);
@@ -245,9 +257,20 @@ impl Handler<Join> for Scheduler {
     type Result = ();
 
     fn handle(&mut self, join: Join, _: &mut Self::Context) {
-        let Join { executor, place, credit, max_heavy, orders } = join;
+        let Join {
+            executor,
+            place,
+            credit,
+            max_heavy,
+            orders,
+        } = join;
         self.executors.insert(executor, orders);
-        self.handle(Input::Joined { executor, place, credit, max_heavy });
+        self.handle(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy,
+        });
     }
 }
 
@@ -300,7 +323,10 @@ impl Handler<Listing> for Scheduler {
             Listing::Ended => self.handle(Input::AllFound),
             Listing::Failed(reason) => {
                 self.break_off(format!("listing tests failed: {reason}"));
-                self.handle(Input::Stop { reason: Some(StopReason::Broken), kill: true });
+                self.handle(Input::Stop {
+                    reason: Some(StopReason::Broken),
+                    kill: true,
+                });
             }
         }
     }

@@ -44,15 +44,25 @@ impl Actor for Peer {
 
 impl Peer {
     fn tell(&self, what: ExecutorEventKind) {
-        self.scheduler.do_send(ExecutorEvent { executor: BOB, kind: what });
+        self.scheduler.do_send(ExecutorEvent {
+            executor: BOB,
+            kind: what,
+        });
     }
 
-    fn answer(&self, Lease { id: lease, test, .. }: Lease) {
+    fn answer(
+        &self,
+        Lease {
+            id: lease, test, ..
+        }: Lease,
+    ) {
         let case = self.cases.case(test).unwrap();
         self.tell(started(lease, case.name.clone()));
         let ending = match self.manner {
             Manner::Silent => return,
-            Manner::Unable => LeaseResult::Unable { reason: "no space left on device".into() },
+            Manner::Unable => LeaseResult::Unable {
+                reason: "no space left on device".into(),
+            },
             Manner::Failing => {
                 let output = flotilla_messages::Output {
                     exit: flotilla_messages::Exit::Code(1),
@@ -66,7 +76,10 @@ impl Peer {
                     cached: false,
                     warmth: None,
                 };
-                let judgement = flotilla_messages::Judgement { outcome: Outcome::Fail, why: None };
+                let judgement = flotilla_messages::Judgement {
+                    outcome: Outcome::Fail,
+                    why: None,
+                };
                 LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))
             }
         };
@@ -79,8 +92,15 @@ impl Handler<Order> for Peer {
 
     fn handle(&mut self, order: Order, _: &mut Self::Context) {
         if let Order::Assign(leases) = order {
-            let answered = if matches!(self.manner, Manner::Silent) { 1 } else { leases.len() };
-            leases.into_iter().take(answered).for_each(|lease| self.answer(lease));
+            let answered = if matches!(self.manner, Manner::Silent) {
+                1
+            } else {
+                leases.len()
+            };
+            leases
+                .into_iter()
+                .take(answered)
+                .for_each(|lease| self.answer(lease));
         }
     }
 }
@@ -99,25 +119,46 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
     let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
     let summary = actix_rt::System::new().block_on(async {
         let make = |id| Ok(case(id, &["sleep", "0.02"]));
-        let cases: Arc<dyn Cases> = Arc::new(Fake { count: 20, make: Box::new(make) });
+        let cases: Arc<dyn Cases> = Arc::new(Fake {
+            count: 20,
+            make: Box::new(make),
+        });
         let (owner, mut incoming) = mpsc::unbounded_channel();
         let listed = Arc::clone(&cases);
         let watch = DeathWatch::new("aggregator", owner.clone());
-        let aggregator = ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator =
+            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
         let aggregator = aggregator.start().recipient();
         let scheduler = Scheduler::create(|context| {
-            let scheduler = Scheduler::new(listed, aggregator, DeathWatch::new("scheduler", owner.clone()));
+            let scheduler = Scheduler::new(
+                listed,
+                aggregator,
+                DeathWatch::new("scheduler", owner.clone()),
+            );
             scheduler.list(context.address().recipient()).unwrap();
             scheduler
         });
-        let peer =
-            Peer { manner, cases: Arc::clone(&cases), scheduler: scheduler.clone().recipient() }.start();
+        let peer = Peer {
+            manner,
+            cases: Arc::clone(&cases),
+            scheduler: scheduler.clone().recipient(),
+        }
+        .start();
         let place = Place::Peer("bob".into());
         let orders = peer.recipient();
-        scheduler.do_send(Join { executor: BOB, place, credit: 8, max_heavy: 1, orders });
+        scheduler.do_send(Join {
+            executor: BOB,
+            place,
+            credit: 8,
+            max_heavy: 1,
+            orders,
+        });
         let setup = Setup {
             run: RunId::random(),
-            launcher: Launcher::new("/".into(), vec![("PATH".into(), env::var_os("PATH").unwrap())]),
+            launcher: Launcher::new(
+                "/".into(),
+                vec![("PATH".into(), env::var_os("PATH").unwrap())],
+            ),
             builtin: Vec::new(),
             output_cap: 0,
             memory: false,
@@ -136,7 +177,13 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         let place = Place::Local;
         let credit = LocalPool::credit(jobs);
         let orders = pool.start().recipient();
-        scheduler.do_send(Join { executor: HERE, place, credit, max_heavy: 1, orders });
+        scheduler.do_send(Join {
+            executor: HERE,
+            place,
+            credit,
+            max_heavy: 1,
+            orders,
+        });
         loop {
             match incoming.recv().await {
                 Some(RunEvent::Done(end)) => return end.summary,
@@ -157,9 +204,20 @@ fn reports(events: &[EventKind]) -> Vec<&TestReport> {
 
 fn check(manner: Manner, notice: Option<&str>) -> Vec<EventKind> {
     let (summary, events) = run_with(manner);
-    assert_eq!((summary.counts.expected, summary.counts.unexpected, summary.not_run), (20, 0, 0));
+    assert_eq!(
+        (
+            summary.counts.expected,
+            summary.counts.unexpected,
+            summary.not_run
+        ),
+        (20, 0, 0)
+    );
     assert_eq!(reports(&events).len(), 20);
-    assert!(reports(&events).iter().all(|report| report.place == Place::Local));
+    assert!(
+        reports(&events)
+            .iter()
+            .all(|report| report.place == Place::Local)
+    );
     let found = |event: &EventKind| matches!((event, notice), (EventKind::Notice(text), Some(notice)) if text == notice);
     assert_eq!(events.iter().any(found), notice.is_some(), "{events:?}");
     events
@@ -172,16 +230,23 @@ fn a_peer_that_falls_silent_holds_up_nothing() {
 
 #[test]
 fn a_peer_on_which_everything_fails_is_found_out() {
-    let notice = "bob gets no more tests: 3 tests that failed or were skipped there did neither here";
+    let notice =
+        "bob gets no more tests: 3 tests that failed or were skipped there did neither here";
     let events = check(Manner::Failing, Some(notice));
-    let differ = reports(&events).iter().filter(|report| report.differs_on() == Some("bob")).count();
+    let differ = reports(&events)
+        .iter()
+        .filter(|report| report.differs_on() == Some("bob"))
+        .count();
     // The first two, and all that it had when the third one came.
     assert!((3..=10).contains(&differ), "{differ} differ");
 }
 
 #[test]
 fn a_peer_that_can_run_nothing_is_left_out() {
-    check(Manner::Unable, Some("bob gets no more tests: no space left on device"));
+    check(
+        Manner::Unable,
+        Some("bob gets no more tests: no space left on device"),
+    );
 }
 
 /// A local executor that cannot run any test. It is the only executor of its run.
@@ -197,9 +262,17 @@ impl Handler<Order> for Helpless {
     fn handle(&mut self, order: Order, _: &mut Self::Context) {
         if let Order::Assign(leases) = order {
             for lease in leases {
-                let ending = LeaseResult::Unable { reason: "no space left on device".into() };
-                let what = ExecutorEventKind::Finished { lease: lease.id, ending };
-                self.0.do_send(ExecutorEvent { executor: HERE, kind: what });
+                let ending = LeaseResult::Unable {
+                    reason: "no space left on device".into(),
+                };
+                let what = ExecutorEventKind::Finished {
+                    lease: lease.id,
+                    ending,
+                };
+                self.0.do_send(ExecutorEvent {
+                    executor: HERE,
+                    kind: what,
+                });
             }
         }
     }
@@ -212,22 +285,40 @@ fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
     let arbiter = std::thread::current().id();
     let summary = actix_rt::System::new().block_on(async {
         let make = move |id: flotilla_messages::CaseId| {
-            assert_ne!(std::thread::current().id(), arbiter, "the arbiter waits for a disk");
+            assert_ne!(
+                std::thread::current().id(),
+                arbiter,
+                "the arbiter waits for a disk"
+            );
             assert_ne!(id.0, 1, "one of the cases breaks");
             Ok(case(id, &["true"]))
         };
-        let cases: Arc<dyn Cases> = Arc::new(Fake { count: 3, make: Box::new(make) });
+        let cases: Arc<dyn Cases> = Arc::new(Fake {
+            count: 3,
+            make: Box::new(make),
+        });
         let (owner, mut incoming) = mpsc::unbounded_channel();
         let watch = DeathWatch::new("aggregator", owner.clone());
-        let aggregator = ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator =
+            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
         let aggregator = aggregator.start().recipient();
         let scheduler = Scheduler::create(|context| {
-            let scheduler = Scheduler::new(cases, aggregator, DeathWatch::new("scheduler", owner.clone()));
+            let scheduler = Scheduler::new(
+                cases,
+                aggregator,
+                DeathWatch::new("scheduler", owner.clone()),
+            );
             scheduler.list(context.address().recipient()).unwrap();
             scheduler
         });
         let orders = Helpless(scheduler.clone().recipient()).start().recipient();
-        scheduler.do_send(Join { executor: HERE, place: Place::Local, credit: 2, max_heavy: 1, orders });
+        scheduler.do_send(Join {
+            executor: HERE,
+            place: Place::Local,
+            credit: 2,
+            max_heavy: 1,
+            orders,
+        });
         loop {
             match incoming.recv().await {
                 Some(RunEvent::Done(end)) => return end.summary,
@@ -237,14 +328,25 @@ fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
     });
     assert_eq!((summary.counts.unexpected, summary.not_run), (3, 0));
     let events = events.take();
-    let mut reports: Vec<_> =
-        reports(&events).iter().map(|report| (report.name.name.clone(), report.case.is_some())).collect();
+    let mut reports: Vec<_> = reports(&events)
+        .iter()
+        .map(|report| (report.name.name.clone(), report.case.is_some()))
+        .collect();
     reports.sort();
-    let names = [("0".to_owned(), true), ("2".to_owned(), true), ("test-1".to_owned(), false)];
+    let names = [
+        ("0".to_owned(), true),
+        ("2".to_owned(), true),
+        ("test-1".to_owned(), false),
+    ];
     assert_eq!(reports, names);
     let why = |event: &EventKind| match event {
         EventKind::Finished(report) => report.why.clone(),
         _ => None,
     };
-    assert!(events.iter().filter_map(why).all(|why| why == "cannot run the test: no space left on device"));
+    assert!(
+        events
+            .iter()
+            .filter_map(why)
+            .all(|why| why == "cannot run the test: no space left on device")
+    );
 }

@@ -22,14 +22,21 @@ pub(super) struct CaseReader {
 impl CaseReader {
     /// Creates a reader of these cases. The scheduler receives one answer for each request.
     pub(super) fn new(cases: Arc<dyn Cases>, scheduler: Recipient<CaseRead>) -> Self {
-        Self { cases, scheduler, asked: None }
+        Self {
+            cases,
+            scheduler,
+            asked: None,
+        }
     }
 
     pub(super) fn read(&mut self, test: CaseId) {
         let asked = self.asked.take().or_else(|| self.start());
         if asked.as_ref().is_none_or(|asked| asked.send(test).is_err()) {
             // The run continues without the test's name.
-            self.scheduler.do_send(CaseRead { test, case: Err(None) });
+            self.scheduler.do_send(CaseRead {
+                test,
+                case: Err(None),
+            });
         }
         self.asked = asked;
     }
@@ -40,10 +47,15 @@ impl CaseReader {
         let scheduler = self.scheduler.clone();
         let thread_body = move || {
             for test in tests {
-                scheduler.do_send(CaseRead { test, case: read(&*cases, test) });
+                scheduler.do_send(CaseRead {
+                    test,
+                    case: read(&*cases, test),
+                });
             }
         };
-        let started = thread::Builder::new().name("unrun".into()).spawn(thread_body);
+        let started = thread::Builder::new()
+            .name("unrun".into())
+            .spawn(thread_body);
         started
             .inspect_err(|error| log::warn!("cannot start a thread that reads test cases: {error}"))
             .ok()?;
@@ -56,7 +68,10 @@ fn read(cases: &dyn Cases, test: CaseId) -> super::effect::ReadCase {
         Ok(Ok(case)) => Ok(Box::new(case)),
         Ok(Err(unrunnable)) => Err(Some(unrunnable)),
         Err(panic) => {
-            log::error!("cannot create the case of {test:?}: {}", panic_text(&*panic));
+            log::error!(
+                "cannot create the case of {test:?}: {}",
+                panic_text(&*panic)
+            );
             Err(None)
         }
     }

@@ -51,14 +51,21 @@ pub(super) struct Confirmations {
 
 impl Confirmations {
     pub(super) fn new(policy: ConfirmFailures) -> Self {
-        Self { policy, ..Self::default() }
+        Self {
+            policy,
+            ..Self::default()
+        }
     }
 
     /// Whether the policy requires the next unexpected result of this peer to be confirmed. A peer that was found to
     /// differ is checked even after enough results of others were right, and so is a test that was `denied` something.
     pub(super) fn wants(&self, peer: &str, denied: bool) -> bool {
-        let differs = self.peers.get(peer).is_some_and(|peer| peer.differences > 0);
-        self.policy.one_more(self.confirmed) || ((differs || denied) && self.policy != ConfirmFailures::Off)
+        let differs = self
+            .peers
+            .get(peer)
+            .is_some_and(|peer| peer.differences > 0);
+        self.policy.one_more(self.confirmed)
+            || ((differs || denied) && self.policy != ConfirmFailures::Off)
     }
 
     pub(super) fn has(&self, index: Index) -> bool {
@@ -91,7 +98,9 @@ impl Confirmations {
 
     /// Records that this lease confirms the test's result. Returns the peer that reported the result.
     pub(super) fn leased(&mut self, index: Index, lease: LeaseId) -> String {
-        let Some(held) = self.held.get_mut(&index) else { return String::new() };
+        let Some(held) = self.held.get_mut(&index) else {
+            return String::new();
+        };
         held.here = Some(lease);
         held.peer.clone()
     }
@@ -131,7 +140,10 @@ impl Confirmations {
     /// true the first time.
     pub(super) fn excuse(&mut self, peer: &str) -> bool {
         self.give_up(peer);
-        !std::mem::replace(&mut self.peers.entry(peer.to_owned()).or_default().confines, true)
+        !std::mem::replace(
+            &mut self.peers.entry(peer.to_owned()).or_default().confines,
+            true,
+        )
     }
 
     /// Records the outcome of a confirmation. `differs`: the peer's unexpected result was as expected here.
@@ -157,7 +169,9 @@ impl Confirmations {
 
     /// Whether too many results of a peer are unconfirmed, so that it gets no leases for now.
     pub(super) fn is_in_doubt(&self, peer: &str) -> bool {
-        self.peers.get(peer).is_some_and(|peer| peer.pending >= MAX_PENDING && peer.same < MAX_PENDING)
+        self.peers
+            .get(peer)
+            .is_some_and(|peer| peer.pending >= MAX_PENDING && peer.same < MAX_PENDING)
     }
 }
 

@@ -47,7 +47,9 @@ use super::strikes::Strikes;
 use super::sweeps::Sweeps;
 use super::table::{Index, Table};
 use super::unrun_verdicts::UnrunVerdicts;
-use crate::execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult};
+use crate::execution::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
+};
 use crate::run::aggregator::{AggregatorMsg, Attempt};
 
 /// The scheduler without its actor.
@@ -147,7 +149,11 @@ impl SchedulerCore {
         }
         let look_for_late = matches!(
             input,
-            Input::Tick | Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Suspected, .. })
+            Input::Tick
+                | Input::Executor(ExecutorEvent {
+                    kind: ExecutorEventKind::Suspected,
+                    ..
+                })
         );
         let (about, weight) = match &input {
             Input::Executor(ExecutorEvent { executor, .. }) | Input::Joined { executor, .. } => {
@@ -155,7 +161,10 @@ impl SchedulerCore {
             }
             Input::Found(entries) => (None, entries.len()),
             Input::Tick | Input::AllFound => (None, usize::MAX),
-            Input::Rated { .. } | Input::Candidates(_) | Input::CaseRead(_) | Input::Stop { .. } => (None, 1),
+            Input::Rated { .. }
+            | Input::Candidates(_)
+            | Input::CaseRead(_)
+            | Input::Stop { .. } => (None, 1),
         };
         self.apply(now, input, effects);
         self.stop_at_limit(now, effects);
@@ -182,7 +191,10 @@ impl SchedulerCore {
         !self.ending.has_begun()
             && !self.all_found
             && self.table.ready(|group| self.leases.is_free(group)) == 0
-            && self.executors.iter().any(|(_, executor)| executor.has_credit())
+            && self
+                .executors
+                .iter()
+                .any(|(_, executor)| executor.has_credit())
     }
 
     /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may wait, or the run is being stopped.
@@ -224,22 +236,37 @@ impl SchedulerCore {
                     self.table.add(entry, expected);
                 }
                 let tests = self.table.len();
-                effects.push(Effect::event(EventKind::Listed { tests, complete: false }));
+                effects.push(Effect::event(EventKind::Listed {
+                    tests,
+                    complete: false,
+                }));
             }
             Input::AllFound => {
                 if !self.all_found {
                     self.all_found = true;
                     let tests = self.table.len();
-                    effects.push(Effect::event(EventKind::Listed { tests, complete: true }));
+                    effects.push(Effect::event(EventKind::Listed {
+                        tests,
+                        complete: true,
+                    }));
                 }
             }
-            Input::Joined { executor, place, credit, max_heavy } => {
+            Input::Joined {
+                executor,
+                place,
+                credit,
+                max_heavy,
+            } => {
                 let quarantined = self.executors.is_quarantined(&place);
                 if self.ending.has_begun() || quarantined {
-                    effects.push(Effect::StopExecutor { executor, kill: self.ending.kills() });
+                    effects.push(Effect::StopExecutor {
+                        executor,
+                        kill: self.ending.kills(),
+                    });
                 }
                 if !quarantined {
-                    self.executors.join(executor, Executor::new(place, credit, max_heavy));
+                    self.executors
+                        .join(executor, Executor::new(place, credit, max_heavy));
                 }
             }
             Input::Rated { executor, permille } => {
@@ -284,7 +311,11 @@ impl SchedulerCore {
                     entry.guessed_jobs = slots.max(1);
                 }
             }
-            ExecutorEventKind::Started { lease, name, timeout } => {
+            ExecutorEventKind::Started {
+                lease,
+                name,
+                timeout,
+            } => {
                 if let Some(leased) = self.leases.of_mut(executor, lease)
                     && leased.started.is_none()
                 {
@@ -299,7 +330,12 @@ impl SchedulerCore {
                     if live && !reported && !self.confirmations.has(index) {
                         let test = self.table.id(index);
                         let place = self.executors.place(executor);
-                        effects.push(Effect::event(EventKind::Started { test, name, place, timeout }));
+                        effects.push(Effect::event(EventKind::Started {
+                            test,
+                            name,
+                            place,
+                            timeout,
+                        }));
                     }
                 }
             }
@@ -347,8 +383,12 @@ impl SchedulerCore {
             {
                 self.release(leased.index, effects);
             }
-            LeaseResult::Withdrawn if self.reruns.has(leased.index) => self.reruns.put_back(leased.index),
-            LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } if self.reruns.has(leased.index) => {
+            LeaseResult::Withdrawn if self.reruns.has(leased.index) => {
+                self.reruns.put_back(leased.index)
+            }
+            LeaseResult::Unable { .. } | LeaseResult::Unsent { .. }
+                if self.reruns.has(leased.index) =>
+            {
                 self.end_reruns_of(leased.index, effects);
             }
             LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. }
@@ -373,10 +413,17 @@ impl SchedulerCore {
     /// Returns how long the test was queued and transferred between the lease and this answer.
     fn times(&self, now: Instant, leased: &Leased, ending: &LeaseResult) -> Times {
         let since = |then: Instant, now: Instant| now.saturating_duration_since(then);
-        let LeaseResult::Judged(judged) = ending else { return Times::default() };
+        let LeaseResult::Judged(judged) = ending else {
+            return Times::default();
+        };
         if self.executors.is_local(leased.executor) {
-            let queued = leased.started.map_or(Duration::ZERO, |started| since(leased.since, started));
-            Times { queued, transfer: Duration::ZERO }
+            let queued = leased
+                .started
+                .map_or(Duration::ZERO, |started| since(leased.since, started));
+            Times {
+                queued,
+                transfer: Duration::ZERO,
+            }
         } else {
             let queued = leased.queued.unwrap_or_default();
             Times::remote(since(leased.since, now), queued, judged.run.output.duration)
@@ -386,7 +433,9 @@ impl SchedulerCore {
     /// Frees the executor's credit, and updates its measured speed and the typical length of tests.
     fn measure(&mut self, now: Instant, leased: &Leased, ending: &LeaseResult) {
         let took = match ending {
-            LeaseResult::Judged(judged) if leased.live => Some(judged.run.output.duration.as_secs_f64()),
+            LeaseResult::Judged(judged) if leased.live => {
+                Some(judged.run.output.duration.as_secs_f64())
+            }
             _ => None,
         };
         let typical = self.typical.seconds().max(1e-3);
@@ -398,7 +447,15 @@ impl SchedulerCore {
         if let Some(executor) = self.executors.get_mut(leased.executor) {
             let started = leased.started.is_some();
             let withdrawn = !leased.live;
-            executor.answers(now, Answered { constraint, started, withdrawn, work });
+            executor.answers(
+                now,
+                Answered {
+                    constraint,
+                    started,
+                    withdrawn,
+                    work,
+                },
+            );
             if matches!(ending, LeaseResult::Judged(_)) {
                 executor.unable = 0;
             }
@@ -439,8 +496,14 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        self.failures.verdict(attempt.as_expected(), !earlier.is_empty());
-        effects.push(Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, refuted }));
+        self.failures
+            .verdict(attempt.as_expected(), !earlier.is_empty());
+        effects.push(Effect::Tell(AggregatorMsg::Verdict {
+            test,
+            attempt,
+            earlier,
+            refuted,
+        }));
     }
 
     /// Stops the run if enough tests have failed. If nothing is left to do, the run just ends.
@@ -451,7 +514,13 @@ impl SchedulerCore {
         }
     }
 
-    fn stop(&mut self, now: Instant, reason: Option<StopReason>, kill: bool, effects: &mut Vec<Effect>) {
+    fn stop(
+        &mut self,
+        now: Instant,
+        reason: Option<StopReason>,
+        kill: bool,
+        effects: &mut Vec<Effect>,
+    ) {
         if !self.ending.would_change(kill) {
             return;
         }
@@ -463,7 +532,11 @@ impl SchedulerCore {
         if let (true, Some(reason)) = (first, reason) {
             effects.push(Effect::event(EventKind::Stopping(reason)));
         }
-        effects.extend(self.executors.iter().map(|(executor, _)| Effect::StopExecutor { executor, kill }));
+        effects.extend(
+            self.executors
+                .iter()
+                .map(|(executor, _)| Effect::StopExecutor { executor, kill }),
+        );
     }
 
     /// Reports that tests are left although the last executor is lost.
@@ -479,7 +552,10 @@ impl SchedulerCore {
     }
 
     fn work_left(&self) -> bool {
-        !self.all_found || self.table.waiting() > 0 || self.refusals.waiting() > 0 || self.any_is_checked()
+        !self.all_found
+            || self.table.waiting() > 0
+            || self.refusals.waiting() > 0
+            || self.any_is_checked()
     }
 
     /// Whether all tests were found and each has its verdict.
@@ -506,7 +582,10 @@ impl SchedulerCore {
         if ended {
             self.over = true;
             let not_run = self.table.without_verdict();
-            effects.push(Effect::Tell(AggregatorMsg::Over { not_run, all_found: self.all_found }));
+            effects.push(Effect::Tell(AggregatorMsg::Over {
+                not_run,
+                all_found: self.all_found,
+            }));
         }
     }
 
@@ -529,7 +608,9 @@ impl SchedulerCore {
     /// Orders an executor to drop this lease: its result will not count. Returns whether the test now has no live
     /// lease, which the caller has to handle.
     fn withdraw(&mut self, lease: LeaseId) -> bool {
-        let Some(dropped) = self.leases.withdraw(lease) else { return false };
+        let Some(dropped) = self.leases.withdraw(lease) else {
+            return false;
+        };
         self.orders.withdraw(dropped.executor, lease);
         if let Some(executor) = self.executors.get_mut(dropped.executor) {
             executor.withdrawn += 1;

@@ -103,7 +103,10 @@ impl Input {
         executor: ExecutorId,
         what: crate::execution::executor::ExecutorEventKind,
     ) -> Self {
-        Self::Executor(ExecutorEvent { executor, kind: what })
+        Self::Executor(ExecutorEvent {
+            executor,
+            kind: what,
+        })
     }
 }
 

@@ -11,7 +11,9 @@ use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcom
 use super::core::SchedulerCore;
 use super::effect::{Effect, Input};
 use super::policy::{ConfirmFailures, History};
-use crate::execution::executor::{ExecutorEventKind, ExecutorId, Judged, Lease, LeaseId, LeaseResult};
+use crate::execution::executor::{
+    ExecutorEventKind, ExecutorId, Judged, Lease, LeaseId, LeaseResult,
+};
 use crate::run::aggregator::{AggregatorMsg, Attempt};
 use crate::run::fake;
 
@@ -68,7 +70,16 @@ impl Machine {
     fn new(place: Place, jobs: usize, factor: f64) -> Self {
         let queue = VecDeque::new();
         let running = BTreeMap::new();
-        Self { place, jobs, factor, stopped: false, queue, running, report: Vec::new(), kept: Vec::new() }
+        Self {
+            place,
+            jobs,
+            factor,
+            stopped: false,
+            queue,
+            running,
+            report: Vec::new(),
+            kept: Vec::new(),
+        }
     }
 
     /// Returns the credit of an executor whose tests are not short.
@@ -126,7 +137,8 @@ impl World {
 
     fn at(&mut self, after: Duration, event: Event) {
         self.order += 1;
-        self.events.push(Reverse((self.now + after, self.order, event)));
+        self.events
+            .push(Reverse((self.now + after, self.order, event)));
     }
 
     /// Runs this many tests. Returns the seconds from the first lease to the last verdict.
@@ -145,7 +157,12 @@ impl World {
             let credit = machine.credit();
             let executor = ExecutorId(id);
             let place = machine.place;
-            self.handle(Input::Joined { executor, place, credit, max_heavy: 1 });
+            self.handle(Input::Joined {
+                executor,
+                place,
+                credit,
+                max_heavy: 1,
+            });
         }
         self.at(TICK, Event::Tick);
         while !self.over
@@ -161,13 +178,16 @@ impl World {
 
     fn event(&mut self, event: Event) {
         let of = match &event {
-            Event::Assigned(of, _) | Event::Withdrawn(of, _) | Event::Ended(of, _) | Event::Batch(of) => {
-                Some(*of)
-            }
+            Event::Assigned(of, _)
+            | Event::Withdrawn(of, _)
+            | Event::Ended(of, _)
+            | Event::Batch(of) => Some(*of),
             _ => None,
         };
         if let Some(of) = of {
-            let Some(machine) = self.machines.get_mut(&of) else { return };
+            let Some(machine) = self.machines.get_mut(&of) else {
+                return;
+            };
             if machine.stopped {
                 machine.kept.push(event);
                 return;
@@ -238,7 +258,11 @@ impl World {
         let first = machine.report.len() == 1;
         // As in a session, a batch is sent at once if it returns much credit, or if it contains results and the queue
         // is nearly empty.
-        let finished = machine.report.iter().filter(|(_, report)| *report != Report::Started).count();
+        let finished = machine
+            .report
+            .iter()
+            .filter(|(_, report)| *report != Report::Started)
+            .count();
         let returns = 4 * finished >= machine.credit();
         let starving = finished > 0 && machine.queue.len() < machine.jobs;
         if returns || starving {
@@ -252,7 +276,10 @@ impl World {
         let case = fake::case(CaseId(0), &["true"]);
         let ending = match report {
             Report::Started => {
-                self.handle(Input::from_executor(executor, fake::started(lease, case.name)));
+                self.handle(Input::from_executor(
+                    executor,
+                    fake::started(lease, case.name),
+                ));
                 return;
             }
             Report::Withdrawn => LeaseResult::Withdrawn,
@@ -269,17 +296,29 @@ impl World {
                     cached: false,
                     warmth: None,
                 };
-                let judgement = Judgement { outcome: Outcome::Pass, why: None };
+                let judgement = Judgement {
+                    outcome: Outcome::Pass,
+                    why: None,
+                };
                 LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))
             }
         };
-        self.handle(Input::from_executor(executor, ExecutorEventKind::Finished { lease, ending }));
+        self.handle(Input::from_executor(
+            executor,
+            ExecutorEventKind::Finished { lease, ending },
+        ));
     }
 
     fn fault(&mut self, of: u32, fault: Fault) {
         let executor = ExecutorId(of);
-        let lost =
-            |reason: &str| Input::from_executor(executor, ExecutorEventKind::Lost { reason: reason.into() });
+        let lost = |reason: &str| {
+            Input::from_executor(
+                executor,
+                ExecutorEventKind::Lost {
+                    reason: reason.into(),
+                },
+            )
+        };
         match fault {
             Fault::Killed => {
                 self.machines.remove(&of);
@@ -314,14 +353,21 @@ impl World {
         for effect in effects {
             match effect {
                 Effect::Assign { executor, leases } => {
-                    let leases = leases.iter().map(|Lease { id, test, .. }| (id.0, test.0)).collect();
+                    let leases = leases
+                        .iter()
+                        .map(|Lease { id, test, .. }| (id.0, test.0))
+                        .collect();
                     self.at(LATENCY, Event::Assigned(executor.0, leases));
                 }
                 Effect::Withdraw { executor, leases } => {
                     let leases = leases.iter().map(|lease| lease.0).collect();
                     self.at(LATENCY, Event::Withdrawn(executor.0, leases));
                 }
-                Effect::Tell(AggregatorMsg::Verdict { test, attempt: Attempt { place, .. }, .. }) => {
+                Effect::Tell(AggregatorMsg::Verdict {
+                    test,
+                    attempt: Attempt { place, .. },
+                    ..
+                }) => {
                     assert!(self.verdicts.insert(test.0), "a second verdict");
                     *self.by_place.entry(format!("{place:?}")).or_default() += 1;
                     self.last_verdict = self.now;
@@ -335,7 +381,9 @@ impl World {
 }
 
 fn peers(count: usize, jobs: usize) -> Vec<Machine> {
-    (0..count).map(|i| Machine::new(Place::Peer(format!("peer{i}")), jobs, 1.0)).collect()
+    (0..count)
+        .map(|i| Machine::new(Place::Peer(format!("peer{i}")), jobs, 1.0))
+        .collect()
 }
 
 fn tenth(_: u64) -> Duration {
@@ -349,8 +397,14 @@ fn mixed(test: u64) -> Duration {
 }
 
 fn check(what: &str, took: f64, ideal: f64, limit: f64) {
-    println!("{what}: {took:.3} s, {:.3} of the ideal {ideal:.3} s (limit {limit})", took / ideal);
-    assert!(took <= ideal * limit, "{what} takes {took} s, more than {limit} of {ideal} s");
+    println!(
+        "{what}: {took:.3} s, {:.3} of the ideal {ideal:.3} s (limit {limit})",
+        took / ideal
+    );
+    assert!(
+        took <= ideal * limit,
+        "{what} takes {took} s, more than {limit} of {ideal} s"
+    );
 }
 
 #[test]
@@ -365,7 +419,12 @@ fn many_peers_end_together_although_few_inputs_are_followed_by_a_sweep() {
     machines[3].factor = 4.0;
     let mut world = World::new(machines, tenth);
     world.at(Duration::from_secs(3), Event::Fault(5, Fault::Killed));
-    check("40 peers, one slow and one killed", world.run(10_000), (1000.0 - 12.0) / 153.0, 1.08);
+    check(
+        "40 peers, one slow and one killed",
+        world.run(10_000),
+        (1000.0 - 12.0) / 153.0,
+        1.08,
+    );
 }
 
 #[test]
@@ -376,7 +435,12 @@ fn a_slow_peer_does_not_hold_up_the_end() {
         let ideal = 2000.0 / (280.0 + 40.0 / factor);
         let mut world = World::new(machines, tenth);
         let took = world.run(2000);
-        check(&format!("one {factor} times slower"), took, ideal, if factor > 4.0 { 1.25 } else { 1.10 });
+        check(
+            &format!("one {factor} times slower"),
+            took,
+            ideal,
+            if factor > 4.0 { 1.25 } else { 1.10 },
+        );
     }
 }
 
@@ -405,7 +469,12 @@ fn a_peer_that_comes_back_gives_no_second_verdicts() {
         world.at(Duration::from_millis(back), Event::Fault(1, Fault::Back));
         let took = world.run(2000);
         let away = (back - 1000) as f64 / 1000.0;
-        check(&format!("one of 3 silent for {away} s"), took, (200.0 + away * 4.0 / 1.2) / 12.0, 1.15);
+        check(
+            &format!("one of 3 silent for {away} s"),
+            took,
+            (200.0 + away * 4.0 / 1.2) / 12.0,
+            1.15,
+        );
     }
 }
 
@@ -418,7 +487,12 @@ fn this_machine_ends_the_run_alone_when_all_peers_stall() {
         world.machine(peer).stopped = true;
     }
     let took = world.run(200);
-    check("200 tests here, 8 peers silent and never suspected", took, 5.0, 1.5);
+    check(
+        "200 tests here, 8 peers silent and never suspected",
+        took,
+        5.0,
+        1.5,
+    );
 }
 
 #[test]
@@ -439,7 +513,12 @@ fn an_idle_executor_that_joins_late_takes_over_tests_that_have_not_started() {
     machines[0].place = Place::Local;
     machines[0].factor = 5.0;
     let took = World::new(machines, tenth).run(10);
-    check("10 tests, the local machine 5 times slower", took, 10.0 / 24.0, 2.6);
+    check(
+        "10 tests, the local machine 5 times slower",
+        took,
+        10.0 / 24.0,
+        2.6,
+    );
 }
 
 #[test]
@@ -450,10 +529,19 @@ fn how_fast_peers_were_is_known_at_the_end() {
     let mut world = World::new(machines, tenth);
     world.run(1000);
     let rates = world.core.rates(world.begun + world.now);
-    let [(ExecutorId(1), even), (ExecutorId(2), slow)] = rates[..] else { panic!("{rates:?}") };
+    let [(ExecutorId(1), even), (ExecutorId(2), slow)] = rates[..] else {
+        panic!("{rates:?}")
+    };
     // Each peer has four jobs, compared with one job slot of this machine.
-    assert!((3600..4200).contains(&even) && (900..1100).contains(&slow), "{even}, {slow}");
+    assert!(
+        (3600..4200).contains(&even) && (900..1100).contains(&slow),
+        "{even}, {slow}"
+    );
     let mut world = World::new(peers(3, 4), tenth);
     world.run(1000);
-    assert_eq!(world.core.rates(world.begun + world.now), [], "there is nothing to compare with");
+    assert_eq!(
+        world.core.rates(world.begun + world.now),
+        [],
+        "there is nothing to compare with"
+    );
 }

@@ -37,7 +37,8 @@ impl Ending {
 
     /// Whether the time that peers have for sending results is over.
     pub(super) fn is_patience_over(&self, now: Instant) -> bool {
-        self.since.is_some_and(|since| now.saturating_duration_since(since) >= PATIENCE)
+        self.since
+            .is_some_and(|since| now.saturating_duration_since(since) >= PATIENCE)
     }
 }
 
@@ -54,7 +55,10 @@ mod tests {
         assert!(!ending.would_change(false) && ending.would_change(true));
         ending.begin(now + Duration::from_secs(1), true);
         assert!(ending.kills() && !ending.would_change(true));
-        assert!(ending.is_patience_over(now + PATIENCE), "the first request counts");
+        assert!(
+            ending.is_patience_over(now + PATIENCE),
+            "the first request counts"
+        );
         assert!(!ending.is_patience_over(now + PATIENCE / 2));
     }
 }

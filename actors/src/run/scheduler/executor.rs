@@ -130,7 +130,11 @@ impl Executor {
         // Credit grows when tests are short; the number of jobs does not.
         let guessed_jobs = self.guessed_jobs.min((self.credit / 3).max(1));
         let seen = self.most_running.max(self.most_in_last_window);
-        let slots = if self.answered < 2 * guessed_jobs { guessed_jobs.max(seen) } else { seen };
+        let slots = if self.answered < 2 * guessed_jobs {
+            guessed_jobs.max(seen)
+        } else {
+            seen
+        };
         slots.clamp(1, self.credit.max(1))
     }
 
@@ -146,7 +150,11 @@ impl Executor {
         self.running += 1;
         self.started += 1;
         self.most_running = self.most_running.max(self.running);
-        if self.running > 1 { Company::Others } else { Company::NoneAt(self.started) }
+        if self.running > 1 {
+            Company::Others
+        } else {
+            Company::NoneAt(self.started)
+        }
     }
 
     /// Whether other tests ran at any time beside one that has just ended.
@@ -156,7 +164,12 @@ impl Executor {
 
     /// Counts an answered lease.
     pub(super) fn answers(&mut self, now: Instant, answered: Answered) {
-        let Answered { constraint, started, withdrawn, work } = answered;
+        let Answered {
+            constraint,
+            started,
+            withdrawn,
+            work,
+        } = answered;
         let more_waited = self.live() > self.running;
         self.leased = self.leased.saturating_sub(1);
         self.heavy = self.heavy.saturating_sub(usize::from(constraint.heavy));
@@ -182,7 +195,9 @@ impl Executor {
     }
 
     fn busy_until(&self, now: Instant) -> f64 {
-        let going_on = self.busy_since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
+        let going_on = self
+            .busy_since
+            .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
         self.busy + going_on.as_secs_f64()
     }
 
@@ -192,7 +207,9 @@ impl Executor {
     pub(super) fn rate(&self, now: Instant, typical: f64) -> f64 {
         let slots = self.slots() as f64;
         // However busy a machine was, a factor of more than 32 is not credible.
-        let first = self.rated.map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
+        let first = self
+            .rated
+            .map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
         (self.work + first) / (self.busy_until(now) + typical.max(1e-3))
     }
 
@@ -222,8 +239,17 @@ pub(super) struct Answered {
 mod tests {
     use super::*;
 
-    const FREE: Constraint = Constraint { heavy: false, serial: false, group: None };
-    const RAN: Answered = Answered { constraint: FREE, started: true, withdrawn: false, work: Some(1.0) };
+    const FREE: Constraint = Constraint {
+        heavy: false,
+        serial: false,
+        group: None,
+    };
+    const RAN: Answered = Answered {
+        constraint: FREE,
+        started: true,
+        withdrawn: false,
+        work: Some(1.0),
+    };
 
     #[test]
     fn slots_are_guessed_and_then_seen() {
@@ -273,7 +299,10 @@ mod tests {
         let begun = Instant::now();
         let mut executor = Executor::new(Place::Local, 9, 1);
         executor.rated = Some(0.75);
-        assert!((executor.rate(begun, 0.1) - 7.5).abs() < 1e-9, "a quarter of its three slots");
+        assert!(
+            (executor.rate(begun, 0.1) - 7.5).abs() < 1e-9,
+            "a quarter of its three slots"
+        );
         executor.rated = Some(0.0001);
         assert!(executor.rate(begun, 0.1) > 0.9, "no rate is hopeless");
         for i in 1..=100_u64 {
@@ -282,7 +311,11 @@ mod tests {
             executor.answers(begun + Duration::from_millis(100 * i), RAN);
         }
         let now = begun + Duration::from_secs(10);
-        assert!((executor.rate(now, 0.1) - 10.0).abs() < 0.3, "{}", executor.rate(now, 0.1));
+        assert!(
+            (executor.rate(now, 0.1) - 10.0).abs() < 0.3,
+            "{}",
+            executor.rate(now, 0.1)
+        );
         assert!((executor.measured(now).unwrap() - 10.0).abs() < 1e-6);
     }
 
@@ -297,6 +330,10 @@ mod tests {
             executor.answers(begun + Duration::from_millis(50 * i), RAN);
         }
         let now = begun + Duration::from_secs(50);
-        assert!((executor.rate(now, 0.1) - 20.0).abs() < 0.5, "{}", executor.rate(now, 0.1));
+        assert!(
+            (executor.rate(now, 0.1) - 20.0).abs() < 0.5,
+            "{}",
+            executor.rate(now, 0.1)
+        );
     }
 }

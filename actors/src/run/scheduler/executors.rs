@@ -25,7 +25,8 @@ impl Executors {
         if self.joined.insert(id) {
             self.local.extend(executor.is_local().then_some(id));
             let at = id.0 as usize;
-            self.by_number.resize_with(self.by_number.len().max(at + 1), || None);
+            self.by_number
+                .resize_with(self.by_number.len().max(at + 1), || None);
             self.by_number[at] = Some(Box::new(executor));
         }
     }
@@ -45,7 +46,9 @@ impl Executors {
 
     /// Returns all executors in the order of their numbers.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ExecutorId, &Executor)> {
-        self.joined.iter().filter_map(|&id| Some((id, self.get(id)?)))
+        self.joined
+            .iter()
+            .filter_map(|&id| Some((id, self.get(id)?)))
     }
 
     /// Returns the executors of this machine.
@@ -68,7 +71,8 @@ impl Executors {
 
     /// Returns where an executor runs its tests; this machine if the executor is lost.
     pub(super) fn place(&self, id: ExecutorId) -> Place {
-        self.get(id).map_or(Place::Local, |executor| executor.place.clone())
+        self.get(id)
+            .map_or(Place::Local, |executor| executor.place.clone())
     }
 
     /// Whether this machine runs tests: it has an executor with credit.
@@ -78,12 +82,20 @@ impl Executors {
 
     /// Returns the executors of a peer: more than one if it left and joined again before its loss was noticed.
     pub(super) fn of_peer(&self, peer: &str) -> Vec<ExecutorId> {
-        self.iter().filter(|(_, executor)| executor.is_peer(peer)).map(|(id, _)| id).collect()
+        self.iter()
+            .filter(|(_, executor)| executor.is_peer(peer))
+            .map(|(id, _)| id)
+            .collect()
     }
 
     /// Sets for all executors of a peer whether its results are in doubt.
     pub(super) fn set_in_doubt(&mut self, peer: &str, in_doubt: bool) {
-        for executor in self.by_number.iter_mut().flatten().filter(|executor| executor.is_peer(peer)) {
+        for executor in self
+            .by_number
+            .iter_mut()
+            .flatten()
+            .filter(|executor| executor.is_peer(peer))
+        {
             executor.in_doubt = in_doubt;
         }
     }
@@ -102,7 +114,8 @@ impl Executors {
     /// 1000. Leaves out peers that have run too little; empty if this machine has run too little to compare with.
     pub(super) fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
         let here = self.local().next();
-        let Some(slot) = here.and_then(|here| Some(here.measured(now)? / here.slots() as f64)) else {
+        let Some(slot) = here.and_then(|here| Some(here.measured(now)? / here.slots() as f64))
+        else {
             return Vec::new();
         };
         let rate = |(id, executor): (ExecutorId, &Executor)| {

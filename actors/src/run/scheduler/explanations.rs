@@ -45,11 +45,16 @@ impl Explanations {
 
     /// Takes out the placements since the last call, as events.
     pub(super) fn take_placements(&mut self) -> impl Iterator<Item = Effect> + use<'_> {
-        self.placed.drain(..).map(|placement| Effect::event(EventKind::Placed(Box::new(placement))))
+        self.placed
+            .drain(..)
+            .map(|placement| Effect::event(EventKind::Placed(Box::new(placement))))
     }
 }
 
 /// Creates the reason for leasing a test that was taken back from an executor.
 pub(super) fn taken_back(from: Place, reason: &str) -> Why {
-    Why::TakenBack { from, reason: reason.to_owned() }
+    Why::TakenBack {
+        from,
+        reason: reason.to_owned(),
+    }
 }

@@ -43,7 +43,10 @@ impl Failures {
 
     /// Whether the run would have to end if this many more tests failed.
     pub(super) fn would_be_too_many(&self, more: usize) -> bool {
-        self.limit.failures.map(NonZeroU64::get).is_some_and(|limit| self.count + more as u64 >= limit)
+        self.limit
+            .failures
+            .map(NonZeroU64::get)
+            .is_some_and(|limit| self.count + more as u64 >= limit)
     }
 }
 
@@ -56,7 +59,11 @@ mod tests {
     fn after(limit: u64, flaky_counts: bool, verdicts: &[(bool, bool)]) -> Failures {
         let failures = NonZeroU64::new(limit);
         let local_jobs = NonZeroUsize::new(2);
-        let mut failures = Failures::new(FailureLimit { failures, flaky_counts, local_jobs });
+        let mut failures = Failures::new(FailureLimit {
+            failures,
+            flaky_counts,
+            local_jobs,
+        });
         for &(as_expected, flaky) in verdicts {
             failures.verdict(as_expected, flaky);
         }
@@ -67,7 +74,10 @@ mod tests {
     fn the_limit_is_reached_with_the_given_number_and_not_before() {
         assert!(!after(2, false, &[(false, false), (true, false)]).too_many());
         assert!(after(2, false, &[(false, false), (true, false), (false, true)]).too_many());
-        assert!(!after(0, true, &[(false, false); 100]).too_many(), "there is no limit");
+        assert!(
+            !after(0, true, &[(false, false); 100]).too_many(),
+            "there is no limit"
+        );
     }
 
     #[test]
@@ -87,7 +97,8 @@ mod tests {
 
     #[test]
     fn no_test_waits_that_would_start_after_the_last_failure() {
-        let leases = |limit, failed| after(limit, false, &vec![(false, false); failed]).local_leases();
+        let leases =
+            |limit, failed| after(limit, false, &vec![(false, false); failed]).local_leases();
         assert_eq!(
             (leases(9, 0), leases(9, 4), leases(9, 8), leases(0, 4)),
             (Some(9), Some(5), Some(2), None)

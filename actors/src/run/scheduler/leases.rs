@@ -92,7 +92,8 @@ impl Leases {
         self.groups.extend(group.map(|group| (group, lease)));
         self.out.insert(lease, leased);
         let at = executor.0 as usize;
-        self.by_executor.resize_with(self.by_executor.len().max(at + 1), VecDeque::new);
+        self.by_executor
+            .resize_with(self.by_executor.len().max(at + 1), VecDeque::new);
         self.by_executor[at].push_back(lease);
         (lease, attempt)
     }
@@ -106,9 +107,13 @@ impl Leases {
     pub(super) fn not_given_back(&mut self, now: Instant, patience: Duration) -> Vec<ExecutorId> {
         let mut late = Vec::new();
         for lease in self.groups.values() {
-            let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else { continue };
+            let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
+                continue;
+            };
             let (seen, waited) = leased.withdrawn.get_or_insert((now, Duration::ZERO));
-            *waited += now.saturating_duration_since(std::mem::replace(seen, now)).min(LONGEST_TICK);
+            *waited += now
+                .saturating_duration_since(std::mem::replace(seen, now))
+                .min(LONGEST_TICK);
             if *waited >= patience {
                 late.push(leased.executor);
             }
@@ -131,12 +136,18 @@ impl Leases {
 
     /// Returns the lease if this executor has it and has not answered it.
     pub(super) fn of_mut(&mut self, executor: ExecutorId, lease: LeaseId) -> Option<&mut Leased> {
-        self.out.get_mut(&lease).filter(|leased| leased.executor == executor)
+        self.out
+            .get_mut(&lease)
+            .filter(|leased| leased.executor == executor)
     }
 
     /// Takes out a lease that its executor has answered. The flag is true if the lease was live and its test has no
     /// other live lease.
-    pub(super) fn answered(&mut self, executor: ExecutorId, lease: LeaseId) -> Option<(Leased, bool)> {
+    pub(super) fn answered(
+        &mut self,
+        executor: ExecutorId,
+        lease: LeaseId,
+    ) -> Option<(Leased, bool)> {
         let own = self.by_executor.get_mut(executor.0 as usize)?;
         own.remove(own.binary_search(&lease).ok()?);
         let leased = self.out.remove(&lease)?;
@@ -151,7 +162,9 @@ impl Leases {
     /// if its test has no other live lease.
     pub(super) fn lost(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
         let had: Vec<LeaseId> = self.of(executor).map(|(lease, _)| lease).collect();
-        let lost = had.into_iter().filter_map(|lease| self.answered(executor, lease));
+        let lost = had
+            .into_iter()
+            .filter_map(|lease| self.answered(executor, lease));
         lost.filter(|(leased, _)| leased.live).collect()
     }
 
@@ -170,7 +183,9 @@ impl Leases {
     /// Counts a lease that is no longer live. Returns whether its test has no live lease left.
     fn drop_live(&mut self, lease: LeaseId, index: Index) -> bool {
         self.live -= 1;
-        let Some(copies) = self.copies.get_mut(&index) else { return true };
+        let Some(copies) = self.copies.get_mut(&index) else {
+            return true;
+        };
         copies.retain(|&copy| copy != lease);
         let none = copies.is_empty();
         if none {
@@ -181,7 +196,10 @@ impl Leases {
 
     /// Returns all live leases of a test; `lease` is one of them.
     pub(super) fn copies_of(&self, index: Index, lease: LeaseId) -> Vec<LeaseId> {
-        self.copies.get(&index).cloned().unwrap_or_else(|| vec![lease])
+        self.copies
+            .get(&index)
+            .cloned()
+            .unwrap_or_else(|| vec![lease])
     }
 
     /// Returns the live leases of a test that has, or had, several. If one of them was just answered, these are the
@@ -192,7 +210,11 @@ impl Leases {
 
     /// Returns another executor than this one on which the test runs, if it has copies.
     pub(super) fn runs_elsewhere(&self, index: Index, than: ExecutorId) -> Option<ExecutorId> {
-        let mut copies = self.copies.get(&index)?.iter().filter_map(|lease| self.out.get(lease));
+        let mut copies = self
+            .copies
+            .get(&index)?
+            .iter()
+            .filter_map(|lease| self.out.get(lease));
         copies
             .find(|leased| leased.started.is_some() && leased.executor != than)
             .map(|leased| leased.executor)
@@ -215,12 +237,19 @@ impl Leases {
 
     /// Returns the live leases up to this one, oldest first.
     pub(super) fn live_until(&self, last: LeaseId) -> impl Iterator<Item = (LeaseId, &Leased)> {
-        self.out.range(..=last).map(|(&lease, leased)| (lease, leased)).filter(|(_, leased)| leased.live)
+        self.out
+            .range(..=last)
+            .map(|(&lease, leased)| (lease, leased))
+            .filter(|(_, leased)| leased.live)
     }
 
     /// Returns the leases of an executor, oldest first.
     pub(super) fn of(&self, executor: ExecutorId) -> impl Iterator<Item = (LeaseId, &Leased)> {
-        let own = self.by_executor.get(executor.0 as usize).into_iter().flatten();
+        let own = self
+            .by_executor
+            .get(executor.0 as usize)
+            .into_iter()
+            .flatten();
         own.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
     }
 
@@ -269,7 +298,10 @@ mod tests {
         let group = TestGroup::named("db");
         let (lease, _) = leases.add(now, ALICE, 7, Some(group));
         let patience = LONGEST_TICK;
-        assert!(leases.not_given_back(now, Duration::ZERO).is_empty(), "it is live");
+        assert!(
+            leases.not_given_back(now, Duration::ZERO).is_empty(),
+            "it is live"
+        );
         leases.withdraw(lease);
         assert!(!leases.is_free(group) && leases.not_given_back(now, patience).is_empty());
         assert_eq!(leases.not_given_back(now + patience, patience), [ALICE]);

@@ -25,7 +25,9 @@ impl Length {
 
     /// Returns the length of a test with this expected duration, if that is known.
     pub(super) fn of(expected: Option<Duration>, slow: bool) -> Self {
-        let Some(expected) = expected else { return Self(if slow { SLOW } else { UNKNOWN }) };
+        let Some(expected) = expected else {
+            return Self(if slow { SLOW } else { UNKNOWN });
+        };
         let millis = (expected.as_secs_f64() * 1000.0).max(1.0);
         let step = (STEPS * millis.log2()).min(f64::from(LONGEST)) as u8;
         Self(if step < UNKNOWN { step } else { step + 1 })
@@ -100,7 +102,10 @@ mod tests {
             assert!(length >= last);
             last = length;
             let ratio = length.seconds(9e9) * 1000.0 / millis as f64;
-            assert!((0.87..1.13).contains(&ratio), "{millis} ms is taken for {ratio} of that");
+            assert!(
+                (0.87..1.13).contains(&ratio),
+                "{millis} ms is taken for {ratio} of that"
+            );
         }
     }
 

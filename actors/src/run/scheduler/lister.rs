@@ -57,7 +57,10 @@ pub(super) fn start(
             Err(panic) => send(Listing::Failed(panic_text(&*panic).to_owned())),
         }
     };
-    thread::Builder::new().name("lister".into()).spawn(thread_body).map(drop)
+    thread::Builder::new()
+        .name("lister".into())
+        .spawn(thread_body)
+        .map(drop)
 }
 
 /// Sends all tests to the scheduler. Returns false if it stopped early because no further tests were needed.

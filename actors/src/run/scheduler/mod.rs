@@ -69,4 +69,6 @@ pub use actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeL
 pub use core::SchedulerCore;
 pub use effect::{CaseRead, Effect, Input, ReadCase};
 pub use lister::Listing;
-pub use policy::{AUTO_CONFIRMED, ConfirmFailures, FailureLimit, History, INFRA_RETRIES, NoHistory, Reruns};
+pub use policy::{
+    AUTO_CONFIRMED, ConfirmFailures, FailureLimit, History, INFRA_RETRIES, NoHistory, Reruns,
+};

@@ -16,12 +16,17 @@ pub(super) struct Refusals {
 impl Refusals {
     /// Records that the executor cannot run the test. `reason` names the peer.
     pub(super) fn add(&mut self, index: Index, executor: ExecutorId, reason: String) {
-        self.reasons.entry(index).or_default().insert(executor, reason);
+        self.reasons
+            .entry(index)
+            .or_default()
+            .insert(executor, reason);
     }
 
     /// Whether this executor was unable to run this test.
     pub(super) fn has(&self, index: Index, executor: ExecutorId) -> bool {
-        self.reasons.get(&index).is_some_and(|reasons| reasons.contains_key(&executor))
+        self.reasons
+            .get(&index)
+            .is_some_and(|reasons| reasons.contains_key(&executor))
     }
 
     /// Returns why executors were unable to run this test, in the order of their numbers.

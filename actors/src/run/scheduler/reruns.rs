@@ -46,7 +46,10 @@ pub(super) enum NextAttempt {
 
 impl RerunQueue {
     pub(super) fn new(policy: Reruns) -> Self {
-        Self { policy, ..Self::default() }
+        Self {
+            policy,
+            ..Self::default()
+        }
     }
 
     /// Whether this test runs again and has no verdict yet.
@@ -70,16 +73,26 @@ impl RerunQueue {
     /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each
     /// unexpected attempt, since it counts them.
     pub(super) fn admit(&mut self, index: Index, own: Option<u32>) -> NextAttempt {
-        let Reruns { count, most_tests, .. } = self.policy;
+        let Reruns {
+            count, most_tests, ..
+        } = self.policy;
         let count = count.or(own).unwrap_or_default();
         if count == 0 {
             return NextAttempt::No;
         }
         if let Some(failing) = self.tests.get(&index) {
-            return if failing.attempts.len() < count as usize { NextAttempt::Yes } else { NextAttempt::No };
+            return if failing.attempts.len() < count as usize {
+                NextAttempt::Yes
+            } else {
+                NextAttempt::No
+            };
         }
         self.at_first += 1;
-        if self.at_first > most_tests { NextAttempt::TooMany(self.at_first) } else { NextAttempt::Yes }
+        if self.at_first > most_tests {
+            NextAttempt::TooMany(self.at_first)
+        } else {
+            NextAttempt::Yes
+        }
     }
 
     /// Queues a test for another attempt after this unexpected one.
@@ -129,22 +142,33 @@ impl RerunQueue {
 
     /// Whether any such test waits for a lease.
     pub(super) fn waits_for_solitude(&self) -> bool {
-        self.solitary.iter().any(|index| self.tests.get(index).is_some_and(|test| test.lease.is_none()))
+        self.solitary.iter().any(|index| {
+            self.tests
+                .get(index)
+                .is_some_and(|test| test.lease.is_none())
+        })
     }
 
     /// Returns the tests that need the scanned content and wait for a lease.
     pub(super) fn waiting_for_scanned(&self) -> impl Iterator<Item = Index> {
-        self.scanned
-            .iter()
-            .copied()
-            .filter(|index| self.tests.get(index).is_some_and(|test| test.lease.is_none()))
+        self.scanned.iter().copied().filter(|index| {
+            self.tests
+                .get(index)
+                .is_some_and(|test| test.lease.is_none())
+        })
     }
 
     /// Returns the waiting test whose last attempt took longest, among those that `may` run now; of equally long ones,
     /// the first.
     pub(super) fn longest(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
-        let waiting = self.to_run.iter().enumerate().filter(|&(_, &index)| may(index));
-        waiting.max_by_key(|&(at, &index)| (self.took(index), Reverse(at))).map(|(_, &index)| index)
+        let waiting = self
+            .to_run
+            .iter()
+            .enumerate()
+            .filter(|&(_, &index)| may(index));
+        waiting
+            .max_by_key(|&(at, &index)| (self.took(index), Reverse(at)))
+            .map(|(_, &index)| index)
     }
 
     /// Records that this lease is the next attempt at a waiting test.
@@ -157,7 +181,12 @@ impl RerunQueue {
 
     /// Queues a test again whose attempt ended without a result.
     pub(super) fn put_back(&mut self, index: Index) {
-        if self.tests.get_mut(&index).and_then(|failing| failing.lease.take()).is_some() {
+        if self
+            .tests
+            .get_mut(&index)
+            .and_then(|failing| failing.lease.take())
+            .is_some()
+        {
             self.to_run.push(index);
         }
     }
@@ -191,7 +220,10 @@ impl RerunQueue {
 
     fn took(&self, index: Index) -> Duration {
         match self.last_attempt(index) {
-            Some(Attempt { ending: LeaseResult::Judged(judged), .. }) => judged.run.output.duration,
+            Some(Attempt {
+                ending: LeaseResult::Judged(judged),
+                ..
+            }) => judged.run.output.duration,
             _ => Duration::ZERO,
         }
     }

@@ -6,8 +6,8 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    Captured, CaseId, Entry, EventKind, Exit, Judgement, Memory, Outcome, Output, Place, StopReason,
-    TestGroup,
+    Captured, CaseId, Entry, EventKind, Exit, Judgement, Memory, Outcome, Output, Place,
+    StopReason, TestGroup,
 };
 use proptest::prelude::*;
 
@@ -16,7 +16,8 @@ use super::effect::{CaseRead, Effect, Input};
 use super::policy::{ConfirmFailures, FailureLimit, NoHistory, Reruns};
 use super::sweeps::FEW;
 use crate::execution::executor::{
-    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseId, LeaseResult,
+    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseId,
+    LeaseResult,
 };
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::fake;
@@ -149,7 +150,9 @@ fn is_serial(test: CaseId) -> bool {
 impl World {
     fn new(confirm: ConfirmFailures, reruns: Reruns, limit: FailureLimit) -> Self {
         let mut world = Self {
-            core: SchedulerCore::new(confirm, Box::new(NoHistory)).with_reruns(reruns).with_limit(limit),
+            core: SchedulerCore::new(confirm, Box::new(NoHistory))
+                .with_reruns(reruns)
+                .with_limit(limit),
             now: Instant::now(),
             known: 0,
             all_found: false,
@@ -176,10 +179,26 @@ impl World {
     fn join(&mut self, credit: usize, max_heavy: usize, local: bool) {
         let executor = ExecutorId(self.next_executor);
         self.next_executor += 1;
-        let place = if local { Place::Local } else { Place::Peer(format!("peer{}", executor.0)) };
-        self.executors
-            .insert(executor, Executor { local, credit, max_heavy: max_heavy.max(1), has: Vec::new() });
-        self.handle(Input::Joined { executor, place, credit, max_heavy });
+        let place = if local {
+            Place::Local
+        } else {
+            Place::Peer(format!("peer{}", executor.0))
+        };
+        self.executors.insert(
+            executor,
+            Executor {
+                local,
+                credit,
+                max_heavy: max_heavy.max(1),
+                has: Vec::new(),
+            },
+        );
+        self.handle(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy,
+        });
     }
 
     fn handle(&mut self, input: Input) {
@@ -187,14 +206,23 @@ impl World {
         let was_over = self.over.is_some();
         let of_withdrawn = matches!(&input, Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Finished { lease, .. }, .. }) if self.withdrawn.contains(lease));
         self.core.handle(self.now, input, &mut effects);
-        assert!(!was_over || effects.is_empty(), "something happens after the end: {effects:?}");
+        assert!(
+            !was_over || effects.is_empty(),
+            "something happens after the end: {effects:?}"
+        );
         for effect in effects {
             match effect {
                 Effect::Assign { executor, leases } => self.assigned(executor, leases),
                 Effect::Withdraw { executor, leases } => {
-                    let executor = self.executors.get(&executor).expect("a withdrawal for nobody");
+                    let executor = self
+                        .executors
+                        .get(&executor)
+                        .expect("a withdrawal for nobody");
                     for lease in leases {
-                        assert!(executor.has.iter().any(|has| has.id == lease), "it does not have it");
+                        assert!(
+                            executor.has.iter().any(|has| has.id == lease),
+                            "it does not have it"
+                        );
                         assert!(self.withdrawn.insert(lease), "withdrawn twice");
                     }
                 }
@@ -204,7 +232,11 @@ impl World {
                 }
                 Effect::Tell(AggregatorMsg::Rerun { test, attempt }) => {
                     assert!(!of_withdrawn, "a result of a withdrawn lease counts");
-                    assert_eq!(attempt.ending.as_expected(), Some(false), "good, and to be run again");
+                    assert_eq!(
+                        attempt.ending.as_expected(),
+                        Some(false),
+                        "good, and to be run again"
+                    );
                     let again = self.again.entry(test).or_default();
                     *again += 1;
                     // The attempt alone comes on top of the limits.
@@ -215,7 +247,12 @@ impl World {
                     let counted = self.again.keys().filter(|test| !is_serial(**test)).count();
                     assert!(counted as u64 <= self.reruns.most_tests, "too many tests");
                 }
-                Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, .. }) => {
+                Effect::Tell(AggregatorMsg::Verdict {
+                    test,
+                    attempt,
+                    earlier,
+                    ..
+                }) => {
                     let stopped = self.stopping;
                     assert!(
                         !of_withdrawn || !earlier.is_empty() || stopped,
@@ -224,7 +261,10 @@ impl World {
                     let flaky = self.limit.flaky_counts && !earlier.is_empty();
                     self.failures += u64::from(!attempt.as_expected() || flaky);
                     let again = self.again.get(&test).copied().unwrap_or_default() as usize;
-                    assert!(earlier.len() == again || earlier.len() + 1 == again, "an attempt is lost");
+                    assert!(
+                        earlier.len() == again || earlier.len() + 1 == again,
+                        "an attempt is lost"
+                    );
                     *self.results.entry(test).or_default() += 1;
                 }
                 Effect::Tell(AggregatorMsg::GivenUp(error)) => {
@@ -236,63 +276,117 @@ impl World {
                     assert!(!self.unread.contains(&test) && !self.results.contains_key(&test));
                     self.unread.push(test);
                 }
-                Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(StopReason::TooManyFailures(_)))) => {
-                    assert!(self.has_too_many_failures(), "stopped after {} failures", self.failures);
+                Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(
+                    StopReason::TooManyFailures(_),
+                ))) => {
+                    assert!(
+                        self.has_too_many_failures(),
+                        "stopped after {} failures",
+                        self.failures
+                    );
                     self.stopping = true;
                 }
-                Effect::Tell(AggregatorMsg::Over { not_run, .. }) => self.over = Some(not_run.len() as u64),
+                Effect::Tell(AggregatorMsg::Over { not_run, .. }) => {
+                    self.over = Some(not_run.len() as u64)
+                }
                 Effect::Stuck { .. } => panic!("stuck although one executor stays"),
                 _ => {}
             }
         }
-        assert!(self.results.values().all(|&results| results == 1), "a test has two results");
+        assert!(
+            self.results.values().all(|&results| results == 1),
+            "a test has two results"
+        );
         let ends = self.stopping || self.over.is_some();
-        assert!(ends || !self.has_too_many_failures(), "it goes on after {} failures", self.failures);
+        assert!(
+            ends || !self.has_too_many_failures(),
+            "it goes on after {} failures",
+            self.failures
+        );
     }
 
     fn has_too_many_failures(&self) -> bool {
-        self.limit.failures.is_some_and(|limit| self.failures >= limit.get())
+        self.limit
+            .failures
+            .is_some_and(|limit| self.failures >= limit.get())
     }
 
     /// Reports that the case of the test that has waited longest cannot be read.
     fn read_case(&mut self) {
         if !self.unread.is_empty() {
             let test = self.unread.remove(0);
-            self.handle(Input::CaseRead(CaseRead { test, case: Err(None) }));
+            self.handle(Input::CaseRead(CaseRead {
+                test,
+                case: Err(None),
+            }));
         }
     }
 
     fn assigned(&mut self, executor: ExecutorId, leases: Vec<Lease>) {
         assert!(!self.stopping, "a lease after the stop");
-        let executor = self.executors.get_mut(&executor).expect("a lease for nobody");
+        let executor = self
+            .executors
+            .get_mut(&executor)
+            .expect("a lease for nobody");
         for lease in leases {
             let done = self.results.contains_key(&lease.test) || self.unread.contains(&lease.test);
             assert!(!done, "a lease for a test that has its result");
-            let twice =
-                executor.has.iter().any(|has| has.test == lease.test && !self.withdrawn.contains(&has.id));
+            let twice = executor
+                .has
+                .iter()
+                .any(|has| has.test == lease.test && !self.withdrawn.contains(&has.id));
             assert!(!twice, "the same test twice at one executor");
             executor.has.push(lease);
         }
-        assert!(executor.has.len() <= executor.credit, "more leases than credit");
-        let heavy = executor.has.iter().filter(|lease| self.heavy.contains(&lease.test)).count();
+        assert!(
+            executor.has.len() <= executor.credit,
+            "more leases than credit"
+        );
+        let heavy = executor
+            .has
+            .iter()
+            .filter(|lease| self.heavy.contains(&lease.test))
+            .count();
         assert!(heavy <= executor.max_heavy, "too many heavy tests at once");
-        assert!(executor.has.iter().filter(|lease| is_serial(lease.test)).count() <= 1, "two serial tests");
-        assert!(executor.has.len() == 1 || !executor.has.iter().any(|lease| lease.alone), "it is not alone");
+        assert!(
+            executor
+                .has
+                .iter()
+                .filter(|lease| is_serial(lease.test))
+                .count()
+                <= 1,
+            "two serial tests"
+        );
+        assert!(
+            executor.has.len() == 1 || !executor.has.iter().any(|lease| lease.alone),
+            "it is not alone"
+        );
         let mut busy = BTreeSet::new();
         for lease in self.executors.values().flat_map(|executor| &executor.has) {
             let group = self.groups.get(&lease.test);
-            assert!(group.is_none_or(|group| busy.insert(group)), "two tests of a group at once");
+            assert!(
+                group.is_none_or(|group| busy.insert(group)),
+                "two tests of a group at once"
+            );
         }
     }
 
     fn remove(&mut self, executor: ExecutorId) {
-        let gone = self.executors.remove(&executor).expect("an executor that was there");
-        self.old.extend(gone.has.into_iter().map(|lease| (executor, lease)));
+        let gone = self
+            .executors
+            .remove(&executor)
+            .expect("an executor that was there");
+        self.old
+            .extend(gone.has.into_iter().map(|lease| (executor, lease)));
     }
 
     fn leased(&self) -> Vec<(ExecutorId, Lease)> {
         let of = |(&id, executor): (&ExecutorId, &Executor)| {
-            executor.has.iter().map(move |&lease| (id, lease)).collect::<Vec<_>>()
+            executor
+                .has
+                .iter()
+                .map(move |&lease| (id, lease))
+                .collect::<Vec<_>>()
         };
         self.executors.iter().flat_map(of).collect()
     }
@@ -303,13 +397,21 @@ impl World {
         self.old.push((executor, lease));
         self.handle(Input::from_executor(
             executor,
-            ExecutorEventKind::Finished { lease: lease.id, ending: ending(lease.test, how) },
+            ExecutorEventKind::Finished {
+                lease: lease.id,
+                ending: ending(lease.test, how),
+            },
         ));
     }
 
     /// Picks one of the executors that may be lost.
     fn pick_executor(&self, index: usize) -> Option<ExecutorId> {
-        let executors: Vec<_> = self.executors.keys().copied().filter(|&id| id != STEADY).collect();
+        let executors: Vec<_> = self
+            .executors
+            .keys()
+            .copied()
+            .filter(|&id| id != STEADY)
+            .collect();
         pick(&executors, index)
     }
 
@@ -321,9 +423,21 @@ impl World {
                     self.known += 1;
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
-                    entries.push(Entry { id, slow, heavy, serial: is_serial(id), group, history_key: 0 });
+                    entries.push(Entry {
+                        id,
+                        slow,
+                        heavy,
+                        serial: is_serial(id),
+                        group,
+                        history_key: 0,
+                    });
                 }
-                self.heavy.extend(entries.iter().filter(|entry| entry.heavy).map(|entry| entry.id));
+                self.heavy.extend(
+                    entries
+                        .iter()
+                        .filter(|entry| entry.heavy)
+                        .map(|entry| entry.id),
+                );
                 self.handle(Input::Found(entries));
             }
             Step::Find { .. } => {}
@@ -331,19 +445,29 @@ impl World {
                 self.all_found = true;
                 self.handle(Input::AllFound);
             }
-            Step::Join { credit, max_heavy, local } => self.join(credit, max_heavy, local),
+            Step::Join {
+                credit,
+                max_heavy,
+                local,
+            } => self.join(credit, max_heavy, local),
             Step::Credit { executor, credit } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     let entry = self.executors.get_mut(&executor).unwrap();
                     // It keeps the leases that it already has.
                     entry.credit = credit.max(entry.has.len());
-                    self.handle(Input::from_executor(executor, ExecutorEventKind::Ready { credit }));
+                    self.handle(Input::from_executor(
+                        executor,
+                        ExecutorEventKind::Ready { credit },
+                    ));
                 }
             }
             Step::Start { lease } => {
                 if let Some((executor, lease)) = pick(&self.leased(), lease) {
                     let name = Failed::nameless(lease.test, String::new()).name;
-                    self.handle(Input::from_executor(executor, fake::started(lease.id, name)));
+                    self.handle(Input::from_executor(
+                        executor,
+                        fake::started(lease.id, name),
+                    ));
                 }
             }
             Step::Finish { lease, how } => {
@@ -354,7 +478,10 @@ impl World {
             Step::Lose { executor, death } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     self.remove(executor);
-                    self.handle(Input::from_executor(executor, ExecutorEventKind::end(death, "lost".into())));
+                    self.handle(Input::from_executor(
+                        executor,
+                        ExecutorEventKind::end(death, "lost".into()),
+                    ));
                 }
             }
             Step::Suspect { executor } => {
@@ -372,7 +499,10 @@ impl World {
                     let ending = ending(lease.test, How::Fail);
                     self.handle(Input::from_executor(
                         executor,
-                        ExecutorEventKind::Finished { lease: lease.id, ending },
+                        ExecutorEventKind::Finished {
+                            lease: lease.id,
+                            ending,
+                        },
                     ));
                 }
             }
@@ -383,7 +513,10 @@ impl World {
             Step::Read => self.read_case(),
             Step::Stop { kill } => {
                 self.stopping = true;
-                self.handle(Input::Stop { reason: Some(StopReason::Interrupted), kill });
+                self.handle(Input::Stop {
+                    reason: Some(StopReason::Interrupted),
+                    kill,
+                });
             }
         }
     }
@@ -392,7 +525,14 @@ impl World {
     fn finish(&mut self) {
         self.step(Step::AllFound);
         while let Some(&of) = self.leased().first() {
-            self.answer(of, if self.stopping { How::Withdrawn } else { How::Pass });
+            self.answer(
+                of,
+                if self.stopping {
+                    How::Withdrawn
+                } else {
+                    How::Pass
+                },
+            );
             // With many executors, a test that is for one of them alone waits for the next sweep.
             if self.executors.len() > FEW {
                 self.step(Step::Wait { millis: 0 });
@@ -411,7 +551,11 @@ impl World {
                 return;
             }
             self.read_case();
-            match self.leased().into_iter().find(|(executor, _)| self.executors[executor].local) {
+            match self
+                .leased()
+                .into_iter()
+                .find(|(executor, _)| self.executors[executor].local)
+            {
                 Some(of) => self.answer(of, How::Pass),
                 None => self.step(Step::Wait { millis: 10_000 }),
             }
@@ -429,7 +573,11 @@ fn ending(test: CaseId, how: How) -> LeaseResult {
         How::Pass => Outcome::Pass,
         How::Fail => Outcome::Fail,
         How::Withdrawn => return LeaseResult::Withdrawn,
-        How::Unable => return LeaseResult::Unable { reason: "no memory".into() },
+        How::Unable => {
+            return LeaseResult::Unable {
+                reason: "no memory".into(),
+            };
+        }
     };
     let output = Output {
         exit: Exit::Code(0),
@@ -444,7 +592,11 @@ fn ending(test: CaseId, how: How) -> LeaseResult {
         warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
-    LeaseResult::Judged(Box::new(Judged::of(fake::case(test, &["true"]), output, judgement)))
+    LeaseResult::Judged(Box::new(Judged::of(
+        fake::case(test, &["true"]),
+        output,
+        judgement,
+    )))
 }
 
 fn failed(test: CaseId) -> LeaseResult {
@@ -452,7 +604,11 @@ fn failed(test: CaseId) -> LeaseResult {
 }
 
 fn confirm() -> impl Strategy<Value = ConfirmFailures> {
-    prop_oneof![Just(ConfirmFailures::Auto), Just(ConfirmFailures::All), Just(ConfirmFailures::Off)]
+    prop_oneof![
+        Just(ConfirmFailures::Auto),
+        Just(ConfirmFailures::All),
+        Just(ConfirmFailures::Off)
+    ]
 }
 
 fn reruns() -> impl Strategy<Value = Reruns> {
@@ -570,24 +726,44 @@ fn a_million_tests_go_through_one_by_one() {
 fn go_through_one_by_one(thousands: u64) {
     let mut core = SchedulerCore::default();
     let mut effects = Vec::new();
-    let entry =
-        |id| Entry { id: CaseId(id), slow: false, heavy: false, serial: false, group: None, history_key: 0 };
+    let entry = |id| Entry {
+        id: CaseId(id),
+        slow: false,
+        heavy: false,
+        serial: false,
+        group: None,
+        history_key: 0,
+    };
     for batch in 0..thousands {
         let entries = (batch * 1000..(batch + 1) * 1000).map(entry).collect();
         core.handle(Instant::now(), Input::Found(entries), &mut effects);
         effects.clear();
     }
     core.handle(Instant::now(), Input::AllFound, &mut effects);
-    let joined = Input::Joined { executor: STEADY, place: Place::Local, credit: 16, max_heavy: 1 };
+    let joined = Input::Joined {
+        executor: STEADY,
+        place: Place::Local,
+        credit: 16,
+        max_heavy: 1,
+    };
     core.handle(Instant::now(), joined, &mut effects);
     let mut lease = 0;
-    while !effects.iter().any(|effect| matches!(effect, Effect::Tell(AggregatorMsg::Over { .. }))) {
+    while !effects
+        .iter()
+        .any(|effect| matches!(effect, Effect::Tell(AggregatorMsg::Over { .. })))
+    {
         effects.clear();
         lease += 1;
         let lease = LeaseId(lease);
         core.handle(
             Instant::now(),
-            Input::from_executor(STEADY, ExecutorEventKind::Finished { lease, ending: failed(CaseId(0)) }),
+            Input::from_executor(
+                STEADY,
+                ExecutorEventKind::Finished {
+                    lease,
+                    ending: failed(CaseId(0)),
+                },
+            ),
             &mut effects,
         );
     }

@@ -68,18 +68,33 @@ impl Default for Strikes {
 
 impl Strikes {
     pub(super) fn new(retries: u32) -> Self {
-        Self { retries, tests: BTreeMap::new(), last_break: None, kept_local: BTreeSet::new() }
+        Self {
+            retries,
+            tests: BTreeMap::new(),
+            last_break: None,
+            kept_local: BTreeSet::new(),
+        }
     }
 
     /// Records a death.
     pub(super) fn add(&mut self, now: Instant, incident: Incident<'_>) {
-        let Incident { death, place, reason, running, isolated } = incident;
+        let Incident {
+            death,
+            place,
+            reason,
+            running,
+            isolated,
+        } = incident;
         if death == Death::Daemon && !isolated && self.broke_together(now, &running) {
             return;
         }
         for index in running {
             let record = self.tests.entry(index).or_default();
-            record.strikes += if death == Death::JobHost { JOB_HOST } else { DAEMON };
+            record.strikes += if death == Death::JobHost {
+                JOB_HOST
+            } else {
+                DAEMON
+            };
             record.last = format!("{}: {reason}", place.peer().unwrap_or("this machine"));
             if isolated {
                 record.not_before = Some(now + FIRST_PAUSE * (1 << record.isolated.len().min(5)));
@@ -95,15 +110,27 @@ impl Strikes {
             now.saturating_duration_since(last.at) < TOGETHER
                 && !last.running.iter().any(|index| running.contains(index))
         });
-        for index in other.iter().filter(|other| other.counted).flat_map(|other| &other.running) {
-            self.tests.entry(*index).and_modify(|record| record.strikes -= DAEMON);
+        for index in other
+            .iter()
+            .filter(|other| other.counted)
+            .flat_map(|other| &other.running)
+        {
+            self.tests
+                .entry(*index)
+                .and_modify(|record| record.strikes -= DAEMON);
         }
-        self.last_break = Some(Break { at: now, running: running.to_vec(), counted: other.is_none() });
+        self.last_break = Some(Break {
+            at: now,
+            running: running.to_vec(),
+            counted: other.is_none(),
+        });
         other.is_some()
     }
 
     fn suspect(&self, index: Index) -> Option<&StrikeRecord> {
-        self.tests.get(&index).filter(|record| record.strikes >= SUSPECT)
+        self.tests
+            .get(&index)
+            .filter(|record| record.strikes >= SUSPECT)
     }
 
     pub(super) fn is_suspect(&self, index: Index) -> bool {
@@ -113,18 +140,22 @@ impl Strikes {
     /// Whether a suspect may have another isolated attempt now.
     pub(super) fn is_due(&self, now: Instant, index: Index) -> bool {
         self.suspect(index).is_some_and(|record| {
-            record.isolated.len() < self.retries as usize && record.not_before.is_none_or(|due| due <= now)
+            record.isolated.len() < self.retries as usize
+                && record.not_before.is_none_or(|due| due <= now)
         })
     }
 
     /// Whether an isolated attempt at this test died at this place.
     pub(super) fn died_on(&self, index: Index, place: &Place) -> bool {
-        self.suspect(index).is_some_and(|record| record.isolated.contains(place))
+        self.suspect(index)
+            .is_some_and(|record| record.isolated.contains(place))
     }
 
     /// Returns what was seen of a suspect, once it has had all its isolated attempts.
     pub(super) fn exhausted(&self, index: Index) -> Option<String> {
-        let record = self.suspect(index).filter(|record| record.isolated.len() >= self.retries as usize)?;
+        let record = self
+            .suspect(index)
+            .filter(|record| record.isolated.len() >= self.retries as usize)?;
         let when = match record.isolated.len() {
             0 => "repeatedly while it ran".to_owned(),
             1 => "once while it ran alone".to_owned(),

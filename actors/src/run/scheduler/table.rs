@@ -67,10 +67,17 @@ impl Table {
     /// Adds a test that was found, with its expected duration, and queues it.
     pub(super) fn add(&mut self, entry: Entry, expected: Option<Duration>) {
         // Memory cannot hold 2^32 tests.
-        let Ok(index) = Index::try_from(self.ids.len()) else { return };
-        let length = if self.in_order { Length::of(None, false) } else { Length::of(expected, entry.slow) };
+        let Ok(index) = Index::try_from(self.ids.len()) else {
+            return;
+        };
+        let length = if self.in_order {
+            Length::of(None, false)
+        } else {
+            Length::of(expected, entry.slow)
+        };
         self.ids.push(entry.id.0);
-        self.flags.push(if entry.heavy { HEAVY } else { 0 } | length.bits() << LENGTH_SHIFT);
+        self.flags
+            .push(if entry.heavy { HEAVY } else { 0 } | length.bits() << LENGTH_SHIFT);
         self.groups.extend(entry.group.map(|group| (index, group)));
         self.waiting += 1;
         self.serial.extend(entry.serial.then_some(index));
@@ -80,11 +87,16 @@ impl Table {
             let flags = &self.flags;
             let queue = self.constrained.entry(constraint).or_default();
             let is_before = |other: &Index| {
-                flags.get(*other as usize).is_some_and(|it| it >> LENGTH_SHIFT >= length.bits())
+                flags
+                    .get(*other as usize)
+                    .is_some_and(|it| it >> LENGTH_SHIFT >= length.bits())
             };
             queue.insert(queue.partition_point(is_before), index);
         } else if !constraint.is_none() {
-            self.constrained.entry(constraint).or_default().push_back(index);
+            self.constrained
+                .entry(constraint)
+                .or_default()
+                .push_back(index);
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.bits())) {
             queue.push_back(index);
             self.filled |= 1 << length.bits();
@@ -97,20 +109,28 @@ impl Table {
         let constraint = self.next_constraint(may);
         let constrained =
             constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
-        let next = constrained.or_else(|| self.again.pop_front()).or_else(|| self.longest())?;
+        let next = constrained
+            .or_else(|| self.again.pop_front())
+            .or_else(|| self.longest())?;
         self.waiting -= 1;
         Some(next)
     }
 
     /// Returns the constraint of the test to start next, if it has one: that of the longest queue whose tests `may` run now.
     fn next_constraint(&self, may: impl Fn(Constraint) -> bool) -> Option<Constraint> {
-        let mut queues =
-            self.constrained.iter().filter(|(constraint, queue)| !queue.is_empty() && may(**constraint));
+        let mut queues = self
+            .constrained
+            .iter()
+            .filter(|(constraint, queue)| !queue.is_empty() && may(**constraint));
         if !self.in_order {
-            return queues.max_by_key(|(_, queue)| queue.len()).map(|(constraint, _)| *constraint);
+            return queues
+                .max_by_key(|(_, queue)| queue.len())
+                .map(|(constraint, _)| *constraint);
         }
-        let (first, constraint) =
-            queues.by_ref().filter_map(|(constraint, queue)| Some((queue.front()?, constraint))).min()?;
+        let (first, constraint) = queues
+            .by_ref()
+            .filter_map(|(constraint, queue)| Some((queue.front()?, constraint)))
+            .min()?;
         let mut plain = self.plain.iter().filter_map(VecDeque::front);
         plain.all(|plain| first < plain).then_some(*constraint)
     }
@@ -122,7 +142,9 @@ impl Table {
 
     /// Whether a test with a constraint waits that `may` run now.
     pub(super) fn has_constrained(&self, may: impl Fn(Constraint) -> bool) -> bool {
-        self.constrained.iter().any(|(constraint, queue)| !queue.is_empty() && may(*constraint))
+        self.constrained
+            .iter()
+            .any(|(constraint, queue)| !queue.is_empty() && may(*constraint))
     }
 
     /// Returns the number of waiting tests without those that have to wait for others of their group.
@@ -136,11 +158,23 @@ impl Table {
 
     /// Returns, for each queue with tests, their constraint, the length of the first, and how many could run at once.
     pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
-        self.plain.iter().chain([&self.again]).chain(self.constrained.values()).filter_map(|queue| {
-            let first = *queue.front()?;
-            let constraint = self.constraint(first);
-            Some((constraint, self.length(first), if constraint.group.is_some() { 1 } else { queue.len() }))
-        })
+        self.plain
+            .iter()
+            .chain([&self.again])
+            .chain(self.constrained.values())
+            .filter_map(|queue| {
+                let first = *queue.front()?;
+                let constraint = self.constraint(first);
+                Some((
+                    constraint,
+                    self.length(first),
+                    if constraint.group.is_some() {
+                        1
+                    } else {
+                        queue.len()
+                    },
+                ))
+            })
     }
 
     fn longest(&mut self) -> Option<Index> {
@@ -168,7 +202,11 @@ impl Table {
     pub(super) fn constraint(&self, index: Index) -> Constraint {
         let heavy = self.is_heavy(index);
         let serial = self.serial.contains(&index);
-        Constraint { heavy, serial, group: self.groups.get(&index).copied() }
+        Constraint {
+            heavy,
+            serial,
+            group: self.groups.get(&index).copied(),
+        }
     }
 
     pub(super) fn id(&self, index: Index) -> CaseId {
@@ -185,7 +223,9 @@ impl Table {
 
     /// Returns the expected length of the test.
     pub(super) fn length(&self, index: Index) -> Length {
-        Length::from_bits(self.flags.get(index as usize).copied().unwrap_or_default() >> LENGTH_SHIFT)
+        Length::from_bits(
+            self.flags.get(index as usize).copied().unwrap_or_default() >> LENGTH_SHIFT,
+        )
     }
 
     /// Records that the test has its verdict.
@@ -206,7 +246,11 @@ impl Table {
         if self.done == self.ids.len() {
             return Vec::new();
         }
-        let undone = self.ids.iter().zip(&self.flags).filter(|(_, flags)| **flags & DONE == 0);
+        let undone = self
+            .ids
+            .iter()
+            .zip(&self.flags)
+            .filter(|(_, flags)| **flags & DONE == 0);
         undone.map(|(id, _)| CaseId(*id)).collect()
     }
 
@@ -216,7 +260,9 @@ impl Table {
     }
 
     fn flag(&self, index: Index, flag: u8) -> bool {
-        self.flags.get(index as usize).is_some_and(|flags| flags & flag != 0)
+        self.flags
+            .get(index as usize)
+            .is_some_and(|flags| flags & flag != 0)
     }
 }
 
@@ -225,7 +271,14 @@ mod tests {
     use super::*;
 
     fn entry(id: u64, slow: bool, heavy: bool) -> Entry {
-        Entry { id: CaseId(id), slow, heavy, serial: false, group: None, history_key: 0 }
+        Entry {
+            id: CaseId(id),
+            slow,
+            heavy,
+            serial: false,
+            group: None,
+            history_key: 0,
+        }
     }
 
     fn drained(table: &mut Table, heavy_allowed: bool) -> Vec<u64> {
@@ -238,11 +291,18 @@ mod tests {
         let [db, port] = ["db", "port"].map(|name| Some(TestGroup::named(name)));
         let mut table = Table::default();
         for (id, group) in (0..).zip([None, port, db, db, None]) {
-            table.add(Entry { group, ..entry(id, false, false) }, None);
+            table.add(
+                Entry {
+                    group,
+                    ..entry(id, false, false)
+                },
+                None,
+            );
         }
         assert_eq!((table.ready(|_| true), table.ready(|_| false)), (4, 2));
         let next = |table: &mut Table, busy: Option<TestGroup>| {
-            let may = |constraint: Constraint| constraint.group.is_none() || constraint.group != busy;
+            let may =
+                |constraint: Constraint| constraint.group.is_none() || constraint.group != busy;
             table.next(may).map(|index| table.id(index).0)
         };
         assert_eq!(next(&mut table, None), Some(2));
@@ -256,9 +316,12 @@ mod tests {
     #[test]
     fn heavy_and_slow_tests_come_first_and_the_rest_in_order() {
         let mut table = Table::default();
-        for found in
-            [entry(10, false, false), entry(11, false, false), entry(12, true, false), entry(13, true, true)]
-        {
+        for found in [
+            entry(10, false, false),
+            entry(11, false, false),
+            entry(12, true, false),
+            entry(13, true, true),
+        ] {
             table.add(found, None);
         }
         assert_eq!(drained(&mut table, false), [12, 10, 11]);
@@ -274,7 +337,15 @@ mod tests {
     #[test]
     fn the_longest_come_first_and_unknown_ones_before_the_short() {
         let mut table = Table::default();
-        let lengths = [Some(5), None, Some(60_000), Some(700), Some(20), None, Some(5_000)];
+        let lengths = [
+            Some(5),
+            None,
+            Some(60_000),
+            Some(700),
+            Some(20),
+            None,
+            Some(5_000),
+        ];
         for (id, millis) in (0..).zip(lengths) {
             table.add(entry(id, false, false), millis.map(Duration::from_millis));
         }

@@ -13,7 +13,10 @@ use super::error::HomeError;
 
 /// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further by the umask.
 pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(mode).create(path);
+    let made = fs::DirBuilder::new()
+        .recursive(true)
+        .mode(mode)
+        .create(path);
     made.map_err(HomeError::io("create the directory", path))
 }
 
@@ -24,7 +27,14 @@ pub fn check_directory(path: &Path) -> Result<(), HomeError> {
         return Err(HomeError::OtherOwner(path.to_owned()));
     }
     let mode = meta.mode() & 0o7777;
-    if mode & 0o022 != 0 { Err(HomeError::Writable { path: path.to_owned(), mode }) } else { Ok(()) }
+    if mode & 0o022 != 0 {
+        Err(HomeError::Writable {
+            path: path.to_owned(),
+            mode,
+        })
+    } else {
+        Ok(())
+    }
 }
 
 /// Whether a file belongs to this user. For root, every file does: root may act for its owner.
@@ -85,7 +95,10 @@ pub fn open(path: &Path, follow: bool) -> Result<File, HomeError> {
     if !follow {
         flags |= OFlags::NOFOLLOW;
     }
-    let opened = OpenOptions::new().read(true).custom_flags(flags.bits().cast_signed()).open(path);
+    let opened = OpenOptions::new()
+        .read(true)
+        .custom_flags(flags.bits().cast_signed())
+        .open(path);
     let file = match opened {
         Err(error) if error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error()) => {
             return Err(HomeError::NotAFile(path.to_owned()));
@@ -93,7 +106,11 @@ pub fn open(path: &Path, follow: bool) -> Result<File, HomeError> {
         opened => opened.map_err(HomeError::io("read", path))?,
     };
     let meta = file.metadata().map_err(HomeError::io("read", path))?;
-    if meta.is_file() { Ok(file) } else { Err(HomeError::NotAFile(path.to_owned())) }
+    if meta.is_file() {
+        Ok(file)
+    } else {
+        Err(HomeError::NotAFile(path.to_owned()))
+    }
 }
 
 /// Reads an open file of at most `limit` bytes. The bytes are wiped when dropped, because they may be a private key.
@@ -101,7 +118,14 @@ pub fn read(file: &File, path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>
     let mut bytes = Zeroizing::new(Vec::with_capacity(limit + 1));
     let read = file.take(limit as u64 + 1).read_to_end(&mut bytes);
     read.map_err(HomeError::io("read", path))?;
-    if bytes.len() > limit { Err(HomeError::TooLarge { path: path.to_owned(), limit }) } else { Ok(bytes) }
+    if bytes.len() > limit {
+        Err(HomeError::TooLarge {
+            path: path.to_owned(),
+            limit,
+        })
+    } else {
+        Ok(bytes)
+    }
 }
 
 /// Reads a file of at most `limit` bytes, unless other users have access to it.
@@ -114,13 +138,21 @@ pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, Hom
     }
     let mode = meta.mode() & 0o7777;
     if mode & 0o077 != 0 {
-        return Err(HomeError::Exposed { path: path.to_owned(), mode });
+        return Err(HomeError::Exposed {
+            path: path.to_owned(),
+            mode,
+        });
     }
     read(&file, path, limit)
 }
 
 /// Writes a draft through to the disk, and calls `finish` to put it in its place.
-fn write(path: &Path, bytes: &[u8], mode: u32, finish: fn(Draft<'_>) -> io::Result<()>) -> io::Result<()> {
+fn write(
+    path: &Path,
+    bytes: &[u8],
+    mode: u32,
+    finish: fn(Draft<'_>) -> io::Result<()>,
+) -> io::Result<()> {
     let dir = WriteRoot::open(path.parent().unwrap_or(path))?;
     let mut draft = dir.draft(path.file_name().unwrap_or_default().as_ref(), mode)?;
     draft.file.write_all(bytes)?;
@@ -131,7 +163,9 @@ fn write(path: &Path, bytes: &[u8], mode: u32, finish: fn(Draft<'_>) -> io::Resu
 /// Makes a created, renamed or removed file name in the parent directory durable.
 fn sync_parent(path: &Path) -> Result<(), HomeError> {
     let parent = path.parent().unwrap_or(Path::new("/"));
-    File::open(parent).and_then(|dir| dir.sync_all()).map_err(HomeError::io("write", parent))
+    File::open(parent)
+        .and_then(|dir| dir.sync_all())
+        .map_err(HomeError::io("write", parent))
 }
 
 #[cfg(test)]
@@ -157,7 +191,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("directory");
         fs::create_dir_all(path.join("full")).unwrap();
-        assert!(matches!(replace(&path, b"x", 0o644), Err(HomeError::Io { doing: "write", .. })));
+        assert!(matches!(
+            replace(&path, b"x", 0o644),
+            Err(HomeError::Io { doing: "write", .. })
+        ));
         assert_eq!(names(dir.path()).unwrap(), ["directory"]);
     }
 
@@ -175,8 +212,14 @@ mod tests {
     fn a_pipe_is_refused_and_not_waited_for() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pipe");
-        rustix::fs::mknodat(rustix::fs::CWD, &path, rustix::fs::FileType::Fifo, rustix::fs::Mode::RWXU, 0)
-            .unwrap();
+        rustix::fs::mknodat(
+            rustix::fs::CWD,
+            &path,
+            rustix::fs::FileType::Fifo,
+            rustix::fs::Mode::RWXU,
+            0,
+        )
+        .unwrap();
         assert!(matches!(open(&path, true), Err(HomeError::NotAFile(_))));
     }
 }

@@ -68,14 +68,19 @@ impl Home {
     /// directory (XDG base directories). `None` if there is no data directory either.
     pub fn find(given: Option<PathBuf>) -> Option<Self> {
         let set = |name: &str| {
-            std::env::var_os(name).map(PathBuf::from).filter(|path| !path.as_os_str().is_empty())
+            std::env::var_os(name)
+                .map(PathBuf::from)
+                .filter(|path| !path.as_os_str().is_empty())
         };
         let data = || {
             let xdg = set("XDG_DATA_HOME").filter(|path| path.is_absolute());
             xdg.or_else(|| std::env::home_dir().map(|home| home.join(".local/share")))
                 .map(|dir| dir.join("flotilla"))
         };
-        given.or_else(|| set("FLOTILLA_HOME")).or_else(data).map(Self::at)
+        given
+            .or_else(|| set("FLOTILLA_HOME"))
+            .or_else(data)
+            .map(Self::at)
     }
 
     /// Returns the path of the directory.
@@ -104,7 +109,9 @@ impl Home {
     }
 
     fn statement_file(&self, issuer: &Fingerprint) -> PathBuf {
-        self.root.join("trusted").join(format!("{issuer}.statement"))
+        self.root
+            .join("trusted")
+            .join(format!("{issuer}.statement"))
     }
 
     fn barred_file(&self, key: &Fingerprint) -> PathBuf {
@@ -136,7 +143,11 @@ impl Home {
         let created = if key_file.symlink_metadata().is_ok() {
             false
         } else {
-            files::create(&key_file, Identity::generate()?.to_pem().as_bytes(), PRIVATE)?
+            files::create(
+                &key_file,
+                Identity::generate()?.to_pem().as_bytes(),
+                PRIVATE,
+            )?
         };
         // Reads the key back, because the file on disk counts: another setup may have created it.
         let identity = Identity::read(&key_file)?;
@@ -146,8 +157,16 @@ impl Home {
 
     fn write_public_key(&self, identity: &Identity) -> Result<(), HomeError> {
         let name = identity.fingerprint();
-        files::replace(&self.root.join("data/mypubkey"), format!("{name}\n").as_bytes(), PUBLIC)?;
-        files::replace(&self.trusted_file(&name), public_pem(&identity.public_key()).as_bytes(), PUBLIC)
+        files::replace(
+            &self.root.join("data/mypubkey"),
+            format!("{name}\n").as_bytes(),
+            PUBLIC,
+        )?;
+        files::replace(
+            &self.trusted_file(&name),
+            public_pem(&identity.public_key()).as_bytes(),
+            PUBLIC,
+        )
     }
 
     /// Replaces the identity by a new one, and returns the handover. The old private key is gone afterwards. No daemon may
@@ -160,7 +179,9 @@ impl Home {
         let new = Identity::generate()?;
         let key_file = self.key_file();
         // The owner could not read a key that root has written.
-        let owner = fs::metadata(&key_file).map_err(HomeError::io("read", &key_file))?.uid();
+        let owner = fs::metadata(&key_file)
+            .map_err(HomeError::io("read", &key_file))?
+            .uid();
         if owner != rustix::process::geteuid().as_raw() {
             return Err(HomeError::OtherOwner(key_file));
         }
@@ -184,9 +205,16 @@ impl Home {
     /// Reads the handovers that lead to this identity.
     fn lineage(&self, identity: &Identity) -> Result<Vec<Handover>, HomeError> {
         let path = self.lineage_file();
-        let mut lineage = if path.exists() { handovers(&path)? } else { Vec::new() };
+        let mut lineage = if path.exists() {
+            handovers(&path)?
+        } else {
+            Vec::new()
+        };
         // An interrupted rotation leaves a handover to a key that was never saved. Nobody must learn of it.
-        while lineage.pop_if(|last| last.successor() != identity.fingerprint()).is_some() {}
+        while lineage
+            .pop_if(|last| last.successor() != identity.fingerprint())
+            .is_some()
+        {}
         Ok(lineage)
     }
 
@@ -230,7 +258,9 @@ impl Home {
 
     fn check_directories(&self) -> Result<(), HomeError> {
         files::check_directory(&self.root)?;
-        self.directories().iter().try_for_each(|directory| files::check_directory(directory))
+        self.directories()
+            .iter()
+            .try_for_each(|directory| files::check_directory(directory))
     }
 
     /// Takes the lock of the directory, waiting until no other process holds it.
@@ -240,7 +270,12 @@ impl Home {
     pub fn lock(&self) -> Result<Lock, HomeError> {
         self.check_directories()?;
         let path = self.root.join("data/lock");
-        let opened = OpenOptions::new().write(true).create(true).truncate(false).mode(PRIVATE).open(&path);
+        let opened = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(PRIVATE)
+            .open(&path);
         let file = opened.map_err(HomeError::io("lock", &path))?;
         file.lock().map_err(HomeError::io("lock", &path))?;
         Ok(Lock { _file: file })
@@ -254,8 +289,12 @@ impl Home {
     pub fn next_boot(&self, now: SystemTime) -> Result<u64, HomeError> {
         let path = self.root.join("data/boot");
         // An unreadable or invalid file counts as missing: the time alone is nearly always right.
-        let last = fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok());
-        let now = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_millis());
+        let last = fs::read_to_string(&path)
+            .ok()
+            .and_then(|text| text.trim().parse().ok());
+        let now = now
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .map_or(0, |since| since.as_millis());
         let now = u64::try_from(now).unwrap_or(u64::MAX);
         let boot = last.map_or(now, |last: u64| now.max(last.saturating_add(1)));
         files::replace(&path, format!("{boot}\n").as_bytes(), PUBLIC)?;
@@ -275,12 +314,20 @@ impl Home {
     /// [`HomeError`] when that cannot be written.
     pub fn remember_host(&self, host: &str, port: u16) -> Result<(), HomeError> {
         let _lock = self.lock()?;
-        let host = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let host = if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        };
         let mut hosts = self.hosts();
         if !hosts.contains(&host) {
             hosts.push(host);
         }
-        files::replace(&self.hosts_file(), (hosts.join("\n") + "\n").as_bytes(), PUBLIC)
+        files::replace(
+            &self.hosts_file(),
+            (hosts.join("\n") + "\n").as_bytes(),
+            PUBLIC,
+        )
     }
 
     fn hosts_file(&self) -> PathBuf {
@@ -294,12 +341,17 @@ impl Home {
     /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it. Likewise when a
     /// handover is damaged: skipping it would bring the old key back.
     pub fn contents(&self, identity: &Identity) -> Result<Contents, HomeError> {
-        let mut contents = Contents { state: State::default(), warnings: Vec::new() };
+        let mut contents = Contents {
+            state: State::default(),
+            warnings: Vec::new(),
+        };
         contents.state.lineage = self.lineage(identity)?;
         let trusted = self.root.join("trusted");
         for name in files::names(&trusted)? {
             let path = trusted.join(&name);
-            let parts = name.rsplit_once('.').and_then(|(stem, kind)| Some((exact(stem)?, kind)));
+            let parts = name
+                .rsplit_once('.')
+                .and_then(|(stem, kind)| Some((exact(stem)?, kind)));
             match parts {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
@@ -311,7 +363,9 @@ impl Home {
                 },
                 _ => {
                     let why = "its name is not a fingerprint; add keys with `peerd approve`";
-                    contents.warnings.push(format!("ignoring {}: {why}", path.display()));
+                    contents
+                        .warnings
+                        .push(format!("ignoring {}: {why}", path.display()));
                 }
             }
         }
@@ -325,9 +379,10 @@ impl Home {
                 None if name.starts_with('.') => {}
                 None => {
                     let path = barred.join(&name);
-                    contents
-                        .warnings
-                        .push(format!("ignoring {}: its name is not a fingerprint", path.display()));
+                    contents.warnings.push(format!(
+                        "ignoring {}: its name is not a fingerprint",
+                        path.display()
+                    ));
                 }
             }
         }
@@ -336,7 +391,9 @@ impl Home {
 
     /// Returns the key that was revoked here under this fingerprint, if it was known then.
     pub fn barred_key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        read_public(&self.barred_file(name), false).ok().filter(|key| Fingerprint::of(key) == *name)
+        read_public(&self.barred_file(name), false)
+            .ok()
+            .filter(|key| Fingerprint::of(key) == *name)
     }
 
     /// Makes one change; it is on disk when this returns. The caller must hold the [`lock`](Self::lock).
@@ -345,19 +402,29 @@ impl Home {
     /// [`HomeError`] when the change cannot be written.
     pub fn store(&self, record: &TrustRecord) -> Result<(), HomeError> {
         match record {
-            TrustRecord::Approval(key) => {
-                files::replace(&self.trusted_file(&Fingerprint::of(key)), public_pem(key).as_bytes(), PUBLIC)
-            }
+            TrustRecord::Approval(key) => files::replace(
+                &self.trusted_file(&Fingerprint::of(key)),
+                public_pem(key).as_bytes(),
+                PUBLIC,
+            ),
             TrustRecord::NoApproval(key) => files::remove(&self.trusted_file(key)),
             TrustRecord::Bar(name) => {
                 let key = read_public(&self.trusted_file(name), false).ok();
-                let pem = key.filter(|key| Fingerprint::of(key) == *name).map(|key| public_pem(&key));
-                files::replace(&self.barred_file(name), pem.unwrap_or_default().as_bytes(), PUBLIC)
+                let pem = key
+                    .filter(|key| Fingerprint::of(key) == *name)
+                    .map(|key| public_pem(&key));
+                files::replace(
+                    &self.barred_file(name),
+                    pem.unwrap_or_default().as_bytes(),
+                    PUBLIC,
+                )
             }
             TrustRecord::NoBar(name) => files::remove(&self.barred_file(name)),
-            TrustRecord::Statement(statement) => {
-                files::replace(&self.statement_file(&statement.issuer()), statement.bytes(), PUBLIC)
-            }
+            TrustRecord::Statement(statement) => files::replace(
+                &self.statement_file(&statement.issuer()),
+                statement.bytes(),
+                PUBLIC,
+            ),
             TrustRecord::Handovers(old, handovers) => {
                 let path = self.root.join("trusted").join(format!("{old}.handover"));
                 if handovers.is_empty() {
@@ -373,14 +440,23 @@ impl Home {
 
 /// Parses a file name as a fingerprint in the form that we write: in lower case, so that each key has only one file.
 fn exact(name: &str) -> Option<Fingerprint> {
-    name.parse().ok().filter(|key: &Fingerprint| key.to_string() == name)
+    name.parse()
+        .ok()
+        .filter(|key: &Fingerprint| key.to_string() == name)
 }
 
 /// Reads an approval, `trusted/<fingerprint>.pem`.
 fn approval(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, false)?;
     let found = Fingerprint::of(&key);
-    if found == name { Ok(key) } else { Err(HomeError::OtherKey { path: path.to_owned(), key: found }) }
+    if found == name {
+        Ok(key)
+    } else {
+        Err(HomeError::OtherKey {
+            path: path.to_owned(),
+            key: found,
+        })
+    }
 }
 
 /// Reads `trusted/<fingerprint>.statement`. The error is a line for the log: a skipped statement can be fetched from
@@ -391,14 +467,21 @@ fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, String
     let bytes = files::read(&file, path, MAX_BYTES).map_err(|error| passed_over(&error))?;
     let statement = SignedStatement::open(&bytes).map_err(|error| passed_over(&error))?;
     if statement.issuer() != issuer {
-        return Err(passed_over(&format_args!("its issuer is {}", statement.issuer())));
+        return Err(passed_over(&format_args!(
+            "its issuer is {}",
+            statement.issuer()
+        )));
     }
     Ok(statement)
 }
 
 /// Reads a file of handovers.
 fn handovers(path: &Path) -> Result<Vec<Handover>, HomeError> {
-    let bytes = files::read(&files::open(path, false)?, path, MAX_PRESENTED * HANDOVER_SIZE)?;
+    let bytes = files::read(
+        &files::open(path, false)?,
+        path,
+        MAX_PRESENTED * HANDOVER_SIZE,
+    )?;
     let handovers: Result<_, _> = bytes.chunks(HANDOVER_SIZE).map(Handover::open).collect();
     handovers.map_err(|error| HomeError::io("read", path)(std::io::Error::other(error)))
 }

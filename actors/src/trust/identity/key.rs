@@ -29,13 +29,17 @@ impl Identity {
     pub(crate) fn generate() -> Result<Self, HomeError> {
         let mut secret = Zeroizing::new([0; 32]);
         getrandom::fill(secret.as_mut_slice()).map_err(HomeError::Random)?;
-        Ok(Self { key: SigningKey::from_bytes(&secret) })
+        Ok(Self {
+            key: SigningKey::from_bytes(&secret),
+        })
     }
 
     /// Returns the identity of both ends of a link to a worker. Its key is public and proves nothing: the stream is
     /// private, and the process at its other end is trusted.
     pub fn anonymous() -> Self {
-        Self { key: SigningKey::from_bytes(b"flotilla: this key is no secret.") }
+        Self {
+            key: SigningKey::from_bytes(b"flotilla: this key is no secret."),
+        }
     }
 
     /// Reads a private key file, which other users must not be able to read.
@@ -58,7 +62,10 @@ impl Identity {
     /// Returns the key in PKCS#8 PEM form without the public key (RFC 5958, version 1), which every openssl reads and
     /// writes.
     pub(crate) fn to_pem(&self) -> Zeroizing<String> {
-        let bytes = KeypairBytes { secret_key: self.key.to_bytes(), public_key: None };
+        let bytes = KeypairBytes {
+            secret_key: self.key.to_bytes(),
+            public_key: None,
+        };
         // This encodes 48 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
         bytes.to_pkcs8_pem(LineEnding::LF).unwrap_or_default()
     }
@@ -103,11 +110,22 @@ pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, true)?;
     let found = Fingerprint::of(&key);
     // People compare the name, not the content.
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-    let is_other =
-        |digits: &str| digits.len() >= MIN_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits);
-    if name.split(|char: char| !char.is_ascii_hexdigit()).any(is_other) {
-        return Err(HomeError::OtherKey { path: path.to_owned(), key: found });
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_ascii_lowercase();
+    let is_other = |digits: &str| {
+        digits.len() >= MIN_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits)
+    };
+    if name
+        .split(|char: char| !char.is_ascii_hexdigit())
+        .any(is_other)
+    {
+        return Err(HomeError::OtherKey {
+            path: path.to_owned(),
+            key: found,
+        });
     }
     Ok(key)
 }
@@ -118,7 +136,10 @@ pub(super) fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, Hom
     let text = files::read(&files::open(path, follow)?, path, MAX_BYTES)?;
     public_key(&text).map_err(|error| match error {
         NoPublicKey::Private => HomeError::PrivateKeyGiven(path.to_owned()),
-        NoPublicKey::Other(why) => HomeError::NoPublicKey { path: path.to_owned(), why },
+        NoPublicKey::Other(why) => HomeError::NoPublicKey {
+            path: path.to_owned(),
+            why,
+        },
     })
 }
 
@@ -132,7 +153,11 @@ pub fn public_key(text: &[u8]) -> Result<VerifyingKey, NoPublicKey> {
         return Err(NoPublicKey::Private);
     }
     let key = VerifyingKey::from_public_key_pem(pem).map_err(|_| KeyError::Malformed)?;
-    if key.is_weak() { Err(KeyError::Weak.into()) } else { Ok(key) }
+    if key.is_weak() {
+        Err(KeyError::Weak.into())
+    } else {
+        Ok(key)
+    }
 }
 
 /// Returns a public key as SubjectPublicKeyInfo in PEM form.

@@ -8,7 +8,10 @@
 //! | `files` | atomic file operations: temporary name, fsync, rename |
 //! | `error` | [`HomeError`], [`NoPublicKey`] |
 
-#![allow(clippy::disallowed_methods, reason = "the home is private, which this module checks")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the home is private, which this module checks"
+)]
 
 mod error;
 mod files;

@@ -99,14 +99,24 @@ impl Home {
         let mut file = loop {
             let flags = OFlags::NOFOLLOW.bits().cast_signed();
             let mut options = OpenOptions::new();
-            options.read(true).write(true).create(true).truncate(false).mode(PUBLIC).custom_flags(flags);
-            let file = options.open(&pid_file).map_err(HomeError::io("write", &pid_file))?;
+            options
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .mode(PUBLIC)
+                .custom_flags(flags);
+            let file = options
+                .open(&pid_file)
+                .map_err(HomeError::io("write", &pid_file))?;
             match file.try_lock() {
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => {
                     return Err(ClaimError::Running(read_pid(&file).unwrap_or(0)));
                 }
-                Err(TryLockError::Error(error)) => return Err(HomeError::io("lock", &pid_file)(error).into()),
+                Err(TryLockError::Error(error)) => {
+                    return Err(HomeError::io("lock", &pid_file)(error).into());
+                }
             }
             // A daemon that ended in the meantime has removed the opened file. A lock on that file excludes nobody.
             if same_file(&file, &pid_file) {
@@ -119,8 +129,13 @@ impl Home {
             .and_then(|()| file.rewind())
             .and_then(|()| file.write_all(format!("{}\n", std::process::id()).as_bytes()));
         written.map_err(HomeError::io("write", &pid_file))?;
-        let claim =
-            Claim { _file: file, pid_file, ports_file: self.ports_file(), socket: self.socket(), stale };
+        let claim = Claim {
+            _file: file,
+            pid_file,
+            ports_file: self.ports_file(),
+            socket: self.socket(),
+            stale,
+        };
         files::remove(&claim.ports_file)?;
         Ok(claim)
     }
@@ -134,7 +149,9 @@ impl Home {
         let pid_file = self.pid_file();
         let file = match files::open(&pid_file, false) {
             Ok(file) => file,
-            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
             Err(error) => return Err(error),
         };
         match file.try_lock_shared() {
@@ -156,8 +173,13 @@ impl Home {
     /// directory: the pid may then be of another machine, and a process here with the same number must not be
     /// signalled.
     pub fn held_by(&self, pid: u32) -> bool {
-        let Ok(named) = fs::metadata(self.pid_file()) else { return false };
-        let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        let Ok(named) = fs::metadata(self.pid_file()) else {
+            return false;
+        };
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))
+            .into_iter()
+            .flatten()
+            .flatten();
         descriptors
             .filter_map(|entry| fs::metadata(entry.path()).ok())
             .any(|open| identity(&open) == identity(&named))
@@ -172,13 +194,18 @@ impl Home {
         let path = self.ports_file();
         let file = match files::open(&path, false) {
             Ok(file) => file,
-            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
             Err(error) => return Err(error),
         };
         let bytes = files::read(&file, &path, MAX_BYTES)?;
         match toml::from_slice(&bytes) {
             Ok(ports) => Ok(Some(ports)),
-            Err(error) => Err(HomeError::NoPorts { path, why: error.message().to_owned() }),
+            Err(error) => Err(HomeError::NoPorts {
+                path,
+                why: error.message().to_owned(),
+            }),
         }
     }
 }
@@ -195,7 +222,10 @@ impl Claim {
     /// [`HomeError`] when the file cannot be written.
     pub fn publish(&self, ports: &Ports) -> Result<(), HomeError> {
         let text = toml::to_string(ports).map_err(|error| {
-            HomeError::io("write", &self.ports_file)(io::Error::new(io::ErrorKind::InvalidData, error))
+            HomeError::io("write", &self.ports_file)(io::Error::new(
+                io::ErrorKind::InvalidData,
+                error,
+            ))
         })?;
         files::replace(&self.ports_file, text.as_bytes(), PUBLIC)
     }
@@ -244,7 +274,13 @@ mod tests {
 
     fn ports() -> Ports {
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        Ports { local: Some(address(1)), work: address(2), status: address(3), discovery: Some(4), web: None }
+        Ports {
+            local: Some(address(1)),
+            work: address(2),
+            status: address(3),
+            discovery: Some(4),
+            web: None,
+        }
     }
 
     #[test]
@@ -286,7 +322,10 @@ mod tests {
         let claim = home.claim().unwrap();
         assert_eq!(claim.stale(), Some(4711));
         assert_eq!(home.ports().unwrap(), None);
-        assert_eq!(fs::read_to_string(home.pid_file()).unwrap(), format!("{}\n", std::process::id()));
+        assert_eq!(
+            fs::read_to_string(home.pid_file()).unwrap(),
+            format!("{}\n", std::process::id())
+        );
     }
 
     #[test]
@@ -295,7 +334,11 @@ mod tests {
         let lock = home.lock().unwrap();
         std::thread::scope(|scope| {
             let claimed = scope.spawn(|| home.claim().unwrap());
-            assert_eq!(home.running(&lock).unwrap(), None, "it has no claim before the command is done");
+            assert_eq!(
+                home.running(&lock).unwrap(),
+                None,
+                "it has no claim before the command is done"
+            );
             drop(lock);
             claimed.join().unwrap();
         });

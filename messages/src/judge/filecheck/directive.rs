@@ -55,7 +55,10 @@ impl Directive {
 }
 
 /// A directive in a line. It must not be preceded by a letter, `-` or `_`.
-#[expect(clippy::expect_used, reason = "a constant pattern, compiled by every test of this file")]
+#[expect(
+    clippy::expect_used,
+    reason = "a constant pattern, compiled by every test of this file"
+)]
 static DIRECTIVE: LazyLock<regex::Regex> = LazyLock::new(|| {
     regex::Regex::new(
         r"(?:^|[^a-zA-Z\-_])CHECK(?:-(DAG|COUNT-(\d+)|NOT|EMPTY|NEXT|SAME|LABEL))?(\{LITERAL\})?:[\s\x1c-\x1f]?([^\n]*)",
@@ -78,12 +81,17 @@ pub(super) fn directives(test: &str) -> Result<Vec<Directive>, String> {
 
 /// Whether `COM` or `RUN` occurs before a `CHECK`.
 fn is_comment(line: &str) -> bool {
-    let marks = ["COM", "RUN"].iter().filter_map(|mark| line.find(mark)).min();
+    let marks = ["COM", "RUN"]
+        .iter()
+        .filter_map(|mark| line.find(mark))
+        .min();
     marks.is_some_and(|at| line[at + 3..].contains("CHECK"))
 }
 
 fn directive(line: &str, number: usize) -> Result<Option<Directive>, String> {
-    let Some(found) = DIRECTIVE.captures(line) else { return Ok(None) };
+    let Some(found) = DIRECTIVE.captures(line) else {
+        return Ok(None);
+    };
     let part = |group| found.get(group).map(|part| part.as_str());
     let kind = match part(1) {
         None => DirectiveKind::Check,
@@ -93,21 +101,31 @@ fn directive(line: &str, number: usize) -> Result<Option<Directive>, String> {
         Some("NEXT") => DirectiveKind::Next,
         Some("SAME") => DirectiveKind::Same,
         Some("LABEL") => DirectiveKind::Label,
-        Some(_) => DirectiveKind::Count(part(2).unwrap_or_default().chars().fold(0, |count, digit| {
-            u64::saturating_add(u64::saturating_mul(count, 10), digit_value(digit).into())
-        })),
+        Some(_) => {
+            DirectiveKind::Count(part(2).unwrap_or_default().chars().fold(0, |count, digit| {
+                u64::saturating_add(u64::saturating_mul(count, 10), digit_value(digit).into())
+            }))
+        }
     };
     let text = part(4).unwrap_or_default();
     if kind == DirectiveKind::Count(0) {
         return Err("CHECK-COUNT of 0".into());
     }
     if text.is_empty() && kind != DirectiveKind::Empty {
-        return Err(format!("nothing to look for in {}", quoted(Some(line.trim()))));
+        return Err(format!(
+            "nothing to look for in {}",
+            quoted(Some(line.trim()))
+        ));
     }
     let text = text.trim_matches(is_space);
     let pieces = match part(3) {
         Some(_) => vec![Piece::Literal(text.into())],
         None => pieces(text)?,
     };
-    Ok(Some(Directive { kind, line: number, text: text.into(), pieces }))
+    Ok(Some(Directive {
+        kind,
+        line: number,
+        text: text.into(),
+        pieces,
+    }))
 }

@@ -38,7 +38,10 @@ impl Holes {
         let after = self.spans.partition_point(|span| span.start <= added.end);
         let merged = self.spans[first..after]
             .iter()
-            .fold(added, |all, one| Span { start: all.start.min(one.start), end: all.end.max(one.end) });
+            .fold(added, |all, one| Span {
+                start: all.start.min(one.start),
+                end: all.end.max(one.end),
+            });
         self.spans.splice(first..after, [merged]);
     }
 
@@ -46,7 +49,10 @@ impl Holes {
     pub(super) fn gaps(&self, within: Span) -> impl Iterator<Item = Span> {
         let starts = std::iter::once(within.start).chain(self.spans.iter().map(|span| span.end));
         let ends = self.spans.iter().map(|span| span.start).chain([within.end]);
-        starts.zip(ends).filter(|(start, end)| start < end).map(|(start, end)| Span { start, end })
+        starts
+            .zip(ends)
+            .filter(|(start, end)| start < end)
+            .map(|(start, end)| Span { start, end })
     }
 
     pub(super) fn first_start(&self) -> Option<usize> {
@@ -63,7 +69,9 @@ pub(super) fn line_at(text: &str, at: usize) -> (usize, &str) {
     let at = at.min(text.len());
     let before = &text[..at];
     let start = before.rfind('\n').map_or(0, |newline| newline + 1);
-    let end = text[at..].find('\n').map_or(text.len(), |newline| at + newline);
+    let end = text[at..]
+        .find('\n')
+        .map_or(text.len(), |newline| at + newline);
     (before.matches('\n').count() + 1, &text[start..end])
 }
 

@@ -35,7 +35,9 @@ pub(super) fn failure_within(stdout: &Captured, test: &[u8], budget: Budget) -> 
         }
     };
     let directives = match directives(&test) {
-        Ok(directives) if directives.is_empty() => return Some("the test has no CHECK lines".into()),
+        Ok(directives) if directives.is_empty() => {
+            return Some("the test has no CHECK lines".into());
+        }
         Ok(directives) => directives,
         Err(why) => return Some(why),
     };
@@ -46,7 +48,10 @@ pub(super) fn failure_within(stdout: &Captured, test: &[u8], budget: Budget) -> 
     Some(match stdout.cut() {
         0 => why,
         _ => {
-            format!("{why} (only the first {} bytes were checked: --max-output=0 keeps all)", beginning.len())
+            format!(
+                "{why} (only the first {} bytes were checked: --max-output=0 keeps all)",
+                beginning.len()
+            )
         }
     })
 }
@@ -71,7 +76,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
     fn new(text: &'t str, budget: Budget) -> Self {
         Self {
             text,
-            rest: Span { start: 0, end: Span::OPEN },
+            rest: Span {
+                start: 0,
+                end: Span::OPEN,
+            },
             holes: None,
             labels: VecDeque::new(),
             variables: Variables::new(),
@@ -87,21 +95,29 @@ impl<'t, 'd> Matcher<'t, 'd> {
         for directive in directives {
             self.apply(directive)?;
         }
-        let undecided = if cut { self.undecided(directives) } else { None };
+        let undecided = if cut {
+            self.undecided(directives)
+        } else {
+            None
+        };
         // filecheck 1.0.1 leaves out the last character.
         let last = self.text.char_indices().next_back().map_or(0, |(at, _)| at);
         self.check_excluded(last)?;
         match undecided {
-            Some(directive) => {
-                Err(Failure::new(directive, "cannot be checked: the end of the output is missing"))
-            }
+            Some(directive) => Err(Failure::new(
+                directive,
+                "cannot be checked: the end of the output is missing",
+            )),
             None => Ok(()),
         }
     }
 
     /// Divides the output at all labels before any other directive is matched. Variables have no values yet.
     fn find_labels(&mut self, directives: &[Directive]) -> Result<(), Failure> {
-        for directive in directives.iter().filter(|directive| directive.kind == DirectiveKind::Label) {
+        for directive in directives
+            .iter()
+            .filter(|directive| directive.kind == DirectiveKind::Label)
+        {
             let pattern = self.compiled(directive)?;
             let last = self.labels.back_mut().unwrap_or(&mut self.rest);
             let within = *last;
@@ -109,7 +125,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
             match found.map_err(|problem| Failure::of(directive, problem))? {
                 Some(found) => {
                     let end = std::mem::replace(&mut last.end, found.start);
-                    self.labels.push_back(Span { start: found.end, end });
+                    self.labels.push_back(Span {
+                        start: found.end,
+                        end,
+                    });
                 }
                 None => return Err(self.missing(directive, within)),
             }
@@ -152,7 +171,11 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     pub(super) fn compiled(&mut self, directive: &Directive) -> Result<Pattern, Failure> {
-        let start = if directive.kind == DirectiveKind::Next { NEXT_LINE } else { "" };
+        let start = if directive.kind == DirectiveKind::Next {
+            NEXT_LINE
+        } else {
+            ""
+        };
         compile(start, &directive.pieces, &self.variables, &mut self.budget)
             .map_err(|problem| Failure::of(directive, problem))
     }
@@ -177,7 +200,9 @@ impl<'t, 'd> Matcher<'t, 'd> {
         self.skip_line(directive)?;
         let pattern = self.compiled(directive)?;
         let text = prefix(self.text, self.rest.end);
-        let found = pattern.regex.match_at(text, self.rest.start, &mut self.budget);
+        let found = pattern
+            .regex
+            .match_at(text, self.rest.start, &mut self.budget);
         match found.map_err(|exhausted| Failure::of(directive, exhausted.into()))? {
             Some(found) => self.matched(directive, &pattern, &found),
             None => Err(self.not_next(directive)),
@@ -205,7 +230,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
         }
         match found.map_err(|problem| Failure::of(directive, problem))? {
             Some(found) => {
-                holes.add(Span { start: found.start, end: found.end });
+                holes.add(Span {
+                    start: found.start,
+                    end: found.end,
+                });
                 self.holes = Some(holes);
                 self.set(directive, &pattern, &found)
             }
@@ -217,7 +245,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
     fn check_excluded(&mut self, end: usize) -> Result<(), Failure> {
         for directive in std::mem::take(&mut self.excluded) {
             let pattern = self.compiled(directive)?;
-            let within = Span { start: self.excluded_from, end };
+            let within = Span {
+                start: self.excluded_from,
+                end,
+            };
             let found = search(&pattern, self.text, within, &mut self.budget);
             if let Some(found) = found.map_err(|problem| Failure::of(directive, problem))? {
                 return Err(self.excluded(directive, &found));
@@ -228,20 +259,36 @@ impl<'t, 'd> Matcher<'t, 'd> {
 
     /// A directive that holds so far, but might not if the output had not been truncated.
     fn undecided(&self, directives: &'d [Directive]) -> Option<&'d Directive> {
-        let reached = self.holes.as_ref().and_then(Holes::last_end).unwrap_or(self.rest.start);
+        let reached = self
+            .holes
+            .as_ref()
+            .and_then(Holes::last_end)
+            .unwrap_or(self.rest.start);
         match self.excluded.first() {
             None if reached >= self.text.len() => directives.last(),
             first => first.copied(),
         }
     }
 
-    fn matched(&mut self, directive: &Directive, pattern: &Pattern, found: &Found) -> Result<(), Failure> {
+    fn matched(
+        &mut self,
+        directive: &Directive,
+        pattern: &Pattern,
+        found: &Found,
+    ) -> Result<(), Failure> {
         self.move_to(directive, found.end)?;
         self.set(directive, pattern, found)
     }
 
-    fn set(&mut self, directive: &Directive, pattern: &Pattern, found: &Found) -> Result<(), Failure> {
-        pattern.set(found, self.text, &mut self.variables).map_err(|problem| Failure::of(directive, problem))
+    fn set(
+        &mut self,
+        directive: &Directive,
+        pattern: &Pattern,
+        found: &Found,
+    ) -> Result<(), Failure> {
+        pattern
+            .set(found, self.text, &mut self.variables)
+            .map_err(|problem| Failure::of(directive, problem))
     }
 
     fn newline(&self, within: Span) -> Option<usize> {
@@ -254,7 +301,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
         if self.rest.start == 0 {
             return Ok(());
         }
-        match self.newline(Span { end: Span::OPEN, ..self.rest }) {
+        match self.newline(Span {
+            end: Span::OPEN,
+            ..self.rest
+        }) {
             Some(newline) => self.move_to(directive, newline),
             None => Err(self.no_next(directive)),
         }
@@ -262,7 +312,11 @@ impl<'t, 'd> Matcher<'t, 'd> {
 
     fn move_to(&mut self, directive: &Directive, at: usize) -> Result<(), Failure> {
         self.rest.start = at;
-        if at > self.rest.end { Err(self.past_label(directive)) } else { Ok(()) }
+        if at > self.rest.end {
+            Err(self.past_label(directive))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -278,5 +332,7 @@ pub(super) fn search(
     within: Span,
     budget: &mut Budget,
 ) -> Result<Option<Found>, Problem> {
-    Ok(pattern.regex.search(prefix(text, within.end), within.start, budget)?)
+    Ok(pattern
+        .regex
+        .search(prefix(text, within.end), within.start, budget)?)
 }

@@ -85,7 +85,11 @@ pub(super) fn compile(
                 }
             }
             Piece::Capture { name, regex, value } => {
-                let capture = Capture { name: name.clone(), group: groups + 1, value: *value };
+                let capture = Capture {
+                    name: name.clone(),
+                    group: groups + 1,
+                    value: *value,
+                };
                 match captures.iter_mut().find(|before| before.name == *name) {
                     Some(before) => *before = capture,
                     None => captures.push(capture),
@@ -108,12 +112,18 @@ pub(super) fn compile(
                         ));
                     }
                     (None, name) => {
-                        return unusable(format!("the variable {} is not set", name.unwrap_or_default()));
+                        return unusable(format!(
+                            "the variable {} is not set",
+                            name.unwrap_or_default()
+                        ));
                     }
                 }
             }
             Piece::Expression(block) => {
-                return unusable(format!("filecheck 1.0.1 cannot compute {}", quoted(Some(block))));
+                return unusable(format!(
+                    "filecheck 1.0.1 cannot compute {}",
+                    quoted(Some(block))
+                ));
             }
         }
         if source.len() > MAX_BYTES {
@@ -123,13 +133,21 @@ pub(super) fn compile(
     budget.spend(source.len() * STEPS_PER_BYTE)?;
     match Regex::new(&source) {
         Ok(regex) => Ok(Pattern { regex, captures }),
-        Err(why) => unusable(format!("the regular expression {}: {why}", quoted(Some(&source)))),
+        Err(why) => unusable(format!(
+            "the regular expression {}: {why}",
+            quoted(Some(&source))
+        )),
     }
 }
 
 impl Pattern {
     /// Sets the variables captured by a match.
-    pub(super) fn set(&self, found: &Found, text: &str, variables: &mut Variables) -> Result<(), Problem> {
+    pub(super) fn set(
+        &self,
+        found: &Found,
+        text: &str,
+        variables: &mut Variables,
+    ) -> Result<(), Problem> {
         for Capture { name, group, value } in &self.captures {
             let Some(held) = found.group(text, *group) else {
                 return unusable("filecheck 1.0.1 miscounts the groups of its regular expression");
@@ -142,7 +160,9 @@ impl Pattern {
             };
             match value {
                 Some(value) => variables.insert(name.clone(), value),
-                None => return unusable(format!("it captures {}, which is no number", quoted(held))),
+                None => {
+                    return unusable(format!("it captures {}, which is no number", quoted(held)));
+                }
             };
         }
         Ok(())
@@ -155,7 +175,10 @@ fn decimal(text: &str) -> Option<Value> {
     if digits.len() > MAX_DIGITS {
         return None;
     }
-    let written: String = digits.iter().map(|digit| char::from(b'0' + digit)).collect();
+    let written: String = digits
+        .iter()
+        .map(|digit| char::from(b'0' + digit))
+        .collect();
     Some(Value::Text(signed(minus, written.trim_start_matches('0'))))
 }
 
@@ -180,9 +203,17 @@ fn hex(text: &str) -> Option<Value> {
             parts.push(carry);
         }
     }
-    let written: String = parts.iter().rev().map(|part| format!("{part:09}")).collect();
+    let written: String = parts
+        .iter()
+        .rev()
+        .map(|part| format!("{part:09}"))
+        .collect();
     let written = written.trim_start_matches('0');
-    Some(if written.len() > MAX_DIGITS { Value::TooLong } else { Value::Text(signed(minus, written)) })
+    Some(if written.len() > MAX_DIGITS {
+        Value::TooLong
+    } else {
+        Value::Text(signed(minus, written))
+    })
 }
 
 fn signed(minus: bool, digits: &str) -> String {
@@ -201,7 +232,11 @@ fn digits(text: &str, radix: u32) -> Option<(bool, Vec<u8>)> {
         Some(text) => (true, text),
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
-    let text = match text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).filter(|_| radix == 16) {
+    let text = match text
+        .strip_prefix("0x")
+        .or_else(|| text.strip_prefix("0X"))
+        .filter(|_| radix == 16)
+    {
         Some(text) => text.strip_prefix('_').unwrap_or(text),
         None => text,
     };

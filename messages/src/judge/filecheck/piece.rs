@@ -39,19 +39,23 @@ pub(super) enum ValueKind {
     Hex,
 }
 
-static SEPARATOR: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\{\{|\[\[\$?[#a-zA-Z_]|\]|\}"));
+static SEPARATOR: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"\{\{|\[\[\$?[#a-zA-Z_]|\]|\}"));
 
 static CAPTURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\[\[(\$?[a-zA-Z_][a-zA-Z0-9_]*):([^\n]*)\]\]$"));
 
-static VARIABLE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^\[\[(\$?[a-zA-Z_][a-zA-Z0-9_]*)\]\]$"));
+static VARIABLE: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"^\[\[(\$?[a-zA-Z_][a-zA-Z0-9_]*)\]\]$"));
 
 static EXPRESSION: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\[\[#(\$?[a-zA-Z_][a-zA-Z0-9_]*)([a-z0-9 +\-()]*)\]\]$"));
 
 /// A name has two characters at least: so it is in filecheck.
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
-    constant_regex(r"^\[\[#(?:%(?:\.([0-9]+))?([udxX])?,)?(?:(\$?[a-zA-Z_][a-zA-Z0-9_]+):\d*)?\]\]$")
+    constant_regex(
+        r"^\[\[#(?:%(?:\.([0-9]+))?([udxX])?,)?(?:(\$?[a-zA-Z_][a-zA-Z0-9_]+):\d*)?\]\]$",
+    )
 });
 
 static POSIX: LazyLock<Regex> = LazyLock::new(|| {
@@ -60,7 +64,10 @@ static POSIX: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-#[expect(clippy::expect_used, reason = "constant patterns, compiled by the tests of this file")]
+#[expect(
+    clippy::expect_used,
+    reason = "constant patterns, compiled by the tests of this file"
+)]
 fn constant_regex(source: &str) -> Regex {
     Regex::new(source).expect("a constant pattern")
 }
@@ -75,7 +82,9 @@ pub(super) fn pieces(text: &str) -> Result<Vec<Piece>, String> {
             // As filecheck counts brackets: up to the one that closes both, or beyond it.
             let mut open = 2_i64;
             while open > 0 {
-                let part = parts.next().ok_or_else(|| format!("{} has no ]]", quoted(Some(&whole))))?;
+                let part = parts
+                    .next()
+                    .ok_or_else(|| format!("{} has no ]]", quoted(Some(&whole))))?;
                 let count = |what: &str| part.matches(what).count() as i64;
                 open += count("[") - count("\\[") - count("]");
                 whole.push_str(part);
@@ -83,7 +92,9 @@ pub(super) fn pieces(text: &str) -> Result<Vec<Piece>, String> {
             pieces.push(substitution(&whole)?);
         } else if part == "{{" {
             while !whole.ends_with("}}") {
-                let part = parts.next().ok_or_else(|| format!("{} has no }}}}", quoted(Some(&whole))))?;
+                let part = parts
+                    .next()
+                    .ok_or_else(|| format!("{} has no }}}}", quoted(Some(&whole))))?;
                 whole.push_str(part);
             }
             pieces.push(Piece::Regex(to_python_regex(&whole[2..whole.len() - 2])?));
@@ -124,7 +135,10 @@ fn substitution(block: &str) -> Result<Piece, String> {
         });
     }
     let Some(found) = NUMBER.captures(block) else {
-        return Err(format!("{} is no substitution that filecheck 1.0.1 knows", quoted(Some(block))));
+        return Err(format!(
+            "{} is no substitution that filecheck 1.0.1 knows",
+            quoted(Some(block))
+        ));
     };
     let part = |group| found.get(group).map(|part| part.as_str());
     let (digit, value) = match part(2) {
@@ -137,7 +151,11 @@ fn substitution(block: &str) -> Result<Piece, String> {
         Some(digits) => format!("{digit}{{{digits}}}"),
         None => format!("{digit}+"),
     };
-    Ok(Piece::Capture { name: part(3).map(Into::into), regex, value })
+    Ok(Piece::Capture {
+        name: part(3).map(Into::into),
+        regex,
+        value,
+    })
 }
 
 /// Translates POSIX classes, `[^...]` (which excludes newlines) and `\V` (a value of MLIR) into Python's regular

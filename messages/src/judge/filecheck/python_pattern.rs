@@ -15,11 +15,16 @@ impl PythonPattern {
     /// # Errors
     /// What Python would object to.
     pub fn new(pattern: &str) -> Result<Self, String> {
-        Regex::new(pattern).map(Self).map_err(|error| error.to_string())
+        Regex::new(pattern)
+            .map(Self)
+            .map_err(|error| error.to_string())
     }
 
     /// Python's `re.match`: whether the pattern matches at the start of `text`. `None` if that takes too long to decide.
     pub fn matches(&self, text: &str) -> Option<bool> {
-        self.0.match_at(text, 0, &mut Budget::of(STEPS)).ok().map(|found| found.is_some())
+        self.0
+            .match_at(text, 0, &mut Budget::of(STEPS))
+            .ok()
+            .map(|found| found.is_some())
     }
 }

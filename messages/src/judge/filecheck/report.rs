@@ -25,10 +25,15 @@ impl Matcher<'_, '_> {
             _ if within.end == Span::OPEN => format!("the output from line {first} on"),
             _ => {
                 let (last, _) = line_at(self.text, within.end);
-                format!("the output from line {first} on, up to the next CHECK-LABEL's match in line {last}")
+                format!(
+                    "the output from line {first} on, up to the next CHECK-LABEL's match in line {last}"
+                )
             }
         };
-        let why = format!("found no {wanted} in {place}; line {first} is {}", quoted(Some(line)));
+        let why = format!(
+            "found no {wanted} in {place}; line {first} is {}",
+            quoted(Some(line))
+        );
         Failure::new(directive, why + &self.hint(directive))
     }
 
@@ -46,19 +51,27 @@ impl Matcher<'_, '_> {
 
     /// There is no next line.
     pub(super) fn no_next(&self, directive: &Directive) -> Failure {
-        let why = format!("found no line after {}, the last one", shown(self.text, self.rest.start));
+        let why = format!(
+            "found no line after {}, the last one",
+            shown(self.text, self.rest.start)
+        );
         Failure::new(directive, why)
     }
 
     pub(super) fn past_label(&self, directive: &Directive) -> Failure {
-        let why =
-            format!("goes past the match of the next CHECK-LABEL in {}", shown(self.text, self.rest.end));
+        let why = format!(
+            "goes past the match of the next CHECK-LABEL in {}",
+            shown(self.text, self.rest.end)
+        );
         Failure::new(directive, why)
     }
 
     pub(super) fn excluded(&self, directive: &Directive, found: &Found) -> Failure {
         let wanted = quoted(Some(&directive.text));
-        Failure::new(directive, format!("found {wanted} in {}", shown(self.text, found.start)))
+        Failure::new(
+            directive,
+            format!("found {wanted} in {}", shown(self.text, found.start)),
+        )
     }
 
     /// A possible match: the first place where a shortened form of the directive matches.
@@ -67,7 +80,10 @@ impl Matcher<'_, '_> {
         let mut pieces = directive.pieces.clone();
         // A text missing in one line may occur in another.
         let mut shortened = matches!(directive.kind, DirectiveKind::Next | DirectiveKind::Same);
-        let within = Span { end: Span::OPEN, ..self.rest };
+        let within = Span {
+            end: Span::OPEN,
+            ..self.rest
+        };
         loop {
             if !shortened {
                 match pieces.pop() {
@@ -83,9 +99,13 @@ impl Matcher<'_, '_> {
             if approximate_chars(&pieces) < HINT_CHARS {
                 return String::new();
             }
-            let Ok(pattern) = compile("", &pieces, &self.variables, &mut budget) else { continue };
+            let Ok(pattern) = compile("", &pieces, &self.variables, &mut budget) else {
+                continue;
+            };
             match search(&pattern, self.text, within, &mut budget) {
-                Ok(Some(found)) => return format!("; a possible match is {}", shown(self.text, found.start)),
+                Ok(Some(found)) => {
+                    return format!("; a possible match is {}", shown(self.text, found.start));
+                }
                 Ok(None) => {}
                 Err(_) => return String::new(),
             }

@@ -71,7 +71,11 @@ fn check_same_is_for_the_rest_of_the_line() {
 fn check_not_is_for_what_lies_between_two_matches() {
     let test = "CHECK: a\nCHECK-NOT: x\nCHECK: b\n";
     passes(test, "x\na\nb\nx\n");
-    fails(test, "a\n1 x\nb\n", r#"CHECK-NOT in line 2 of the test found "x" in line 2 of the output, "1 x""#);
+    fails(
+        test,
+        "a\n1 x\nb\n",
+        r#"CHECK-NOT in line 2 of the test found "x" in line 2 of the output, "1 x""#,
+    );
     fails(
         "CHECK: a\nCHECK-NOT: x\n",
         "a\nb\nx\n",
@@ -90,7 +94,11 @@ fn check_not_is_for_what_lies_between_two_matches() {
 fn a_check_not_sees_what_the_match_after_it_captures() {
     let test = "CHECK: a\nCHECK-NOT: <[[V]]>\nCHECK: [[V:b+]]!\n";
     passes(test, "a\n<b>\nbb!\n");
-    assert!(why(test, "a\n<bb>\nbb!\n").unwrap().starts_with("CHECK-NOT in line 2 of the test found"));
+    assert!(
+        why(test, "a\n<bb>\nbb!\n")
+            .unwrap()
+            .starts_with("CHECK-NOT in line 2 of the test found")
+    );
 }
 
 #[test]
@@ -104,8 +112,14 @@ fn check_dags_match_in_any_order() {
         r#"CHECK-DAG in line 2 of the test found no "x" in the output from line 1 on; line 1 is "start""#,
     );
     passes("CHECK-DAG: a\nCHECK-DAG: a\n", "a a\n");
-    assert!(why("CHECK-DAG: a\nCHECK-DAG: a\n", "b a\n").is_some(), "what one has matched is taken");
-    assert!(why("CHECK-DAG: b\nCHECK-DAG: a\nCHECK: a\n", "a\nb\n").is_some(), "what follows is behind all");
+    assert!(
+        why("CHECK-DAG: a\nCHECK-DAG: a\n", "b a\n").is_some(),
+        "what one has matched is taken"
+    );
+    assert!(
+        why("CHECK-DAG: b\nCHECK-DAG: a\nCHECK: a\n", "a\nb\n").is_some(),
+        "what follows is behind all"
+    );
 }
 
 #[test]
@@ -153,7 +167,11 @@ fn check_count_matches_that_often() {
         "a\nxa\n",
         r#"CHECK-COUNT-3 in line 1 of the test found no "a" in the output from line 2 on; line 2 is "xa""#,
     );
-    fails("\nCHECK-COUNT-0: a\n", "a\n", "line 2 of the test: CHECK-COUNT of 0");
+    fails(
+        "\nCHECK-COUNT-0: a\n",
+        "a\n",
+        "line 2 of the test: CHECK-COUNT of 0",
+    );
 }
 
 #[test]
@@ -165,9 +183,15 @@ fn literal_checks_know_no_patterns() {
 
 #[test]
 fn variables_hold_text() {
-    passes("CHECK: mov [[REG:r[0-9]+]]\nCHECK: add [[REG]], 1\n", "mov r12\nadd r12, 1\n");
+    passes(
+        "CHECK: mov [[REG:r[0-9]+]]\nCHECK: add [[REG]], 1\n",
+        "mov r12\nadd r12, 1\n",
+    );
     passes("CHECK: [[A:.]] [[B:.]]\nCHECK: [[B]][[A]]\n", "x .\n.x\n");
-    assert!(why("CHECK: [[A:.]]\nCHECK: [[A]]\n", ".\nx\n").is_some(), "what it holds is no pattern");
+    assert!(
+        why("CHECK: [[A:.]]\nCHECK: [[A]]\n", ".\nx\n").is_some(),
+        "what it holds is no pattern"
+    );
     fails(
         "CHECK: [[REG]]\n",
         "a\n",
@@ -190,7 +214,10 @@ fn a_variable_can_be_used_where_it_is_set() {
 #[test]
 fn numbers_are_captured_and_written_in_decimal() {
     passes("CHECK: [[#NUM:]]\nCHECK: <[[#NUM]]>\n", "007\n<7>\n");
-    passes("CHECK: [[#%x,NUM:]]\nCHECK: <[[NUM]]>\n", "ffffffffffffffffffff\n<1208925819614629174706175>\n");
+    passes(
+        "CHECK: [[#%x,NUM:]]\nCHECK: <[[NUM]]>\n",
+        "ffffffffffffffffffff\n<1208925819614629174706175>\n",
+    );
     passes("CHECK: [[#%d,NUM:]]\nCHECK: <[[#NUM]]>\n", "-0012\n<-12>\n");
     passes("CHECK: [[#%.2u,NUM:]]\nCHECK: <[[#NUM]]>\n", "123\n<12>\n");
     passes("CHECK: a[[#]]b\n", "a12b\n");
@@ -213,7 +240,10 @@ fn regexes_are_those_of_python() {
     passes("CHECK: {{a(?=b)}}\n", "ac ab\n");
     passes("CHECK: {{([ab])\\1}}\n", "abaa\n");
     passes("CHECK: {{\\<}}a\\d{{a++}}b\n", "<a\\daaab\n");
-    assert!(why("CHECK: a{{[^b]*}}c\n", "a\nc\n").is_some(), "[^b] takes no newline");
+    assert!(
+        why("CHECK: a{{[^b]*}}c\n", "a\nc\n").is_some(),
+        "[^b] takes no newline"
+    );
     fails(
         "CHECK: {{[b-a]}}\n",
         "a\n",
@@ -224,7 +254,11 @@ fn regexes_are_those_of_python() {
         "x\n",
         r#"CHECK in line 1 of the test cannot be checked: the regular expression "x\\N{BULLET} ": \N{...}, a character by its name, is not supported"#,
     );
-    fails("CHECK: [[X:[[:punct:]]]]\n", "a\n", "line 1 of the test: filecheck 1.0.1 does not know [:punct:]");
+    fails(
+        "CHECK: [[X:[[:punct:]]]]\n",
+        "a\n",
+        "line 1 of the test: filecheck 1.0.1 does not know [:punct:]",
+    );
 }
 
 #[test]
@@ -239,13 +273,29 @@ fn which_lines_are_directives() {
     ] {
         fails(test, "b\n", "the test has no CHECK lines");
     }
-    for test in ["1CHECK: a", "/*CHECK:a*/ CHECK: b", "// CHECK-LABEL CHECK: a\r", "é CHECK: a\u{a0}\u{1c}"]
-    {
+    for test in [
+        "1CHECK: a",
+        "/*CHECK:a*/ CHECK: b",
+        "// CHECK-LABEL CHECK: a\r",
+        "é CHECK: a\u{a0}\u{1c}",
+    ] {
         passes(test, "/*CHECK:a*/ CHECK: a*/ CHECK: b a");
     }
-    fails("a\n// CHECK: \n", "b\n", r#"line 2 of the test: nothing to look for in "// CHECK:""#);
-    fails("// CHECK: [[a\n", "b\n", r#"line 1 of the test: "[[a" has no ]]"#);
-    fails("// CHECK: {{a\n", "b\n", r#"line 1 of the test: "{{a" has no }}"#);
+    fails(
+        "a\n// CHECK: \n",
+        "b\n",
+        r#"line 2 of the test: nothing to look for in "// CHECK:""#,
+    );
+    fails(
+        "// CHECK: [[a\n",
+        "b\n",
+        r#"line 1 of the test: "[[a" has no ]]"#,
+    );
+    fails(
+        "// CHECK: {{a\n",
+        "b\n",
+        r#"line 1 of the test: "{{a" has no }}"#,
+    );
     fails(
         "// CHECK: [[9]]\n",
         "b\n",
@@ -256,8 +306,16 @@ fn which_lines_are_directives() {
 #[test]
 fn text_is_read_as_python_reads_it() {
     passes("CHECK: a\r\nCHECK-NEXT: b\rCHECK-NEXT: c", "a\r\nb\rc\r\n");
-    fails("CHECK: a", "", "the output is empty, which no CHECK line can hold for");
-    fails("CHECK: a", "\r\n", "the output is empty, which no CHECK line can hold for");
+    fails(
+        "CHECK: a",
+        "",
+        "the output is empty, which no CHECK line can hold for",
+    );
+    fails(
+        "CHECK: a",
+        "\r\n",
+        "the output is empty, which no CHECK line can hold for",
+    );
     let broken = failure(&Captured::whole("a\n"), b"CHECK: a\n\xff");
     assert_eq!(broken.as_deref(), Some("line 2 of the test is not UTF-8"));
     let output = Captured::whole(b"a\xffb\n");
@@ -266,7 +324,11 @@ fn text_is_read_as_python_reads_it() {
 
 #[test]
 fn output_that_was_cut_passes_only_what_its_start_shows() {
-    let output = Captured { bytes: b"a\nb\nc\n".to_vec(), total: 100, tail: 2 };
+    let output = Captured {
+        bytes: b"a\nb\nc\n".to_vec(),
+        total: 100,
+        tail: 2,
+    };
     assert_eq!(failure(&output, b"CHECK: a\n"), None);
     let why = |test: &[u8]| failure(&output, test).unwrap();
     assert_eq!(
@@ -274,26 +336,51 @@ fn output_that_was_cut_passes_only_what_its_start_shows() {
         "CHECK-NOT in line 2 of the test cannot be checked: the end of the output is missing (only the first 4 bytes were checked: --max-output=0 keeps all)"
     );
     assert!(why(b"CHECK: a\nCHECK-NOT: b\n").contains("found \"b\" in line 2"));
-    assert!(why(b"CHECK: b\nCHECK-EMPTY:\n").contains("CHECK-EMPTY in line 2 of the test cannot be checked"));
-    assert!(why(b"CHECK: c\n").ends_with("(only the first 4 bytes were checked: --max-output=0 keeps all)"));
+    assert!(
+        why(b"CHECK: b\nCHECK-EMPTY:\n")
+            .contains("CHECK-EMPTY in line 2 of the test cannot be checked")
+    );
+    assert!(
+        why(b"CHECK: c\n")
+            .ends_with("(only the first 4 bytes were checked: --max-output=0 keeps all)")
+    );
 }
 
 /// Like [`why`], with at most a hundredth of the work.
 fn why_soon(test: &str, output: &str) -> Option<String> {
-    failure_within(&Captured::whole(output), test.as_bytes(), Budget::of(1_000_000))
+    failure_within(
+        &Captured::whole(output),
+        test.as_bytes(),
+        Budget::of(1_000_000),
+    )
 }
 
 #[test]
 fn too_much_work_fails() {
-    let reason = "CHECK in line 1 of the test cannot be checked: matching takes more steps than are allowed";
-    for regex in ["(a*)*b", "(?:a|a)*b", "(?=(a+)+b)", "(a?){60}b", "(?:){4000000000}a", r"(a+)+\1b"] {
+    let reason =
+        "CHECK in line 1 of the test cannot be checked: matching takes more steps than are allowed";
+    for regex in [
+        "(a*)*b",
+        "(?:a|a)*b",
+        "(?=(a+)+b)",
+        "(a?){60}b",
+        "(?:){4000000000}a",
+        r"(a+)+\1b",
+    ] {
         let why = why_soon(&format!("CHECK: {{{{{regex}}}}}\n"), &"a".repeat(60));
         assert_eq!(why.as_deref(), Some(reason), "{regex}");
     }
-    assert_eq!(why_soon("CHECK: {{(?:ab|c)*$}}\n", &"ab".repeat(1 << 20)).as_deref(), Some(reason));
+    assert_eq!(
+        why_soon("CHECK: {{(?:ab|c)*$}}\n", &"ab".repeat(1 << 20)).as_deref(),
+        Some(reason)
+    );
     let endless = why_soon("CHECK-COUNT-99999999999: {{a*}}\n", "b\n").unwrap();
     assert!(endless.contains("more steps than are allowed"), "{endless}");
-    let many = why_soon(&"CHECK-NOT: {{[a-z]?[a-z]?[a-z]?x}}\n".repeat(1000), &"a".repeat(10_000)).unwrap();
+    let many = why_soon(
+        &"CHECK-NOT: {{[a-z]?[a-z]?[a-z]?x}}\n".repeat(1000),
+        &"a".repeat(10_000),
+    )
+    .unwrap();
     assert!(many.contains("more steps than are allowed"), "{many}");
 }
 
@@ -301,27 +388,56 @@ fn too_much_work_fails() {
 fn large_patterns_are_refused() {
     let long = "a".repeat(1 << 18);
     let growing = format!("CHECK: [[X:.*]]\nCHECK: {}\n", "[[X]]".repeat(10));
-    assert!(why(&growing, &long).unwrap().contains("more than 1 MiB, which is not supported"));
-    assert!(why("CHECK: a[[X:.*]]\nCHECK: [[X]]a\n", &long).unwrap().contains("found no"));
+    assert!(
+        why(&growing, &long)
+            .unwrap()
+            .contains("more than 1 MiB, which is not supported")
+    );
+    assert!(
+        why("CHECK: a[[X:.*]]\nCHECK: [[X]]a\n", &long)
+            .unwrap()
+            .contains("found no")
+    );
     assert!(
         why("CHECK: [[X:.*]]\nCHECK: [[X]]a\n", &long)
             .unwrap()
             .contains("262,144 characters is not supported")
     );
-    let nested = |depth| format!("CHECK: {{{{{}a{}}}}}\n", "(".repeat(depth), ")".repeat(depth));
+    let nested = |depth| {
+        format!(
+            "CHECK: {{{{{}a{}}}}}\n",
+            "(".repeat(depth),
+            ")".repeat(depth)
+        )
+    };
     passes(&nested(150), "a");
-    assert!(why(&nested(10_000), "a").unwrap().contains("nested deeper than 200 is not supported"));
+    assert!(
+        why(&nested(10_000), "a")
+            .unwrap()
+            .contains("nested deeper than 200 is not supported")
+    );
     let conditions = format!("CHECK: {{{{(a){}}}}}\n", "(?(1)".repeat(10_000));
-    assert!(why(&conditions, "a").unwrap().contains("nested deeper than 200 is not supported"));
+    assert!(
+        why(&conditions, "a")
+            .unwrap()
+            .contains("nested deeper than 200 is not supported")
+    );
 }
 
 #[test]
 fn what_looks_at_every_character_once_is_not_much_work() {
-    let lines =
-        "an ordinary line of eighty characters, more or less, as an engine prints them 1\n".repeat(1000);
-    for regex in
-        [".*!", "[[X:.*]]{{!}}", "[[X:.*]]!", "{{[^!]*}}!", "{{ +}}[[X:.+]]!", "!", "{{.*?}}!", "{{^.*$}}!"]
-    {
+    let lines = "an ordinary line of eighty characters, more or less, as an engine prints them 1\n"
+        .repeat(1000);
+    for regex in [
+        ".*!",
+        "[[X:.*]]{{!}}",
+        "[[X:.*]]!",
+        "{{[^!]*}}!",
+        "{{ +}}[[X:.+]]!",
+        "!",
+        "{{.*?}}!",
+        "{{^.*$}}!",
+    ] {
         let why = why_soon(&format!("CHECK: {regex}\n"), &lines).unwrap();
         assert!(why.contains("found no"), "{regex}: {why}");
     }

@@ -21,16 +21,25 @@ pub fn variables(
     let dialect = &tree.dialect;
     let mut variables = build.variables(options, extra_flags, dialect, &tables.false_variables);
     let names = |names: &[&str]| names.iter().map(|name| String::from(*name)).collect();
-    let own = tables.status_words.as_ref().map(|words| words.constants.clone());
+    let own = tables
+        .status_words
+        .as_ref()
+        .map(|words| words.constants.clone());
     let mut constants: Vec<String> = own.unwrap_or_else(|| names(dialect.constants));
     constants.extend(tables.variants.iter().map(|variant| variant.name.clone()));
-    if let Some(file) =
-        build.config.as_ref().filter(|_| matches!(dialect.build.keys, ConfigKeys::Every { .. }))
+    if let Some(file) = build
+        .config
+        .as_ref()
+        .filter(|_| matches!(dialect.build.keys, ConfigKeys::Every { .. }))
     {
-        let clashes = |key: &&str| *key == ALWAYS || constants.iter().any(|constant| constant == key);
+        let clashes =
+            |key: &&str| *key == ALWAYS || constants.iter().any(|constant| constant == key);
         if let Some(key) = build.variable_names().find(clashes) {
             let reason = format!("the key '{key}' is a constant of status files as well");
-            return Err(OpenError::BuildConfig { file: file.clone(), reason });
+            return Err(OpenError::BuildConfig {
+                file: file.clone(),
+                reason,
+            });
         }
     }
     // Neither the tree nor a build states a version, so the variables of several versions may be meant.
@@ -64,8 +73,13 @@ pub fn missing_keys(
     variables: &Variables,
     tree: &Detected,
 ) -> Result<Vec<String>, OpenError> {
-    let Some(file) = &build.config else { return Ok(Vec::new()) };
-    let of_table = tables.per_build.iter().map(|(key, _)| key.trim_start_matches('!'));
+    let Some(file) = &build.config else {
+        return Ok(Vec::new());
+    };
+    let of_table = tables
+        .per_build
+        .iter()
+        .map(|(key, _)| key.trim_start_matches('!'));
     let unset = of_table.filter(|key| {
         matches!(tree.dialect.build.keys, ConfigKeys::Every { .. }) && variables.get(key).is_none()
     });

@@ -15,7 +15,10 @@ use crate::plan::repeats::seed_of;
 fn root() -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
     for (file, text) in [
-        ("test/mjsunit/mjsunit.status", "[['mode == debug', {'slow': [SLOW], 'never': [SKIP]}]]"),
+        (
+            "test/mjsunit/mjsunit.status",
+            "[['mode == debug', {'slow': [SLOW], 'never': [SKIP]}]]",
+        ),
         ("test/mjsunit/mjsunit.js", ""),
         ("test/mjsunit/a.js", ""),
         ("test/mjsunit/never.js", ""),
@@ -44,7 +47,10 @@ fn times(count: u32) -> NonZeroU32 {
 }
 
 fn names(products: &Products) -> Vec<String> {
-    products.entries().map(|entry| products.case(entry.id).unwrap().name.to_string()).collect()
+    products
+        .entries()
+        .map(|entry| products.case(entry.id).unwrap().name.to_string())
+        .collect()
 }
 
 #[test]
@@ -52,11 +58,17 @@ fn one_product_once_is_the_tree_itself() {
     let root = root();
     let alone = tree(root.path(), "release");
     let products = Products::new(vec![tree(root.path(), "release")], Repeats::Once).unwrap();
-    assert_eq!(products.entries().collect::<Vec<_>>(), alone.entries().collect::<Vec<_>>());
+    assert_eq!(
+        products.entries().collect::<Vec<_>>(),
+        alone.entries().collect::<Vec<_>>()
+    );
     for entry in alone.entries() {
         assert_eq!(products.case(entry.id), alone.case(entry.id));
     }
-    assert_eq!(products.listing().collect::<Vec<_>>(), alone.listing().collect::<Vec<_>>());
+    assert_eq!(
+        products.listing().collect::<Vec<_>>(),
+        alone.listing().collect::<Vec<_>>()
+    );
 }
 
 #[test]
@@ -72,7 +84,10 @@ fn products_come_one_after_the_other_and_are_told_apart() {
         "mjsunit/a (default, x64.debug)",
     ];
     assert_eq!(names(&products), expected);
-    let ids: BTreeSet<String> = products.entries().map(|entry| products.case(entry.id).unwrap().id).collect();
+    let ids: BTreeSet<String> = products
+        .entries()
+        .map(|entry| products.case(entry.id).unwrap().id)
+        .collect();
     assert_eq!(ids.len(), expected.len(), "{ids:?}");
     assert_eq!(products.listing().count(), 6, "the skipped one too");
 }
@@ -88,18 +103,40 @@ fn what_matches_in_one_product_is_no_mistake() {
             test_root: Some(test_root.into()),
             ..Options::default()
         };
-        let mode = if test_root == "test" { "release" } else { "debug" };
-        Tree::open(Options { mode: Some(mode.into()), ..options }).unwrap()
+        let mode = if test_root == "test" {
+            "release"
+        } else {
+            "debug"
+        };
+        Tree::open(Options {
+            mode: Some(mode.into()),
+            ..options
+        })
+        .unwrap()
     };
     fs::create_dir_all(root.path().join("other/mjsunit")).unwrap();
     for file in ["mjsunit.status", "mjsunit.js"] {
-        fs::copy(root.path().join("test/mjsunit").join(file), root.path().join("other/mjsunit").join(file))
-            .unwrap();
+        fs::copy(
+            root.path().join("test/mjsunit").join(file),
+            root.path().join("other/mjsunit").join(file),
+        )
+        .unwrap();
     }
     let products = Products::new(vec![open("test"), open("other")], Repeats::Once).unwrap();
-    let unmatched: Vec<String> = products.unmatched().into_iter().map(|one| one.selector).collect();
-    assert_eq!(unmatched, ["mjsunit/b"], "the other one is in the first tree");
-    let sources: Vec<bool> = products.listing().map(|listed| products.source(listed.id).is_ok()).collect();
+    let unmatched: Vec<String> = products
+        .unmatched()
+        .into_iter()
+        .map(|one| one.selector)
+        .collect();
+    assert_eq!(
+        unmatched,
+        ["mjsunit/b"],
+        "the other one is in the first tree"
+    );
+    let sources: Vec<bool> = products
+        .listing()
+        .map(|listed| products.source(listed.id).is_ok())
+        .collect();
     assert_eq!(sources, [true]);
 }
 
@@ -109,14 +146,18 @@ fn history_knows_tests_by_the_ids_of_their_cases() {
     let trees = vec![tree(root.path(), "release"), tree(root.path(), "debug")];
     let products = Products::new(trees, Repeats::Same(times(2))).unwrap();
     for entry in products.entries() {
-        assert_eq!(entry.history_key, history_key(&products.case(entry.id).unwrap().id));
+        assert_eq!(
+            entry.history_key,
+            history_key(&products.case(entry.id).unwrap().id)
+        );
     }
 }
 
 #[test]
 fn repeats_go_round_by_round_and_share_what_history_knows_them_by() {
     let root = root();
-    let products = Products::new(vec![tree(root.path(), "debug")], Repeats::Same(times(3))).unwrap();
+    let products =
+        Products::new(vec![tree(root.path(), "debug")], Repeats::Same(times(3))).unwrap();
     let names = names(&products);
     assert_eq!(names.len(), 6);
     assert_eq!(names[0], "mjsunit/slow (default, run 1 of 3)");
@@ -128,18 +169,29 @@ fn repeats_go_round_by_round_and_share_what_history_knows_them_by() {
         *ids.entry(case.id).or_default() += 1;
     }
     assert_eq!(ids.values().collect::<Vec<_>>(), [&3, &3]);
-    assert_eq!(products.listing().filter(|listed| listed.skipped.is_none()).count(), 2);
+    assert_eq!(
+        products
+            .listing()
+            .filter(|listed| listed.skipped.is_none())
+            .count(),
+        2
+    );
 }
 
 #[test]
 fn each_round_of_seeds_has_its_own_and_the_first_the_runs() {
     let root = root();
-    let products = Products::new(vec![tree(root.path(), "release")], Repeats::Seeds(times(4))).unwrap();
+    let products =
+        Products::new(vec![tree(root.path(), "release")], Repeats::Seeds(times(4))).unwrap();
     let mut seeds = BTreeSet::new();
     for entry in products.entries() {
         let case = products.case(entry.id).unwrap();
         let seed = case.random_seed.unwrap();
-        assert!(case.args.contains(&Arg::Text(format!("--random-seed={seed}"))), "{case:?}");
+        assert!(
+            case.args
+                .contains(&Arg::Text(format!("--random-seed={seed}"))),
+            "{case:?}"
+        );
         assert_eq!(case.name.detail, Some(format!("seed {seed}")));
         let own = case.args.contains(&Arg::Text("--random-seed=7".into()));
         assert_eq!(own, case.name.name == "slow", "what a source says stays");
@@ -177,8 +229,17 @@ fn what_no_id_has_room_for_is_refused() {
     assert_eq!(refused(Vec::new(), Repeats::Once), ProductsError::None);
     assert!(Products::new(vec![one()], Repeats::Same(times(65_536))).is_ok());
     let many = refused(vec![one()], Repeats::Same(times(65_537)));
-    assert_eq!(many, ProductsError::TooMany { products: 1, rounds: 65_537 });
-    assert_eq!(refused(vec![one(), one()], Repeats::Once), ProductsError::Twice("x64.release".into()));
+    assert_eq!(
+        many,
+        ProductsError::TooMany {
+            products: 1,
+            rounds: 65_537
+        }
+    );
+    assert_eq!(
+        refused(vec![one(), one()], Repeats::Once),
+        ProductsError::Twice("x64.release".into())
+    );
 }
 
 #[test]
@@ -186,7 +247,11 @@ fn endless_rounds_are_lazy_and_end_where_there_is_nothing_to_run() {
     let root = root();
     let products = Products::new(vec![tree(root.path(), "release")], Repeats::Endless).unwrap();
     assert_eq!(products.entries().take(1000).count(), 1000);
-    let none = Options { root: root.path().into(), tests: vec!["mjsunit/x".into()], ..Options::default() };
+    let none = Options {
+        root: root.path().into(),
+        tests: vec!["mjsunit/x".into()],
+        ..Options::default()
+    };
     let products = Products::new(vec![Tree::open(none).unwrap()], Repeats::Endless).unwrap();
     assert_eq!(products.entries().count(), 0);
 }
@@ -205,7 +270,10 @@ fn runs_of_a_test_share_a_name() {
         repeats.shared_name(&name(Some("strict, x64.debug, run 3 of 9"))),
         name(Some("strict, x64.debug"))
     );
-    assert_eq!(Repeats::Once.shared_name(&name(Some("strict"))), name(Some("strict")));
+    assert_eq!(
+        Repeats::Once.shared_name(&name(Some("strict"))),
+        name(Some("strict"))
+    );
 }
 
 #[test]
@@ -225,11 +293,26 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
     let open = |mode| tree(root.path(), mode);
     let products = Products::new(vec![open("release"), open("debug")], Repeats::Once).unwrap();
     // They are found with the entries.
-    assert_eq!((products.skipped(), products.entries().count() > 0, products.skipped()), (0, true, 1));
+    assert_eq!(
+        (
+            products.skipped(),
+            products.entries().count() > 0,
+            products.skipped()
+        ),
+        (0, true, 1)
+    );
     let skipped: Vec<SkippedTest> = products.skipped_tests().collect();
-    let [SkippedTest { name, id, skip }] = skipped.as_slice() else { panic!("{skipped:?}") };
+    let [SkippedTest { name, id, skip }] = skipped.as_slice() else {
+        panic!("{skipped:?}")
+    };
     assert_eq!(name.path(), "mjsunit/never");
-    assert_eq!(skip.to_string(), "rule 'never' (mode == debug), test/mjsunit/mjsunit.status:1");
-    assert_eq!(id, "mjsunit/never@x64.debug", "it is skipped in every variant");
+    assert_eq!(
+        skip.to_string(),
+        "rule 'never' (mode == debug), test/mjsunit/mjsunit.status:1"
+    );
+    assert_eq!(
+        id, "mjsunit/never@x64.debug",
+        "it is skipped in every variant"
+    );
     assert!(products.skipped_by_name().is_empty());
 }

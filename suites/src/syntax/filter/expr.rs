@@ -80,9 +80,11 @@ impl FilterExpr {
     pub fn predicates(&self) -> Vec<(&Predicate, bool)> {
         match self {
             Self::Is(predicate) => vec![(predicate, true)],
-            Self::Not(inner) => {
-                inner.predicates().into_iter().map(|(predicate, wanted)| (predicate, !wanted)).collect()
-            }
+            Self::Not(inner) => inner
+                .predicates()
+                .into_iter()
+                .map(|(predicate, wanted)| (predicate, !wanted))
+                .collect(),
             Self::And(parts) | Self::Or(parts) => parts.iter().flat_map(Self::predicates).collect(),
         }
     }
@@ -91,21 +93,29 @@ impl FilterExpr {
 /// Prints the expression with as few brackets as it needs. It is read back as the same expression.
 impl fmt::Display for FilterExpr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let joined =
-            |f: &mut fmt::Formatter<'_>, parts: &[Self], word: &str, in_brackets: fn(&Self) -> bool| {
-                for (i, part) in parts.iter().enumerate() {
-                    f.write_str(if i > 0 { word } else { "" })?;
-                    if in_brackets(part) { write!(f, "({part})") } else { write!(f, "{part}") }?;
-                }
-                Ok(())
-            };
+        let joined = |f: &mut fmt::Formatter<'_>,
+                      parts: &[Self],
+                      word: &str,
+                      in_brackets: fn(&Self) -> bool| {
+            for (i, part) in parts.iter().enumerate() {
+                f.write_str(if i > 0 { word } else { "" })?;
+                if in_brackets(part) {
+                    write!(f, "({part})")
+                } else {
+                    write!(f, "{part}")
+                }?;
+            }
+            Ok(())
+        };
         match self {
             Self::Is(predicate) => write!(f, "{}", predicate.property),
             Self::Not(inner) => match **inner {
                 Self::Is(_) | Self::Not(_) => write!(f, "not {inner}"),
                 Self::And(_) | Self::Or(_) => write!(f, "not ({inner})"),
             },
-            Self::And(parts) => joined(f, parts, " and ", |part| matches!(part, Self::And(_) | Self::Or(_))),
+            Self::And(parts) => joined(f, parts, " and ", |part| {
+                matches!(part, Self::And(_) | Self::Or(_))
+            }),
             Self::Or(parts) => joined(f, parts, " or ", |part| matches!(part, Self::Or(_))),
         }
     }

@@ -30,7 +30,11 @@ impl NamePattern {
             return Self::Exact(text.to_owned());
         }
         let suite = text.split_once('/').map(|(suite, _)| Glob::new(suite));
-        Self::Glob { text: text.to_owned(), glob: Glob::new(text), suite }
+        Self::Glob {
+            text: text.to_owned(),
+            glob: Glob::new(text),
+            suite,
+        }
     }
 
     /// Returns the text as written, without quotes.
@@ -54,10 +58,15 @@ impl NamePattern {
         self.matches(name)
             || match self {
                 Self::Exact(text) => {
-                    text.strip_prefix(suite).and_then(|rest| rest.strip_prefix('/')) == Some(name)
+                    text.strip_prefix(suite)
+                        .and_then(|rest| rest.strip_prefix('/'))
+                        == Some(name)
                 }
-                Self::Glob { glob, suite: own, .. } => {
-                    own.as_ref().is_some_and(|own| own.matches(suite)) && glob.matches_chars(with_suite())
+                Self::Glob {
+                    glob, suite: own, ..
+                } => {
+                    own.as_ref().is_some_and(|own| own.matches(suite))
+                        && glob.matches_chars(with_suite())
                 }
             }
     }
@@ -81,7 +90,11 @@ pub(super) fn argument(text: &str) -> String {
         && text.trim() == text
         && closing(text).is_none()
         && text.matches('(').count() == text.matches(')').count();
-    if is_bare { text.to_owned() } else { quote(text) }
+    if is_bare {
+        text.to_owned()
+    } else {
+        quote(text)
+    }
 }
 
 /// Returns the byte offset of the first closing bracket that has no opening one in this text.
@@ -147,20 +160,33 @@ mod tests {
 
     #[test]
     fn a_tests_name_matches_with_or_without_its_suite() {
-        let matches = |pattern: &str, name: &str| NamePattern::new(pattern).matches_test("mjsunit", name);
+        let matches =
+            |pattern: &str, name: &str| NamePattern::new(pattern).matches_test("mjsunit", name);
         assert!(matches("array-sort", "array-sort") && matches("mjsunit/array-sort", "array-sort"));
         assert!(matches("array-*", "array-sort") && matches("mjs*/array-*", "array-sort"));
         assert!(matches("es6/*", "es6/x") && !matches("es6/*", "x"));
         assert!(!matches("array-sort", "d/array-sort") && matches("*array-sort", "d/array-sort"));
-        assert!(!matches("m*", "array-sort"), "the suite alone is not the name");
+        assert!(
+            !matches("m*", "array-sort"),
+            "the suite alone is not the name"
+        );
         assert!(!matches("webkit/a*", "array-sort") && !matches("mjsunit", "array-sort"));
     }
 
     #[test]
     fn an_error_in_a_regular_expression_has_its_place() {
-        assert_eq!(NameRegex::new("ab(c").unwrap_err(), (2, "unclosed group".into()));
+        assert_eq!(
+            NameRegex::new("ab(c").unwrap_err(),
+            (2, "unclosed group".into())
+        );
         assert_eq!(NameRegex::new("a[z-a]").unwrap_err().0, 2);
-        assert!(NameRegex::new("a{100000000}").unwrap_err().1.contains("size"), "too large");
+        assert!(
+            NameRegex::new("a{100000000}")
+                .unwrap_err()
+                .1
+                .contains("size"),
+            "too large"
+        );
         assert!(NameRegex::new(r"es\/6$").unwrap().matches("xes/6"));
     }
 }

@@ -24,14 +24,23 @@ const CONDITIONS: [(&str, &str); 8] = [
 ];
 
 /// The outcomes that a test can have.
-const OUTCOMES: [Outcome; 4] = [Outcome::Pass, Outcome::Fail, Outcome::Crash, Outcome::Timeout];
+const OUTCOMES: [Outcome; 4] = [
+    Outcome::Pass,
+    Outcome::Fail,
+    Outcome::Crash,
+    Outcome::Timeout,
+];
 
 /// Parses a text as one expression.
 ///
 /// # Errors
 /// The first thing that is wrong, with its position.
 pub(super) fn parse(text: &str) -> Result<FilterExpr, Problem> {
-    let mut parser = FilterParser { text, at: 0, depth: 0 };
+    let mut parser = FilterParser {
+        text,
+        at: 0,
+        depth: 0,
+    };
     let expr = parser.expression()?;
     match parser.next_char() {
         None => Ok(expr),
@@ -119,7 +128,9 @@ impl<'a> FilterParser<'a> {
         self.next_char();
         let start = self.at;
         if self.depth > MAX_DEPTH {
-            return Err(self.problem(format!("more than {MAX_DEPTH} brackets and 'not's within one another")));
+            return Err(self.problem(format!(
+                "more than {MAX_DEPTH} brackets and 'not's within one another"
+            )));
         }
         self.depth += 1;
         let found = if self.take('!') || self.take_word("not") {
@@ -152,7 +163,10 @@ impl<'a> FilterParser<'a> {
             "heavy" => TestProperty::Heavy,
             _ => {
                 let (at, argument) = self.argument(form)?;
-                return Ok(Predicate { at, property: property(word, at, argument)? });
+                return Ok(Predicate {
+                    at,
+                    property: property(word, at, argument)?,
+                });
             }
         };
         if self.next_char() == Some('(') {
@@ -165,11 +179,17 @@ impl<'a> FilterParser<'a> {
         let found = match (word, self.next_char()) {
             ("", None) => return self.problem("expected a condition, found the end"),
             ("", Some(c)) => return self.problem(format!("expected a condition, found '{c}'")),
-            ("and" | "or", _) => return self.problem(format!("expected a condition before '{word}'")),
+            ("and" | "or", _) => {
+                return self.problem(format!("expected a condition before '{word}'"));
+            }
             _ => nearest(word, CONDITIONS.iter().map(|(known, _)| *known)),
         };
         let forms: Vec<&str> = CONDITIONS.iter().map(|(_, form)| *form).collect();
-        self.problem(format!("unknown condition '{word}'{} (there are {})", hint(found), forms.join(", ")))
+        self.problem(format!(
+            "unknown condition '{word}'{} (there are {})",
+            hint(found),
+            forms.join(", ")
+        ))
     }
 
     /// Reads an argument in its brackets. Returns it with its position.
@@ -188,8 +208,8 @@ impl<'a> FilterParser<'a> {
             self.at = self.text.len() - after.len();
             Argument::Quoted(name)
         } else if let Some(regex) = rest.strip_prefix('/') {
-            let end =
-                slash(regex).ok_or_else(|| Problem::new(start, "this '/' is not closed by another one"))?;
+            let end = slash(regex)
+                .ok_or_else(|| Problem::new(start, "this '/' is not closed by another one"))?;
             self.at = start + 1 + end + 1;
             Argument::Regex(&regex[..end])
         } else {
@@ -200,12 +220,19 @@ impl<'a> FilterParser<'a> {
         if !self.take(')') {
             return Err(match self.next_char() {
                 None => not_closed(),
-                Some(_) => self.problem(r"expected ')'; within a regular expression, write \/ for /"),
+                Some(_) => {
+                    self.problem(r"expected ')'; within a regular expression, write \/ for /")
+                }
             });
         }
         match &argument {
-            Argument::Bare("") => Err(Problem::new(start, format!("expected an argument, as in {form}"))),
-            Argument::Quoted(name) if name.is_empty() => Err(Problem::new(start, "this name is empty")),
+            Argument::Bare("") => Err(Problem::new(
+                start,
+                format!("expected an argument, as in {form}"),
+            )),
+            Argument::Quoted(name) if name.is_empty() => {
+                Err(Problem::new(start, "this name is empty"))
+            }
             _ => Ok((start, argument)),
         }
     }
@@ -241,7 +268,10 @@ fn property(function: &str, at: usize, argument: Argument<'_>) -> Result<TestPro
                 .map_err(|(offset, message)| Problem::new(at + 1 + offset, message));
         }
         Argument::Regex(_) => {
-            return Err(Problem::new(at, "only name(...) takes a regular expression"));
+            return Err(Problem::new(
+                at,
+                "only name(...) takes a regular expression",
+            ));
         }
         Argument::Quoted(name) => NamePattern::Exact(name),
         Argument::Bare(text) => NamePattern::new(text),
@@ -252,7 +282,9 @@ fn property(function: &str, at: usize, argument: Argument<'_>) -> Result<TestPro
         "variant" => TestProperty::Variant(name),
         "changed" => TestProperty::Changed(name.text().to_owned()),
         "expected" => {
-            let known = OUTCOMES.into_iter().find(|known| known.as_str().eq_ignore_ascii_case(name.text()));
+            let known = OUTCOMES
+                .into_iter()
+                .find(|known| known.as_str().eq_ignore_ascii_case(name.text()));
             TestProperty::Expected(known.ok_or_else(|| no_outcome(at, name.text()))?)
         }
         _ if name.text() == "last" => TestProperty::FailedLast,
@@ -263,7 +295,13 @@ fn property(function: &str, at: usize, argument: Argument<'_>) -> Result<TestPro
 fn no_outcome(at: usize, text: &str) -> Problem {
     let words = OUTCOMES.map(Outcome::as_str);
     let near = hint(nearest(text, words));
-    Problem::new(at, format!("unknown outcome '{text}'{near} (there are {})", words.join(", ")))
+    Problem::new(
+        at,
+        format!(
+            "unknown outcome '{text}'{near} (there are {})",
+            words.join(", ")
+        ),
+    )
 }
 
 #[cfg(test)]

@@ -28,9 +28,15 @@ fn and_binds_tighter_than_or_and_not_tighter_than_both() {
         ("not(slow and(heavy))", "not (slow and heavy)"),
         ("((suite( mjsunit )))", "suite(mjsunit)"),
         ("(slow and heavy) and slow", "(slow and heavy) and slow"),
-        (r#"name("a*") or name(a (b)*)"#, r#"name("a*") or name(a (b)*)"#),
+        (
+            r#"name("a*") or name(a (b)*)"#,
+            r#"name("a*") or name(a (b)*)"#,
+        ),
         (r"name(/^a\/(b|c)$/)", r"name(/^a\/(b|c)$/)"),
-        ("expected(fail) and failed(last)", "expected(FAIL) and failed(last)"),
+        (
+            "expected(fail) and failed(last)",
+            "expected(FAIL) and failed(last)",
+        ),
         ("changed(origin/main~2)", "changed(origin/main~2)"),
     ] {
         assert_eq!(read(text).to_string(), printed);
@@ -40,7 +46,11 @@ fn and_binds_tighter_than_or_and_not_tighter_than_both() {
 #[test]
 fn errors_are_reported_with_their_place() {
     for (text, at, message) in [
-        ("suit(a)", 0, "unknown condition 'suit'; did you mean 'suite'?"),
+        (
+            "suit(a)",
+            0,
+            "unknown condition 'suit'; did you mean 'suite'?",
+        ),
         ("slow and", 8, "expected a condition, found the end"),
         ("", 0, "expected a condition, found the end"),
         ("or slow", 0, "expected a condition before 'or'"),
@@ -49,25 +59,53 @@ fn errors_are_reported_with_their_place() {
         ("slow and (heavy", 9, "this bracket is not closed"),
         ("(slow heavy)", 6, "expected 'and', 'or' or ')'"),
         ("suite(mjsunit and slow", 5, "this bracket is not closed"),
-        ("suite and slow", 6, "expected an argument in brackets, as in suite(NAME)"),
+        (
+            "suite and slow",
+            6,
+            "expected an argument in brackets, as in suite(NAME)",
+        ),
         ("suite()", 6, "expected an argument, as in suite(NAME)"),
         ("slow(1)", 4, "'slow' has no argument"),
         ("name(/a(b/)", 7, "unclosed group"),
         ("name(/ab)", 5, "this '/' is not closed by another one"),
-        ("name(/a/b/)", 8, r"expected ')'; within a regular expression, write \/ for /"),
+        (
+            "name(/a/b/)",
+            8,
+            r"expected ')'; within a regular expression, write \/ for /",
+        ),
         ("suite(/a/)", 6, "only name(...) takes a regular expression"),
         ("name(\"a)", 5, "the quotation mark is not closed"),
-        ("expected(FIAL)", 9, "unknown outcome 'FIAL'; did you mean 'FAIL'?"),
+        (
+            "expected(FIAL)",
+            9,
+            "unknown outcome 'FIAL'; did you mean 'FAIL'?",
+        ),
         ("failed(first)", 7, "expected 'last'"),
     ] {
         let problem = parse(text).unwrap_err();
         assert!(problem.message.starts_with(message), "{text}: {problem:?}");
         assert_eq!(problem.at, at, "{text}: {problem:?}");
     }
-    assert!(parse(&"(".repeat(10_000)).unwrap_err().message.contains("more than 64"));
-    assert!(parse(&"not ".repeat(10_000)).unwrap_err().message.contains("more than 64"));
-    let error = "slow and suit(a)".parse::<TestFilter>().unwrap_err().to_string();
-    assert!(error.ends_with("\n    slow and suit(a)\n             ^"), "{error}");
+    assert!(
+        parse(&"(".repeat(10_000))
+            .unwrap_err()
+            .message
+            .contains("more than 64")
+    );
+    assert!(
+        parse(&"not ".repeat(10_000))
+            .unwrap_err()
+            .message
+            .contains("more than 64")
+    );
+    let error = "slow and suit(a)"
+        .parse::<TestFilter>()
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.ends_with("\n    slow and suit(a)\n             ^"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -83,15 +121,29 @@ fn a_test_is_selected_as_soon_as_what_is_known_decides() {
         (selects("slow"), selects("not slow"), selects("variant(a)")),
         (Some(true), Some(false), None)
     );
-    assert_eq!((selects("variant(a) and heavy"), selects("variant(a) and slow")), (Some(false), None));
-    assert_eq!((selects("variant(a) or slow"), selects("variant(a) or heavy")), (Some(true), None));
+    assert_eq!(
+        (
+            selects("variant(a) and heavy"),
+            selects("variant(a) and slow")
+        ),
+        (Some(false), None)
+    );
+    assert_eq!(
+        (
+            selects("variant(a) or slow"),
+            selects("variant(a) or heavy")
+        ),
+        (Some(true), None)
+    );
     assert_eq!(selects("not (variant(a) or slow)"), Some(false));
 }
 
 /// Expressions of all kinds, with any text as names.
 fn expressions() -> impl Strategy<Value = FilterExpr> {
     let name = prop_oneof![
-        any::<String>().prop_filter("a name", |name| !name.is_empty()).prop_map(NamePattern::Exact),
+        any::<String>()
+            .prop_filter("a name", |name| !name.is_empty())
+            .prop_map(NamePattern::Exact),
         "[a-c/?]{0,3}\\*[a-c\\[]{0,3}"
             .prop_filter("no regex", |text| !text.starts_with('/'))
             .prop_map(|text| NamePattern::new(&text)),
@@ -106,7 +158,9 @@ fn expressions() -> impl Strategy<Value = FilterExpr> {
         Just(TestProperty::Heavy),
         prop::sample::select(OUTCOMES.to_vec()).prop_map(TestProperty::Expected),
         Just(TestProperty::FailedLast),
-        any::<String>().prop_filter("a name", |name| !name.is_empty()).prop_map(TestProperty::Changed),
+        any::<String>()
+            .prop_filter("a name", |name| !name.is_empty())
+            .prop_map(TestProperty::Changed),
     ];
     let leaf = property.prop_map(|property| FilterExpr::Is(Predicate { at: 0, property }));
     leaf.prop_recursive(4, 24, 4, |inner| {

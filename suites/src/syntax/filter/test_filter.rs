@@ -32,7 +32,10 @@ impl TestFilter {
 
     /// Returns the error for something at a byte offset of the text. `more`: further lines for the user.
     pub fn error(&self, at: usize, message: impl Into<String>, more: Vec<String>) -> FilterError {
-        FilterError { more, ..located(Problem::new(at, message), &self.text) }
+        FilterError {
+            more,
+            ..located(Problem::new(at, message), &self.text)
+        }
     }
 }
 
@@ -41,17 +44,30 @@ impl FromStr for TestFilter {
 
     fn from_str(text: &str) -> Result<Self, FilterError> {
         let expr = parse(text).map_err(|problem| located(problem, text))?;
-        Ok(Self { text: text.to_owned(), expr })
+        Ok(Self {
+            text: text.to_owned(),
+            expr,
+        })
     }
 }
 
 fn located(problem: Problem, text: &str) -> FilterError {
-    FilterError { diagnostic: Box::new(problem.located(Path::new(""), text)), more: Vec::new() }
+    FilterError {
+        diagnostic: Box::new(problem.located(Path::new(""), text)),
+        more: Vec::new(),
+    }
 }
 
 impl fmt::Display for FilterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.diagnostic.message, self.diagnostic.excerpt())?;
-        self.more.iter().try_for_each(|line| write!(f, "\n    {line}"))
+        write!(
+            f,
+            "{}{}",
+            self.diagnostic.message,
+            self.diagnostic.excerpt()
+        )?;
+        self.more
+            .iter()
+            .try_for_each(|line| write!(f, "\n    {line}"))
     }
 }

@@ -17,7 +17,12 @@ pub struct Collector {
 impl Collector {
     /// Returns a collector without any fields.
     pub fn new(quirks: Quirks) -> Self {
-        Self { quirks, fields: Fields::default(), open: Vec::new(), keys: Vec::new() }
+        Self {
+            quirks,
+            fields: Fields::default(),
+            open: Vec::new(),
+            keys: Vec::new(),
+        }
     }
 
     /// Processes the next event.
@@ -48,16 +53,23 @@ impl Collector {
             (0, Collection::Sequence) => {
                 return Err((line, "it is a list, expected keys with values".into()));
             }
-            (MAX_DEPTH.., _) => return Err((line, format!("it is nested more than {MAX_DEPTH} deep"))),
+            (MAX_DEPTH.., _) => {
+                return Err((line, format!("it is nested more than {MAX_DEPTH} deep")));
+            }
             // A key that is itself a collection is not a known key.
             (_, _) if self.waits_for_key() => self.set_key(String::new()),
             _ => {}
         }
         match (self.open.len(), self.top(), kind) {
             (1, Some("negative"), Collection::Mapping) => {
-                self.fields.negative = Some(Negative { line, ..Negative::default() });
+                self.fields.negative = Some(Negative {
+                    line,
+                    ..Negative::default()
+                });
             }
-            (1, Some("negative"), Collection::Sequence) => return Err((line, self.wrong_negative())),
+            (1, Some("negative"), Collection::Sequence) => {
+                return Err((line, self.wrong_negative()));
+            }
             (1, Some(key), Collection::Mapping) if is_list(key) => {
                 return Err((line, format!("'{key}' is not a list")));
             }
@@ -113,7 +125,9 @@ impl Collector {
     fn take(&mut self, text: &str, null: bool, line: usize) -> Result<(), LineError> {
         let depth = self.open.len();
         let inner = self.keys.last().cloned().flatten();
-        let Some(key) = self.keys.first().and_then(|key| key.as_deref()) else { return Ok(()) };
+        let Some(key) = self.keys.first().and_then(|key| key.as_deref()) else {
+            return Ok(());
+        };
         let texts = match key {
             "flags" => &mut self.fields.flags,
             "features" => &mut self.fields.features,
@@ -131,11 +145,19 @@ impl Collector {
                 let is_type = self.quirks.bare_negative && !null;
                 if is_type {
                     let kind = Some(text.to_owned());
-                    self.fields.negative = Some(Negative { line, kind, phase: None });
+                    self.fields.negative = Some(Negative {
+                        line,
+                        kind,
+                        phase: None,
+                    });
                 }
                 // Only YAML has a notation for null.
                 let is_nothing = null && !self.quirks.lines;
-                return if is_type || is_nothing { Ok(()) } else { Err((line, self.wrong_negative())) };
+                return if is_type || is_nothing {
+                    Ok(())
+                } else {
+                    Err((line, self.wrong_negative()))
+                };
             }
             "negative" => {
                 if let (Some(negative), 2) = (&mut self.fields.negative, depth) {
@@ -160,7 +182,11 @@ impl Collector {
 
     /// Returns the error for a `negative` of the wrong kind.
     fn wrong_negative(&self) -> String {
-        let why = if self.quirks.lines { "has no type" } else { "is not a mapping" };
+        let why = if self.quirks.lines {
+            "has no type"
+        } else {
+            "is not a mapping"
+        };
         format!("'negative' {why}")
     }
 }

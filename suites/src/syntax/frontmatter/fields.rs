@@ -46,7 +46,9 @@ impl<N> Fields<N> {
     /// The first one that does not.
     pub fn check_includes(&self) -> Result<(), String> {
         let is_inside = |name: &&String| {
-            Path::new(name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+            Path::new(name)
+                .components()
+                .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
         };
         match self.includes.iter().find(|name| !is_inside(name)) {
             Some(name) => Err(format!("the include '{name}' is not below harness/")),
@@ -90,11 +92,20 @@ pub struct Quirks {
 
 impl Quirks {
     /// No quirks: YAML, as test262 defines it.
-    pub const NONE: Self = Self { lines: false, bare_negative: false };
+    pub const NONE: Self = Self {
+        lines: false,
+        bare_negative: false,
+    };
     /// The quirks of V8's own reader.
-    pub const V8: Self = Self { lines: true, bare_negative: false };
+    pub const V8: Self = Self {
+        lines: true,
+        bare_negative: false,
+    };
     /// The quirks of V8's reader in classic trees.
-    pub const V8_CLASSIC: Self = Self { lines: true, bare_negative: true };
+    pub const V8_CLASSIC: Self = Self {
+        lines: true,
+        bare_negative: true,
+    };
 }
 
 /// An error in a frontmatter.
@@ -127,8 +138,20 @@ mod tests {
 
     #[test]
     fn an_error_is_a_sentence_about_its_test() {
-        let sentence = |reason: &str| FrontmatterError { line: 1, reason: reason.into() }.sentence();
-        assert_eq!(sentence("'flags' is not a list"), "its frontmatter's 'flags' is not a list");
-        assert_eq!(sentence("it has no end (---*/)"), "its frontmatter has no end (---*/)");
+        let sentence = |reason: &str| {
+            FrontmatterError {
+                line: 1,
+                reason: reason.into(),
+            }
+            .sentence()
+        };
+        assert_eq!(
+            sentence("'flags' is not a list"),
+            "its frontmatter's 'flags' is not a list"
+        );
+        assert_eq!(
+            sentence("it has no end (---*/)"),
+            "its frontmatter has no end (---*/)"
+        );
     }
 }

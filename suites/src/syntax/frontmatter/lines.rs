@@ -22,9 +22,15 @@ pub fn emit_events(
     let before = text.len() - text.trim_start().len();
     let blank = text[..before].split(['\n', '\r']).count() - 1;
     let lines: Vec<&str> = text.trim().split(['\n', '\r']).collect();
-    let entries = LineReader { lines: &lines, next: 0 }.dict("");
+    let entries = LineReader {
+        lines: &lines,
+        next: 0,
+    }
+    .dict("");
     let in_text = |(line, reason): LineError| (line + blank, reason);
-    mapping(&entries.map_err(in_text)?, 1, &mut |event, line| emit(event, line + blank))
+    mapping(&entries.map_err(in_text)?, 1, &mut |event, line| {
+        emit(event, line + blank)
+    })
 }
 
 /// Passes the events of a mapping that begins at `line` to `take`.
@@ -33,13 +39,22 @@ fn mapping(
     line: usize,
     emit: &mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>,
 ) -> Result<(), LineError> {
-    let text = |text: &str| Event::Text { text: Cow::Owned(text.to_owned()), null: false };
+    let text = |text: &str| Event::Text {
+        text: Cow::Owned(text.to_owned()),
+        null: false,
+    };
     emit(Event::Begin(Collection::Mapping), line)?;
     for (key, Field { line, value }) in entries {
         emit(text(key), *line)?;
         match value {
             LineValue::Text(value) => {
-                emit(Event::Text { text: Cow::Borrowed(value), null: value.is_empty() }, *line)?;
+                emit(
+                    Event::Text {
+                        text: Cow::Borrowed(value),
+                        null: value.is_empty(),
+                    },
+                    *line,
+                )?;
             }
             LineValue::List(items) => {
                 emit(Event::Begin(Collection::Sequence), *line)?;
@@ -81,9 +96,16 @@ impl<'a> LineReader<'a> {
         self.dict_at(indent, 0)
     }
 
-    fn dict_at(&mut self, indent: &str, depth: usize) -> Result<BTreeMap<String, Field>, LineError> {
+    fn dict_at(
+        &mut self,
+        indent: &str,
+        depth: usize,
+    ) -> Result<BTreeMap<String, Field>, LineError> {
         if depth > MAX_DEPTH {
-            return Err((self.next, format!("it is nested more than {MAX_DEPTH} deep")));
+            return Err((
+                self.next,
+                format!("it is nested more than {MAX_DEPTH} deep"),
+            ));
         }
         let mut entries = BTreeMap::new();
         let mut last: Option<String> = None;
@@ -101,7 +123,10 @@ impl<'a> LineReader<'a> {
             } else {
                 // A line without a colon continues the text of the key before it.
                 match last.as_ref().and_then(|key| entries.get_mut(key)) {
-                    Some(Field { value: LineValue::Text(text), .. }) => {
+                    Some(Field {
+                        value: LineValue::Text(text),
+                        ..
+                    }) => {
                         text.push(' ');
                         text.push_str(line.trim());
                     }
@@ -123,16 +148,24 @@ impl<'a> LineReader<'a> {
             let deeper = line.len() - line.trim_start().len();
             if line.starts_with(indent) && deeper > indent.len() {
                 return if line.contains(':') {
-                    self.dict_at(&line[..deeper], depth + 1).map(LineValue::Dict)
+                    self.dict_at(&line[..deeper], depth + 1)
+                        .map(LineValue::Dict)
                 } else {
                     Ok(LineValue::Text(self.block()))
                 };
             }
         }
-        Ok(match value.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-            Some(items) => LineValue::List(items.split(',').map(|item| scalar(item.trim())).collect()),
-            None => LineValue::Text(scalar(value)),
-        })
+        Ok(
+            match value
+                .strip_prefix('[')
+                .and_then(|rest| rest.strip_suffix(']'))
+            {
+                Some(items) => {
+                    LineValue::List(items.split(',').map(|item| scalar(item.trim())).collect())
+                }
+                None => LineValue::Text(scalar(value)),
+            },
+        )
     }
 
     /// Reads `- item` lines, up to a line that is indented less than the first.
@@ -200,7 +233,10 @@ fn list_item(line: &str) -> Option<&str> {
 /// Removes the quotation marks of a quoted value.
 fn scalar(value: &str) -> String {
     for quote in ['\'', '"'] {
-        if let Some(inner) = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
+        if let Some(inner) = value
+            .strip_prefix(quote)
+            .and_then(|rest| rest.strip_suffix(quote))
+        {
             return inner.into();
         }
     }

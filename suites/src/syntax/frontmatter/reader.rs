@@ -15,23 +15,38 @@ use super::{lines, yaml};
 pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
     const OPEN: &[u8] = b"/*---";
     const CLOSE: &[u8] = b"---*/";
-    let Some(open) = memmem::find(source, OPEN) else { return Ok(Fields::default()) };
+    let Some(open) = memmem::find(source, OPEN) else {
+        return Ok(Fields::default());
+    };
     let first_line = 1 + memchr_iter(b'\n', &source[..open]).count();
     let rest = &source[open + OPEN.len()..];
-    let end = if quirks.lines { memmem::rfind(rest, CLOSE) } else { memmem::find(rest, CLOSE) };
+    let end = if quirks.lines {
+        memmem::rfind(rest, CLOSE)
+    } else {
+        memmem::find(rest, CLOSE)
+    };
     let Some(end) = end else {
         return match quirks.lines {
             true => Ok(Fields::default()),
-            false => Err(FrontmatterError { line: first_line, reason: "it has no end (---*/)".into() }),
+            false => Err(FrontmatterError {
+                line: first_line,
+                reason: "it has no end (---*/)".into(),
+            }),
         };
     };
     let text = String::from_utf8_lossy(&rest[..end]);
     let in_file = |line: usize| first_line + line.saturating_sub(1);
     let mut collector = Collector::new(quirks);
     let mut take = |event: Event<'_>, line: usize| collector.event(event, line);
-    let result =
-        if quirks.lines { lines::emit_events(&text, &mut take) } else { yaml::emit_events(&text, &mut take) };
-    result.map_err(|(line, reason)| FrontmatterError { line: in_file(line), reason })?;
+    let result = if quirks.lines {
+        lines::emit_events(&text, &mut take)
+    } else {
+        yaml::emit_events(&text, &mut take)
+    };
+    result.map_err(|(line, reason)| FrontmatterError {
+        line: in_file(line),
+        reason,
+    })?;
     let mut fields = collector.fields;
     if let Some(negative) = &mut fields.negative {
         negative.line = in_file(negative.line);
@@ -64,10 +79,21 @@ mod tests {
 
     #[test]
     fn each_reader_reports_the_position_of_an_error() {
-        assert_eq!(of("esid: x\n\nflags: raw", Quirks::V8), Err((5, "'flags' is not a list".into())));
-        assert_eq!(of("esid: x\n\nflags: raw", Quirks::NONE), Err((5, "'flags' is not a list".into())));
+        assert_eq!(
+            of("esid: x\n\nflags: raw", Quirks::V8),
+            Err((5, "'flags' is not a list".into()))
+        );
+        assert_eq!(
+            of("esid: x\n\nflags: raw", Quirks::NONE),
+            Err((5, "'flags' is not a list".into()))
+        );
         assert_eq!(of("flags: [a]\nnonsense", Quirks::V8).unwrap_err().0, 4);
-        assert_eq!(of("features:\n  - a\n  nonsense", Quirks::V8).unwrap_err().0, 5);
+        assert_eq!(
+            of("features:\n  - a\n  nonsense", Quirks::V8)
+                .unwrap_err()
+                .0,
+            5
+        );
     }
 
     #[test]
@@ -76,6 +102,9 @@ mod tests {
         assert!(read(source, Quirks::NONE).unwrap().features.is_empty());
         // A line without a colon continues the text of the key before it, but the value of `flags` is a list.
         let error = read(source, Quirks::V8).unwrap_err();
-        assert_eq!((error.line, error.reason.as_str()), (3, "it cannot be parsed at '---*/ a'"));
+        assert_eq!(
+            (error.line, error.reason.as_str()),
+            (3, "it cannot be parsed at '---*/ a'")
+        );
     }
 }

@@ -15,7 +15,8 @@ pub fn emit_events(
 ) -> Result<(), LineError> {
     // Pulls events one by one: the parser's own functions for loading a document recurse as deep as the document nests.
     for event in Parser::new_from_str(text) {
-        let (event, span) = event.map_err(|error| (error.marker().line(), error.info().to_owned()))?;
+        let (event, span) =
+            event.map_err(|error| (error.marker().line(), error.info().to_owned()))?;
         let line = span.start.line();
         match event {
             Parsed::DocumentEnd | Parsed::StreamEnd => break,

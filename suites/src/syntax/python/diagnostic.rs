@@ -18,7 +18,10 @@ pub struct Problem {
 impl Problem {
     /// Returns a problem at this byte offset.
     pub fn new(at: usize, message: impl Into<String>) -> Self {
-        Self { at, message: message.into() }
+        Self {
+            at,
+            message: message.into(),
+        }
     }
 
     /// Adds file, line and column. An offset past the end counts as the end.
@@ -28,7 +31,9 @@ impl Problem {
             at -= 1;
         }
         let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
-        let end = text[at..].find('\n').map_or(text.len(), |newline| at + newline);
+        let end = text[at..]
+            .find('\n')
+            .map_or(text.len(), |newline| at + newline);
         Diagnostic {
             file: file.into(),
             line: text[..start].matches('\n').count() + 1,
@@ -75,16 +80,30 @@ impl Diagnostic {
             .map(|c| if c.is_control() && c != '\t' { ' ' } else { c })
             .collect();
         // Keep tabs as tabs, so that the caret is in the right column whatever the tab width.
-        let indent: String =
-            shown.chars().take(before - skipped).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+        let indent: String = shown
+            .chars()
+            .take(before - skipped)
+            .map(|c| if c == '\t' { '\t' } else { ' ' })
+            .collect();
         format!("\n    {shown}\n    {indent}^")
     }
 }
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, line, column, message, .. } = self;
-        write!(f, "{}:{line}:{column}: {message}{}", file.display(), self.excerpt())
+        let Self {
+            file,
+            line,
+            column,
+            message,
+            ..
+        } = self;
+        write!(
+            f,
+            "{}:{line}:{column}: {message}{}",
+            file.display(),
+            self.excerpt()
+        )
     }
 }
 
@@ -95,14 +114,18 @@ mod tests {
     #[test]
     fn the_caret_stands_below_the_position() {
         let text = "a\n\tbé x\n";
-        let shown = Problem::new(text.find('x').unwrap(), "wrong").located(Path::new("f"), text).to_string();
+        let shown = Problem::new(text.find('x').unwrap(), "wrong")
+            .located(Path::new("f"), text)
+            .to_string();
         assert_eq!(shown, "f:2:5: wrong\n    \tbé x\n    \t   ^");
     }
 
     #[test]
     fn long_lines_are_cut_around_the_position() {
         let text = format!("{}!{}", "a".repeat(500), "b".repeat(500));
-        let shown = Problem::new(500, "wrong").located(Path::new("f"), &text).to_string();
+        let shown = Problem::new(500, "wrong")
+            .located(Path::new("f"), &text)
+            .to_string();
         let lines: Vec<&str> = shown.lines().collect();
         assert_eq!(lines[1].find('!'), lines[2].find('^'));
         assert!(lines[1].len() < 160);

@@ -92,11 +92,18 @@ pub fn parse(text: &str) -> Result<Expr, Problem> {
 /// # Errors
 /// As [`parse`].
 pub fn parse_tokens(tokens: &[Spanned<'_>]) -> Result<Expr, Problem> {
-    let mut parser = Parser { tokens, next: 0, depth: 0 };
+    let mut parser = Parser {
+        tokens,
+        next: 0,
+        depth: 0,
+    };
     let expr = parser.expr()?;
     parser.accept(|token| *token == Token::Newline);
     match parser.peek() {
-        None | Some(Spanned { token: Token::End, .. }) => Ok(expr),
+        None
+        | Some(Spanned {
+            token: Token::End, ..
+        }) => Ok(expr),
         Some(_) => Err(parser.unexpected("the end")),
     }
 }
@@ -133,7 +140,10 @@ impl<'t, 'a> Parser<'t, 'a> {
             Some(found) => {
                 let meant = (found.token == Token::Op("=")).then_some("==");
                 let found_token = show(&found.token);
-                Problem::new(found.at, format!("expected {expected}, found {found_token}{}", hint(meant)))
+                Problem::new(
+                    found.at,
+                    format!("expected {expected}, found {found_token}{}", hint(meant)),
+                )
             }
             None => Problem::new(
                 self.tokens.last().map_or(0, |token| token.at),
@@ -143,21 +153,28 @@ impl<'t, 'a> Parser<'t, 'a> {
     }
 
     fn position(&self) -> usize {
-        self.peek().or(self.tokens.last()).map_or(0, |token| token.at)
+        self.peek()
+            .or(self.tokens.last())
+            .map_or(0, |token| token.at)
     }
 
     /// Enters one more level of nesting, or fails at the limit.
     fn descend(&mut self) -> Result<(), Problem> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(Problem::new(self.position(), format!("nested more than {MAX_DEPTH} deep")));
+            return Err(Problem::new(
+                self.position(),
+                format!("nested more than {MAX_DEPTH} deep"),
+            ));
         }
         Ok(())
     }
 
     fn expr(&mut self) -> Result<Expr, Problem> {
         self.descend()?;
-        let expr = self.chain("or", Kind::Or, |parser| parser.chain("and", Kind::And, Self::not));
+        let expr = self.chain("or", Kind::Or, |parser| {
+            parser.chain("and", Kind::And, Self::not)
+        });
         self.depth -= 1;
         expr
     }
@@ -178,7 +195,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         while self.accept_word(word) {
             operands.push(operand(self)?);
         }
-        Ok(Expr { at, kind: kind(operands) })
+        Ok(Expr {
+            at,
+            kind: kind(operands),
+        })
     }
 
     fn not(&mut self) -> Result<Expr, Problem> {
@@ -189,7 +209,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         self.descend()?;
         let operand = self.not()?;
         self.depth -= 1;
-        Ok(Expr { at, kind: Kind::Not(Box::new(operand)) })
+        Ok(Expr {
+            at,
+            kind: Kind::Not(Box::new(operand)),
+        })
     }
 
     fn comparison(&mut self) -> Result<Expr, Problem> {
@@ -209,7 +232,11 @@ impl<'t, 'a> Parser<'t, 'a> {
             } else if self.accept_op(">=") {
                 Comparison::GreaterOrEqual
             } else if self.accept_word("is") {
-                if self.accept_word("not") { Comparison::IsNot } else { Comparison::Is }
+                if self.accept_word("not") {
+                    Comparison::IsNot
+                } else {
+                    Comparison::Is
+                }
             } else if self.accept_word("in") {
                 Comparison::In
             } else if self.accept_word("not") {
@@ -225,7 +252,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         if rest.is_empty() {
             return Ok(first);
         }
-        Ok(Expr { at: first.at, kind: Kind::Compare(Box::new(first), rest) })
+        Ok(Expr {
+            at: first.at,
+            kind: Kind::Compare(Box::new(first), rest),
+        })
     }
 
     fn sum(&mut self) -> Result<Expr, Problem> {
@@ -238,7 +268,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         while self.accept_op("+") {
             terms.push(self.postfix()?);
         }
-        Ok(Expr { at, kind: Kind::Sum(terms) })
+        Ok(Expr {
+            at,
+            kind: Kind::Sum(terms),
+        })
     }
 
     /// Parses an atom and, if it is a name, the subscripts, calls and attributes after it. Each of them nests the
@@ -246,7 +279,13 @@ impl<'t, 'a> Parser<'t, 'a> {
     /// depth inside the brackets, so they are rejected there.
     fn postfix(&mut self) -> Result<Expr, Problem> {
         let depth = self.depth;
-        let named = matches!(self.peek(), Some(Spanned { token: Token::Name(_), .. }));
+        let named = matches!(
+            self.peek(),
+            Some(Spanned {
+                token: Token::Name(_),
+                ..
+            })
+        );
         let mut expr = self.atom()?;
         if !named {
             return Ok(expr);
@@ -266,7 +305,11 @@ impl<'t, 'a> Parser<'t, 'a> {
                 Kind::Call(Box::new(expr), arguments)
             } else if self.accept_op(".") {
                 self.descend()?;
-                let Some(Spanned { token: Token::Name(name), .. }) = self.peek() else {
+                let Some(Spanned {
+                    token: Token::Name(name),
+                    ..
+                }) = self.peek()
+                else {
                     return Err(self.unexpected("a name"));
                 };
                 self.next += 1;
@@ -290,7 +333,11 @@ impl<'t, 'a> Parser<'t, 'a> {
             Token::Str(first) => {
                 self.next += 1;
                 let mut text = first.clone();
-                while let Some(Spanned { token: Token::Str(more), .. }) = self.peek() {
+                while let Some(Spanned {
+                    token: Token::Str(more),
+                    ..
+                }) = self.peek()
+                {
                     self.next += 1;
                     text.push_str(more);
                 }
@@ -298,14 +345,15 @@ impl<'t, 'a> Parser<'t, 'a> {
             }
             Token::Number(digits) => {
                 self.next += 1;
-                Kind::Int(
-                    digits
-                        .parse()
-                        .map_err(|_| Problem::new(at, format!("'{digits}' is not a supported integer")))?,
-                )
+                Kind::Int(digits.parse().map_err(|_| {
+                    Problem::new(at, format!("'{digits}' is not a supported integer"))
+                })?)
             }
             Token::Name(name)
-                if matches!(*name, "or" | "and" | "in" | "not" | "lambda" | "if" | "else" | "for") =>
+                if matches!(
+                    *name,
+                    "or" | "and" | "in" | "not" | "lambda" | "if" | "else" | "for"
+                ) =>
             {
                 return Err(self.unexpected(EXPECTED));
             }
@@ -337,8 +385,17 @@ impl<'t, 'a> Parser<'t, 'a> {
 
     /// Parses one argument of a call: `a` or `name=a`.
     fn argument(&mut self) -> Result<Expr, Problem> {
-        let [Spanned { token: Token::Name(name), at }, Spanned { token: Token::Op("="), .. }, ..] =
-            &self.tokens[self.next..]
+        let [
+            Spanned {
+                token: Token::Name(name),
+                at,
+            },
+            Spanned {
+                token: Token::Op("="),
+                ..
+            },
+            ..,
+        ] = &self.tokens[self.next..]
         else {
             return self.expr();
         };
@@ -346,7 +403,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         self.descend()?;
         let value = self.expr()?;
         self.depth -= 1;
-        Ok(Expr { at: *at, kind: Kind::Named((*name).into(), Box::new(value)) })
+        Ok(Expr {
+            at: *at,
+            kind: Kind::Named((*name).into(), Box::new(value)),
+        })
     }
 
     fn items(&mut self, close: &str) -> Result<(Vec<Expr>, bool), Problem> {
@@ -398,7 +458,11 @@ impl<'t, 'a> Parser<'t, 'a> {
                 return Err(self.unexpected("',' or '}'"));
             }
         }
-        Ok(if items.is_empty() { Kind::Dict(pairs) } else { Kind::Set(items) })
+        Ok(if items.is_empty() {
+            Kind::Dict(pairs)
+        } else {
+            Kind::Set(items)
+        })
     }
 }
 
@@ -429,7 +493,10 @@ mod tests {
             Kind::Tuple(items) => format!("T({})", all(items, ",")),
             Kind::Set(items) => format!("S{{{}}}", all(items, ",")),
             Kind::Dict(pairs) => {
-                let pairs: Vec<_> = pairs.iter().map(|(k, v)| format!("{}:{}", shape(k), shape(v))).collect();
+                let pairs: Vec<_> = pairs
+                    .iter()
+                    .map(|(k, v)| format!("{}:{}", shape(k), shape(v)))
+                    .collect();
                 format!("{{{}}}", pairs.join(","))
             }
             Kind::Sum(terms) => format!("({})", all(terms, "+")),
@@ -441,7 +508,10 @@ mod tests {
             Kind::And(of) => format!("({})", all(of, "&")),
             Kind::Or(of) => format!("({})", all(of, "|")),
             Kind::Compare(first, rest) => {
-                let rest: Vec<_> = rest.iter().map(|(op, e)| format!("{op:?} {}", shape(e))).collect();
+                let rest: Vec<_> = rest
+                    .iter()
+                    .map(|(op, e)| format!("{op:?} {}", shape(e)))
+                    .collect();
                 format!("({} {})", shape(first), rest.join(" "))
             }
         }
@@ -460,13 +530,19 @@ mod tests {
         assert_eq!(read("(a,)"), "T(a)");
         assert_eq!(read("{}\n"), "{}");
         assert_eq!(read("a.keys()[0](b, c=d)"), "a.keys()[0](b,c=d)");
-        assert_eq!(read("['x'] + NAME[\"k\"] + set(['y'])"), r#"(["x"]+NAME["k"]+set(["y"]))"#);
+        assert_eq!(
+            read("['x'] + NAME[\"k\"] + set(['y'])"),
+            r#"(["x"]+NAME["k"]+set(["y"]))"#
+        );
     }
 
     #[test]
     fn operators_bind_as_in_python() {
         assert_eq!(read("not a == b and c or d"), "((!(a Equal b)&c)|d)");
-        assert_eq!(read("a in (x, y) and b not in [z]"), "((a In T(x,y))&(b NotIn [z]))");
+        assert_eq!(
+            read("a in (x, y) and b not in [z]"),
+            "((a In T(x,y))&(b NotIn [z]))"
+        );
         assert_eq!(read("not (a or b) and not not c"), "(!(a|b)&!!c)");
         assert_eq!(read("a != b == c"), "(a NotEqual b Equal c)");
     }
@@ -480,13 +556,21 @@ mod tests {
             ("{'a': 1, 'b'}", 12, "expected ':', found '}'"),
             ("[", 1, "expected a value, found the end"),
             ("a b", 2, "expected the end, found 'b'"),
-            ("mode = debug", 5, "expected the end, found '='; did you mean '=='?"),
+            (
+                "mode = debug",
+                5,
+                "expected the end, found '='; did you mean '=='?",
+            ),
             ("a not b", 6, "expected 'in' after 'not', found 'b'"),
             ("", 0, "expected a value, found the end"),
             ("a ==", 4, "expected a value, found the end"),
             ("f'x'", 1, "expected the end, found a string"),
         ] {
-            assert_eq!(parse(text).unwrap_err(), Problem::new(at, message), "{text}");
+            assert_eq!(
+                parse(text).unwrap_err(),
+                Problem::new(at, message),
+                "{text}"
+            );
         }
     }
 
@@ -505,7 +589,10 @@ mod tests {
             let nested = |n: usize| format!("{}{middle}{}", open.repeat(n), close.repeat(n));
             assert!(parse(&nested(20)).is_ok(), "{open}{close}");
             let problem = parse(&nested(100_000)).unwrap_err();
-            assert!(problem.message.starts_with("nested more than"), "{open}{close}: {problem:?}");
+            assert!(
+                problem.message.starts_with("nested more than"),
+                "{open}{close}: {problem:?}"
+            );
         }
         let long = vec!["a"; 100_000];
         for chain in [" or ", " and ", " + ", " == "] {

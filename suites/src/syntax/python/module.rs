@@ -48,7 +48,12 @@ impl ModuleValue {
     fn size(&self) -> usize {
         match self {
             Self::List(items) => 1 + items.iter().map(Self::size).sum::<usize>(),
-            Self::Dict(pairs) => 1 + pairs.iter().map(|(k, v)| k.size() + v.size()).sum::<usize>(),
+            Self::Dict(pairs) => {
+                1 + pairs
+                    .iter()
+                    .map(|(k, v)| k.size() + v.size())
+                    .sum::<usize>()
+            }
             _ => 1,
         }
     }
@@ -66,7 +71,10 @@ pub struct Module {
 /// A module whose values Python has computed.
 impl From<BTreeMap<String, ModuleValue>> for Module {
     fn from(values: BTreeMap<String, ModuleValue>) -> Self {
-        Self { values, unread: BTreeMap::new() }
+        Self {
+            values,
+            unread: BTreeMap::new(),
+        }
     }
 }
 
@@ -88,14 +96,25 @@ impl Module {
         // Each name with the names that its value was made of.
         let mut parts: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         let read = each_line(text, |statement| {
-            let [Spanned { token: Token::Name(name), at }, rest @ ..] = statement else { return };
+            let [
+                Spanned {
+                    token: Token::Name(name),
+                    at,
+                },
+                rest @ ..,
+            ] = statement
+            else {
+                return;
+            };
             let top_level = *at == 0 || text.as_bytes().get(*at - 1) == Some(&b'\n');
             if top_level {
                 in_block = BLOCKS.contains(name);
             } else if !in_block {
                 return;
             }
-            let Some(change) = Change::of(rest) else { return };
+            let Some(change) = Change::of(rest) else {
+                return;
+            };
             let known = module.values.contains_key(*name) || module.unread.contains_key(*name);
             let begins = top_level && matches!(change, Change::Assign(_));
             if !known && !begins {
@@ -103,10 +122,17 @@ impl Module {
             }
             if !begins {
                 // Python shares a list with the values that it is a part of, whereas this reader has copied it.
-                for (whole, _) in parts.iter().filter(|(whole, of)| *whole != name && of.contains(name)) {
-                    let problem =
-                        Problem::new(*at, format!("'{name}' is changed, and is a part of '{whole}'"));
-                    module.unread.insert((*whole).into(), problem.located(file, text));
+                for (whole, _) in parts
+                    .iter()
+                    .filter(|(whole, of)| *whole != name && of.contains(name))
+                {
+                    let problem = Problem::new(
+                        *at,
+                        format!("'{name}' is changed, and is a part of '{whole}'"),
+                    );
+                    module
+                        .unread
+                        .insert((*whole).into(), problem.located(file, text));
                 }
             }
             let mut used: BTreeSet<&str> = names(rest).collect();
@@ -114,9 +140,10 @@ impl Module {
             parts.entry(name).or_default().extend(used);
             let value = match top_level {
                 true => module.changed(name, &change, *at, &mut budget),
-                false => {
-                    Err(Problem::new(*at, format!("'{name}' is changed in a loop or under a condition")))
-                }
+                false => Err(Problem::new(
+                    *at,
+                    format!("'{name}' is changed in a loop or under a condition"),
+                )),
             };
             match value {
                 Ok(value) => {
@@ -129,7 +156,9 @@ impl Module {
                     module.values.insert((*name).into(), value);
                 }
                 Err(problem) => {
-                    module.unread.insert((*name).into(), problem.located(file, text));
+                    module
+                        .unread
+                        .insert((*name).into(), problem.located(file, text));
                 }
             }
         });
@@ -200,7 +229,12 @@ impl Module {
                         spend(budget, value.size(), expr.at)?;
                         value.clone()
                     }
-                    None => return Err(Problem::new(expr.at, format!("'{name}' is not defined here"))),
+                    None => {
+                        return Err(Problem::new(
+                            expr.at,
+                            format!("'{name}' is not defined here"),
+                        ));
+                    }
                 },
             },
             Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => {
@@ -220,12 +254,13 @@ impl Module {
                 let of = self.value(of, budget)?;
                 let index = self.value(index, budget)?;
                 let found = match (of, &index) {
-                    (ModuleValue::Dict(pairs), key) => {
-                        pairs.into_iter().find(|(k, _)| k == key).map(|(_, value)| value)
-                    }
-                    (ModuleValue::List(items), ModuleValue::Int(n)) => {
-                        usize::try_from(*n).ok().and_then(|n| items.into_iter().nth(n))
-                    }
+                    (ModuleValue::Dict(pairs), key) => pairs
+                        .into_iter()
+                        .find(|(k, _)| k == key)
+                        .map(|(_, value)| value),
+                    (ModuleValue::List(items), ModuleValue::Int(n)) => usize::try_from(*n)
+                        .ok()
+                        .and_then(|n| items.into_iter().nth(n)),
                     _ => None,
                 };
                 found.ok_or_else(|| Problem::new(expr.at, "no such element"))?
@@ -265,7 +300,9 @@ fn names<'a>(tokens: &[Spanned<'a>]) -> impl Iterator<Item = &'a str> {
 }
 
 /// Statements whose blocks run where they stand.
-const BLOCKS: [&str; 9] = ["if", "elif", "else", "for", "while", "with", "try", "except", "finally"];
+const BLOCKS: [&str; 9] = [
+    "if", "elif", "else", "for", "while", "with", "try", "except", "finally",
+];
 
 /// The effect on a name of a statement that begins with it.
 enum Change<'t, 'a> {
@@ -294,20 +331,35 @@ impl<'t, 'a> Change<'t, 'a> {
             Token::Op(":") => outside("=").map(|at| Self::Assign(&rest[at + 1..])),
             Token::Op("[") => match outside("=") {
                 Some(at) => {
-                    let close = rest[..at].iter().rposition(|token| token.token == Token::Op("]"))?;
-                    let is_one = outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
-                    Some(if is_one { Self::Element(&rest[1..close], &rest[at + 1..]) } else { Self::Unknown })
+                    let close = rest[..at]
+                        .iter()
+                        .rposition(|token| token.token == Token::Op("]"))?;
+                    let is_one =
+                        outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
+                    Some(if is_one {
+                        Self::Element(&rest[1..close], &rest[at + 1..])
+                    } else {
+                        Self::Unknown
+                    })
                 }
                 None => Some(Self::Unknown),
             },
             Token::Op(".") => match rest {
                 [
                     _,
-                    Spanned { token: Token::Name(method), .. },
-                    Spanned { token: Token::Op("("), .. },
+                    Spanned {
+                        token: Token::Name(method),
+                        ..
+                    },
+                    Spanned {
+                        token: Token::Op("("),
+                        ..
+                    },
                     ..,
                 ] => {
-                    let close = rest.iter().rposition(|token| token.token == Token::Op(")"))?;
+                    let close = rest
+                        .iter()
+                        .rposition(|token| token.token == Token::Op(")"))?;
                     Some(Self::Call(method, &rest[3..close.max(3)]))
                 }
                 _ => Some(Self::Unknown),
@@ -322,7 +374,9 @@ impl<'t, 'a> Change<'t, 'a> {
 fn outside_brackets(tokens: &[Spanned<'_>], wanted: &str) -> Option<usize> {
     let mut depth = 0_usize;
     tokens.iter().position(|token| {
-        let Token::Op(op) = token.token else { return false };
+        let Token::Op(op) = token.token else {
+            return false;
+        };
         let found = depth == 0 && op == wanted;
         match op {
             "[" | "(" | "{" => depth += 1,
@@ -364,7 +418,9 @@ fn is_collection(name: &str) -> bool {
 }
 
 fn spend(budget: &mut usize, values: usize, at: usize) -> Result<(), Problem> {
-    *budget = budget.checked_sub(values).ok_or_else(|| Problem::new(at, "the module has too many values"))?;
+    *budget = budget
+        .checked_sub(values)
+        .ok_or_else(|| Problem::new(at, "the module has too many values"))?;
     Ok(())
 }
 
@@ -426,7 +482,9 @@ mod tests {
         );
         assert_eq!(strings(&module, "A"), ["a", "b", "c", "d", "e"]);
         assert_eq!(strings(&module, "S"), ["s", "t"]);
-        let Some(ModuleValue::Dict(pairs)) = module.get("D").unwrap() else { panic!() };
+        let Some(ModuleValue::Dict(pairs)) = module.get("D").unwrap() else {
+            panic!()
+        };
         let shown: Vec<_> = pairs
             .iter()
             .map(|(key, value)| match key {
@@ -434,7 +492,10 @@ mod tests {
                 _ => panic!(),
             })
             .collect();
-        assert_eq!(shown, [("x", "3".into()), ("y", "2".into()), ("z", String::new())]);
+        assert_eq!(
+            shown,
+            [("x", "3".into()), ("y", "2".into()), ("z", String::new())]
+        );
         assert_eq!(module.get("B"), Ok(None));
     }
 
@@ -462,9 +523,13 @@ mod tests {
 
     #[test]
     fn a_value_made_of_an_unknown_one_is_unknown_for_the_same_reason() {
-        let module = module("A = ['a']\nfor b in c:\n  A.append(b)\nB = A + ['b']\nC = []\nC += B\n");
+        let module =
+            module("A = ['a']\nfor b in c:\n  A.append(b)\nB = A + ['b']\nC = []\nC += B\n");
         assert_eq!(module.get("C").unwrap_err().line, 3);
-        assert_eq!(module.approximate("C").unwrap().strings().unwrap(), ["a", "b"]);
+        assert_eq!(
+            module.approximate("C").unwrap().strings().unwrap(),
+            ["a", "b"]
+        );
     }
 
     #[test]

@@ -75,7 +75,10 @@ pub(super) struct Scope {
 impl Scope {
     /// Returns an empty scope inside `outer`.
     pub(super) fn new(outer: Option<Rc<Self>>) -> Self {
-        Self { names: RefCell::default(), outer }
+        Self {
+            names: RefCell::default(),
+            outer,
+        }
     }
 
     /// Removes all names. Functions in a scope keep that scope alive, so this breaks the reference cycle.

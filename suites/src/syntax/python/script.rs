@@ -41,7 +41,13 @@ pub struct Generated {
 /// # Errors
 /// Text that is not a program of this kind, or a program that fails or exceeds a limit; with the position.
 pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
-    let mut run = Run { steps: 0, call_depth: 0, text: 0, scopes: Vec::new(), tests: Vec::new() };
+    let mut run = Run {
+        steps: 0,
+        call_depth: 0,
+        text: 0,
+        scopes: Vec::new(),
+        tests: Vec::new(),
+    };
     let globals = run.scope(None);
     for native in [Native::Test, Native::Template] {
         globals.set(native.name(), ObjectValue::Native(native));
@@ -87,7 +93,10 @@ impl Run {
     fn step(&mut self, at: usize) -> Result<(), Problem> {
         self.steps += 1;
         if self.steps > MAX_STEPS {
-            return Err(Problem::new(at, format!("the program takes more than {MAX_STEPS} steps")));
+            return Err(Problem::new(
+                at,
+                format!("the program takes more than {MAX_STEPS} steps"),
+            ));
         }
         Ok(())
     }
@@ -101,9 +110,10 @@ impl Run {
     /// Returns the value, or an error if it nests too deep: comparing and dropping a value recurses.
     fn shallow(&mut self, at: usize, value: ObjectValue) -> Result<ObjectValue, Problem> {
         match self.depth(at, &value)? {
-            depth if depth > MAX_DEPTH => {
-                Err(Problem::new(at, format!("values are nested more than {MAX_DEPTH} deep")))
-            }
+            depth if depth > MAX_DEPTH => Err(Problem::new(
+                at,
+                format!("values are nested more than {MAX_DEPTH} deep"),
+            )),
             _ => Ok(value),
         }
     }
@@ -118,10 +128,15 @@ impl Run {
         match value {
             ObjectValue::List(items) => items.iter().try_for_each(|item| look(self, item))?,
             ObjectValue::Dict(pairs) | ObjectValue::Method(pairs, _) => {
-                pairs.iter().try_for_each(|(key, value)| look(self, key).and_then(|()| look(self, value)))?;
+                pairs.iter().try_for_each(|(key, value)| {
+                    look(self, key).and_then(|()| look(self, value))
+                })?;
             }
             ObjectValue::Function(_, defaults, _) => {
-                defaults.iter().flatten().try_for_each(|default| look(self, default))?;
+                defaults
+                    .iter()
+                    .flatten()
+                    .try_for_each(|default| look(self, default))?;
             }
             _ => return Ok(0),
         }
@@ -137,7 +152,11 @@ impl Run {
     }
 
     /// Runs statements. Returns the value of the `return` that ended them, if one did.
-    fn block(&mut self, block: &[Statement], scope: &Rc<Scope>) -> Result<Option<ObjectValue>, Problem> {
+    fn block(
+        &mut self,
+        block: &[Statement],
+        scope: &Rc<Scope>,
+    ) -> Result<Option<ObjectValue>, Problem> {
         for statement in block {
             let returned = match statement {
                 Statement::Pass => None,
@@ -153,10 +172,14 @@ impl Run {
                 Statement::Define(function) => {
                     // Python evaluates default values once, where the function is defined.
                     let defaults = function.parameters.iter().map(|(_, default)| {
-                        default.as_ref().map(|default| self.value(default, scope)).transpose()
+                        default
+                            .as_ref()
+                            .map(|default| self.value(default, scope))
+                            .transpose()
                     });
                     let defaults = Rc::new(defaults.collect::<Result<Vec<_>, _>>()?);
-                    let value = ObjectValue::Function(Rc::clone(function), defaults, Rc::clone(scope));
+                    let value =
+                        ObjectValue::Function(Rc::clone(function), defaults, Rc::clone(scope));
                     let value = self.shallow(0, value)?;
                     scope.set(&function.name, value);
                     None
@@ -169,7 +192,9 @@ impl Run {
                         ObjectValue::Dict(pairs) => {
                             Rc::new(pairs.iter().map(|(key, _)| key.clone()).collect())
                         }
-                        _ => return Err(Problem::new(values.at, "expected a list or a dictionary")),
+                        _ => {
+                            return Err(Problem::new(values.at, "expected a list or a dictionary"));
+                        }
                     };
                     let mut returned = None;
                     for item in items.iter() {
@@ -209,12 +234,15 @@ impl Run {
                 "None" => ObjectValue::None,
                 "True" => ObjectValue::Bool(true),
                 "False" => ObjectValue::Bool(false),
-                name => scope
-                    .get(name)
-                    .ok_or_else(|| Problem::new(expr.at, format!("'{name}' is not defined here")))?,
+                name => scope.get(name).ok_or_else(|| {
+                    Problem::new(expr.at, format!("'{name}' is not defined here"))
+                })?,
             },
             Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => {
-                let items = items.iter().map(|item| self.value(item, scope)).collect::<Result<_, _>>()?;
+                let items = items
+                    .iter()
+                    .map(|item| self.value(item, scope))
+                    .collect::<Result<_, _>>()?;
                 self.shallow(expr.at, ObjectValue::List(Rc::new(items)))?
             }
             Kind::Dict(pairs) => {
@@ -246,7 +274,12 @@ impl Run {
                             self.step(term.at)?;
                             ObjectValue::List(Rc::new(a.iter().chain(b.iter()).cloned().collect()))
                         }
-                        _ => return Err(Problem::new(term.at, "only lists and strings can be added")),
+                        _ => {
+                            return Err(Problem::new(
+                                term.at,
+                                "only lists and strings can be added",
+                            ));
+                        }
                     };
                 }
                 total
@@ -255,9 +288,10 @@ impl Run {
                 let of = self.value(of, scope)?;
                 let key = self.value(index, scope)?;
                 let found = match (&of, &key) {
-                    (ObjectValue::Dict(pairs), key) => {
-                        pairs.iter().find(|(have, _)| have.equals(key)).map(|(_, value)| value.clone())
-                    }
+                    (ObjectValue::Dict(pairs), key) => pairs
+                        .iter()
+                        .find(|(have, _)| have.equals(key))
+                        .map(|(_, value)| value.clone()),
                     (ObjectValue::List(items), ObjectValue::Int(n)) => {
                         usize::try_from(*n).ok().and_then(|n| items.get(n)).cloned()
                     }
@@ -268,11 +302,19 @@ impl Run {
             Kind::Attribute(of, name) => match (self.value(of, scope)?, name.as_str()) {
                 (ObjectValue::Dict(pairs), "keys") => ObjectValue::Method(pairs, true),
                 (ObjectValue::Dict(pairs), "values") => ObjectValue::Method(pairs, false),
-                _ => return Err(Problem::new(expr.at, format!("'.{name}' is not supported here"))),
+                _ => {
+                    return Err(Problem::new(
+                        expr.at,
+                        format!("'.{name}' is not supported here"),
+                    ));
+                }
             },
             Kind::Call(of, arguments) => {
                 let function = self.value(of, scope)?;
-                let mut given = Arguments { positional: Vec::new(), named: Vec::new() };
+                let mut given = Arguments {
+                    positional: Vec::new(),
+                    named: Vec::new(),
+                };
                 for argument in arguments {
                     match &argument.kind {
                         Kind::Named(name, value) => {
@@ -338,7 +380,12 @@ impl Run {
                 ObjectValue::Str(part) => text.contains(&**part),
                 _ => return Err(Problem::new(at, "only a string can be in a string")),
             },
-            _ => return Err(Problem::new(at, "expected a list, a dictionary or a string")),
+            _ => {
+                return Err(Problem::new(
+                    at,
+                    "expected a list, a dictionary or a string",
+                ));
+            }
         };
         Ok(within == (how == Comparison::In))
     }
@@ -352,16 +399,25 @@ impl Run {
         match function {
             ObjectValue::Function(function, defaults, outer) => {
                 let scope = self.scope(Some(outer));
-                for (i, ((name, _), default)) in function.parameters.iter().zip(defaults.iter()).enumerate() {
+                for (i, ((name, _), default)) in
+                    function.parameters.iter().zip(defaults.iter()).enumerate()
+                {
                     let value = given.take(i, name).or_else(|| default.clone());
-                    let missing =
-                        || Problem::new(at, format!("{} is missing its argument '{name}'", function.name));
+                    let missing = || {
+                        Problem::new(
+                            at,
+                            format!("{} is missing its argument '{name}'", function.name),
+                        )
+                    };
                     scope.set(name, value.ok_or_else(missing)?);
                 }
                 self.check_all_used(at, &given, function.parameters.len())?;
                 self.call_depth += 1;
                 if self.call_depth > MAX_CALLS {
-                    return Err(Problem::new(at, format!("calls nest more than {MAX_CALLS} deep")));
+                    return Err(Problem::new(
+                        at,
+                        format!("calls nest more than {MAX_CALLS} deep"),
+                    ));
                 }
                 let returned = self.block(&function.body, &scope)?;
                 self.call_depth -= 1;
@@ -381,12 +437,23 @@ impl Run {
                     None => Vec::new(),
                     Some(ObjectValue::List(flags)) => flags
                         .iter()
-                        .map(|flag| self.text_of(at, Some(flag.clone())).map(|flag| String::from(&*flag)))
+                        .map(|flag| {
+                            self.text_of(at, Some(flag.clone()))
+                                .map(|flag| String::from(&*flag))
+                        })
                         .collect::<Result<_, _>>()?,
-                    Some(_) => return Err(Problem::new(at, "extra_flags should be a list of strings")),
+                    Some(_) => {
+                        return Err(Problem::new(at, "extra_flags should be a list of strings"));
+                    }
                 };
                 self.check_all_used(at, &given, 4)?;
-                self.test(at, name.to_string(), source.to_string(), expectation, extra_flags)
+                self.test(
+                    at,
+                    name.to_string(),
+                    source.to_string(),
+                    expectation,
+                    extra_flags,
+                )
             }
             ObjectValue::Template(name, source) => {
                 let replacement = given.take(0, "replacement");
@@ -414,7 +481,9 @@ impl Run {
             }
             ObjectValue::Method(pairs, keys) => {
                 self.check_all_used(at, &given, 0)?;
-                let items = pairs.iter().map(|(key, value)| if keys { key.clone() } else { value.clone() });
+                let items = pairs
+                    .iter()
+                    .map(|(key, value)| if keys { key.clone() } else { value.clone() });
                 Ok(ObjectValue::List(Rc::new(items.collect())))
             }
             _ => Err(Problem::new(at, "this cannot be called")),
@@ -422,12 +491,20 @@ impl Run {
     }
 
     /// Checks that no arguments of a call are left over.
-    fn check_all_used(&self, at: usize, given: &Arguments, parameters: usize) -> Result<(), Problem> {
+    fn check_all_used(
+        &self,
+        at: usize,
+        given: &Arguments,
+        parameters: usize,
+    ) -> Result<(), Problem> {
         if let Some((name, _)) = given.named.first() {
             return Err(Problem::new(at, format!("unknown parameter '{name}'")));
         }
         if given.positional.len() > parameters {
-            return Err(Problem::new(at, format!("expected at most {parameters} arguments")));
+            return Err(Problem::new(
+                at,
+                format!("expected at most {parameters} arguments"),
+            ));
         }
         Ok(())
     }
@@ -449,11 +526,18 @@ impl Run {
     ) -> Result<ObjectValue, Problem> {
         let expectation = match expectation {
             None | Some(ObjectValue::None) => None,
-            Some(ObjectValue::Str(text)) => Some(String::from(&*text)).filter(|text| !text.is_empty()),
+            Some(ObjectValue::Str(text)) => {
+                Some(String::from(&*text)).filter(|text| !text.is_empty())
+            }
             Some(_) => return Err(Problem::new(at, "expected the name of an error, or None")),
         };
         self.string(at, format!("{name}{source}"))?;
-        self.tests.push(Generated { name, source, expectation, extra_flags });
+        self.tests.push(Generated {
+            name,
+            source,
+            expectation,
+            extra_flags,
+        });
         Ok(ObjectValue::None)
     }
 }
@@ -465,11 +549,21 @@ mod tests {
     use super::*;
 
     fn names(text: &str) -> Vec<String> {
-        generate(Path::new("a.pyt"), text).unwrap().into_iter().map(|test| test.name).collect()
+        generate(Path::new("a.pyt"), text)
+            .unwrap()
+            .into_iter()
+            .map(|test| test.name)
+            .collect()
     }
 
     fn problem(text: &str) -> String {
-        generate(Path::new("a.pyt"), text).unwrap_err().to_string().lines().next().unwrap().into()
+        generate(Path::new("a.pyt"), text)
+            .unwrap_err()
+            .to_string()
+            .lines()
+            .next()
+            .unwrap()
+            .into()
     }
 
     #[test]
@@ -492,7 +586,11 @@ mod tests {
     fn an_unsupported_comparison_is_an_error() {
         for operator in ["is", "is not", "<", "<=", ">", ">="] {
             let text = format!("if 'a' {operator} 'b':\n  x = 1\n");
-            assert!(problem(&text).contains("only ==, !=, in and not in"), "{operator}: {}", problem(&text));
+            assert!(
+                problem(&text).contains("only ==, !=, in and not in"),
+                "{operator}: {}",
+                problem(&text)
+            );
         }
     }
 
@@ -516,12 +614,14 @@ for word in ['a', 'b'] + ['c']:
 for key in {'k': 'v'}.keys() if False else []:
   pass
 ";
-        assert!(problem(text).contains("expected"), "conditional expressions are none of it");
-        let text = text.replace(" if False else []", "").replace("{'k': 'v'}", "d").replacen(
-            "\ndef",
-            "\nd = {'k': 'v'}\ndef",
-            1,
+        assert!(
+            problem(text).contains("expected"),
+            "conditional expressions are none of it"
         );
+        let text = text
+            .replace(" if False else []", "")
+            .replace("{'k': 'v'}", "d")
+            .replacen("\ndef", "\nd = {'k': 'v'}\ndef", 1);
         assert_eq!(names(&text), ["strict-a", "a", "loose-b", "b"]);
     }
 
@@ -533,24 +633,48 @@ for key in {'k': 'v'}.keys() if False else []:
 
     #[test]
     fn a_test_may_have_flags() {
-        let tests = generate(Path::new("a.pyt"), "Test('a', 'b', None, extra_flags=['--c'])").unwrap();
-        assert_eq!((&*tests[0].extra_flags, &tests[0].expectation), (&["--c".to_string()][..], &None));
+        let tests = generate(
+            Path::new("a.pyt"),
+            "Test('a', 'b', None, extra_flags=['--c'])",
+        )
+        .unwrap();
+        assert_eq!(
+            (&*tests[0].extra_flags, &tests[0].expectation),
+            (&["--c".to_string()][..], &None)
+        );
     }
 
     #[test]
     fn errors_have_a_position() {
-        assert_eq!(problem("import os\n"), "a.pyt:1:1: 'import' statements are not supported here");
-        assert_eq!(problem("x = 1\ny(2)\n"), "a.pyt:2:1: 'y' is not defined here");
-        assert_eq!(problem("for x in y\n  z\n"), "a.pyt:1:1: expected a line that ends with ':'");
+        assert_eq!(
+            problem("import os\n"),
+            "a.pyt:1:1: 'import' statements are not supported here"
+        );
+        assert_eq!(
+            problem("x = 1\ny(2)\n"),
+            "a.pyt:2:1: 'y' is not defined here"
+        );
+        assert_eq!(
+            problem("for x in y\n  z\n"),
+            "a.pyt:1:1: expected a line that ends with ':'"
+        );
         assert_eq!(
             problem("if 1:\nTest('a', 'b', None)\n"),
             "a.pyt:1:1: expected an indented block below this line"
         );
-        assert_eq!(problem("x = 1\n  y = 2\n"), "a.pyt:2:3: this line's indentation matches no outer block");
-        assert_eq!(problem("Test('a')"), "a.pyt:1:1: expected a string");
-        assert_eq!(problem("def f(a):\n  return a\nf()\n"), "a.pyt:3:1: f is missing its argument 'a'");
         assert_eq!(
-            problem("x = 'a'\nTest('a', 'b', None, 'c', 'd')").split(": ").last(),
+            problem("x = 1\n  y = 2\n"),
+            "a.pyt:2:3: this line's indentation matches no outer block"
+        );
+        assert_eq!(problem("Test('a')"), "a.pyt:1:1: expected a string");
+        assert_eq!(
+            problem("def f(a):\n  return a\nf()\n"),
+            "a.pyt:3:1: f is missing its argument 'a'"
+        );
+        assert_eq!(
+            problem("x = 'a'\nTest('a', 'b', None, 'c', 'd')")
+                .split(": ")
+                .last(),
             Some("extra_flags should be a list of strings")
         );
     }
@@ -576,8 +700,13 @@ for key in {'k': 'v'}.keys() if False else []:
         let deep = "def f():\n ".to_string()
             + &" ".repeat(0)
             + "return 1\n"
-            + &(1..200).map(|i| format!("{}if 1:\n", " ".repeat(i - 1))).collect::<String>();
-        assert!(problem(&deep).contains("nested more than") || problem(&deep).contains("indented block"));
+            + &(1..200)
+                .map(|i| format!("{}if 1:\n", " ".repeat(i - 1)))
+                .collect::<String>();
+        assert!(
+            problem(&deep).contains("nested more than")
+                || problem(&deep).contains("indented block")
+        );
     }
 
     proptest! {

@@ -50,7 +50,13 @@ impl<'t, 'a> Line<'t, 'a> {
     /// word and all tokens.
     fn keyword(&self) -> (&'a str, &'t [Spanned<'a>]) {
         match self.tokens {
-            [Spanned { token: Token::Name(word), .. }, rest @ ..] => (word, rest),
+            [
+                Spanned {
+                    token: Token::Name(word),
+                    ..
+                },
+                rest @ ..,
+            ] => (word, rest),
             _ => ("", self.tokens),
         }
     }
@@ -66,17 +72,34 @@ pub(super) fn parse(text: &str) -> Result<Vec<Statement>, Problem> {
     for line in tokens.split(|token| matches!(token.token, Token::Newline | Token::End)) {
         // Some lines end in `;`, as they would in JavaScript.
         let line = match line {
-            [rest @ .., Spanned { token: Token::Op(";"), .. }] => rest,
+            [
+                rest @ ..,
+                Spanned {
+                    token: Token::Op(";"),
+                    ..
+                },
+            ] => rest,
             line => line,
         };
         let Some(first) = line.first() else { continue };
-        let start = text[..first.at].rfind('\n').map_or(0, |newline| newline + 1);
-        lines.push(Line { indent: first.at - start, tokens: line });
+        let start = text[..first.at]
+            .rfind('\n')
+            .map_or(0, |newline| newline + 1);
+        lines.push(Line {
+            indent: first.at - start,
+            tokens: line,
+        });
     }
-    let mut parser = StatementParser { lines: &lines, next: 0 };
+    let mut parser = StatementParser {
+        lines: &lines,
+        next: 0,
+    };
     let statements = parser.block(0)?;
     match parser.lines.get(parser.next) {
-        Some(line) => Err(Problem::new(line.at(), "this line's indentation matches no outer block")),
+        Some(line) => Err(Problem::new(
+            line.at(),
+            "this line's indentation matches no outer block",
+        )),
         None => Ok(statements),
     }
 }
@@ -90,12 +113,21 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
     /// Parses all statements with the same indentation as the next line.
     fn block(&mut self, depth: usize) -> Result<Vec<Statement>, Problem> {
         let mut statements = Vec::new();
-        let Some(first) = self.lines.get(self.next) else { return Ok(statements) };
+        let Some(first) = self.lines.get(self.next) else {
+            return Ok(statements);
+        };
         if depth > MAX_DEPTH {
-            return Err(Problem::new(first.at(), format!("nested more than {MAX_DEPTH} deep")));
+            return Err(Problem::new(
+                first.at(),
+                format!("nested more than {MAX_DEPTH} deep"),
+            ));
         }
         let indent = first.indent;
-        while let Some(line) = self.lines.get(self.next).filter(|line| line.indent == indent) {
+        while let Some(line) = self
+            .lines
+            .get(self.next)
+            .filter(|line| line.indent == indent)
+        {
             self.next += 1;
             statements.push(self.statement(line, depth)?);
         }
@@ -109,8 +141,14 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
             (
                 "for",
                 [
-                    Spanned { token: Token::Name(name), .. },
-                    Spanned { token: Token::Name("in"), .. },
+                    Spanned {
+                        token: Token::Name(name),
+                        ..
+                    },
+                    Spanned {
+                        token: Token::Name("in"),
+                        ..
+                    },
                     values @ ..,
                 ],
             ) => {
@@ -124,8 +162,17 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
                 }
                 let otherwise = match self.follows(line, "else") {
                     Some(next) => {
-                        let [Spanned { token: Token::Op(":"), .. }] = next.keyword().1 else {
-                            return Err(Problem::new(next.at(), "expected 'else:' alone on its line"));
+                        let [
+                            Spanned {
+                                token: Token::Op(":"),
+                                ..
+                            },
+                        ] = next.keyword().1
+                        else {
+                            return Err(Problem::new(
+                                next.at(),
+                                "expected 'else:' alone on its line",
+                            ));
                         };
                         self.body(next, depth)?
                     }
@@ -137,13 +184,23 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
             ("return", value) => Ok(Statement::Return(Some(parse_tokens(value)?))),
             ("pass", []) => Ok(Statement::Pass),
             (
-                "import" | "from" | "class" | "while" | "try" | "with" | "print" | "exec" | "global" | "del"
-                | "raise" | "assert" | "lambda" | "for",
+                "import" | "from" | "class" | "while" | "try" | "with" | "print" | "exec"
+                | "global" | "del" | "raise" | "assert" | "lambda" | "for",
                 _,
-            ) => Err(Problem::new(line.at(), format!("'{word}' statements are not supported here"))),
-            (name, [Spanned { token: Token::Op("="), .. }, value @ ..]) if !name.is_empty() => {
-                Ok(Statement::Assign(name.into(), parse_tokens(value)?))
-            }
+            ) => Err(Problem::new(
+                line.at(),
+                format!("'{word}' statements are not supported here"),
+            )),
+            (
+                name,
+                [
+                    Spanned {
+                        token: Token::Op("="),
+                        ..
+                    },
+                    value @ ..,
+                ],
+            ) if !name.is_empty() => Ok(Statement::Assign(name.into(), parse_tokens(value)?)),
             _ => Ok(Statement::Expr(parse_tokens(line.tokens)?)),
         }
     }
@@ -165,8 +222,18 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
         tokens: &[Spanned<'a>],
         depth: usize,
     ) -> Result<(Expr, Vec<Statement>), Problem> {
-        let [expr @ .., Spanned { token: Token::Op(":"), .. }] = tokens else {
-            return Err(Problem::new(line.at(), "expected a line that ends with ':'"));
+        let [
+            expr @ ..,
+            Spanned {
+                token: Token::Op(":"),
+                ..
+            },
+        ] = tokens
+        else {
+            return Err(Problem::new(
+                line.at(),
+                "expected a line that ends with ':'",
+            ));
         };
         Ok((parse_tokens(expr)?, self.body(line, depth)?))
     }
@@ -175,18 +242,33 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
     fn body(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Vec<Statement>, Problem> {
         match self.lines.get(self.next) {
             Some(next) if next.indent > line.indent => self.block(depth + 1),
-            _ => Err(Problem::new(line.at(), "expected an indented block below this line")),
+            _ => Err(Problem::new(
+                line.at(),
+                "expected an indented block below this line",
+            )),
         }
     }
 
     fn define(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Statement, Problem> {
         let expected = || Problem::new(line.at(), "expected 'def name(parameters):'");
         let [
-            Spanned { token: Token::Name(name), .. },
-            Spanned { token: Token::Op("("), .. },
+            Spanned {
+                token: Token::Name(name),
+                ..
+            },
+            Spanned {
+                token: Token::Op("("),
+                ..
+            },
             inner @ ..,
-            Spanned { token: Token::Op(")"), .. },
-            Spanned { token: Token::Op(":"), .. },
+            Spanned {
+                token: Token::Op(")"),
+                ..
+            },
+            Spanned {
+                token: Token::Op(":"),
+                ..
+            },
         ] = line.keyword().1
         else {
             return Err(expected());
@@ -194,10 +276,21 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
         let mut parameters = Vec::new();
         for parameter in split_at_commas(inner) {
             match parameter {
-                [Spanned { token: Token::Name(name), .. }] => parameters.push(((*name).into(), None)),
                 [
-                    Spanned { token: Token::Name(name), .. },
-                    Spanned { token: Token::Op("="), .. },
+                    Spanned {
+                        token: Token::Name(name),
+                        ..
+                    },
+                ] => parameters.push(((*name).into(), None)),
+                [
+                    Spanned {
+                        token: Token::Name(name),
+                        ..
+                    },
+                    Spanned {
+                        token: Token::Op("="),
+                        ..
+                    },
                     value @ ..,
                 ] => {
                     parameters.push(((*name).into(), Some(parse_tokens(value)?)));
@@ -206,7 +299,11 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
             }
         }
         let body = self.body(line, depth)?;
-        Ok(Statement::Define(Rc::new(Function { name: (*name).into(), parameters, body })))
+        Ok(Statement::Define(Rc::new(Function {
+            name: (*name).into(),
+            parameters,
+            body,
+        })))
     }
 }
 

@@ -30,8 +30,8 @@ pub struct Spanned<'a> {
 
 /// Operators of more than one character. An operator comes before its own prefixes.
 const LONG_OPS: [&str; 18] = [
-    "**=", "//=", "==", "!=", "<=", ">=", "->", "**", "//", "+=", "-=", "*=", "/=", "%=", "|=", "&=", ":=",
-    "<<",
+    "**=", "//=", "==", "!=", "<=", ">=", "->", "**", "//", "+=", "-=", "*=", "/=", "%=", "|=",
+    "&=", ":=", "<<",
 ];
 
 /// Returns all tokens of `text`.
@@ -45,8 +45,12 @@ pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
 /// Returns the tokens of a piece of code, without those for the ends of lines and of the text, so that they can be
 /// searched for in other code. Empty if the piece is not Python.
 pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
-    let all = tokenize(code).unwrap_or_default().into_iter().map(|spanned| spanned.token);
-    all.filter(|token| !matches!(token, Token::Newline | Token::End)).collect()
+    let all = tokenize(code)
+        .unwrap_or_default()
+        .into_iter()
+        .map(|spanned| spanned.token);
+    all.filter(|token| !matches!(token, Token::Newline | Token::End))
+        .collect()
 }
 
 /// Returns all tokens of a Python 2 program, where `\u` in a string is not an escape.
@@ -86,7 +90,10 @@ fn lines<'a>(
         match c {
             '\n' => {
                 if depth == 0 && !tokens.is_empty() {
-                    tokens.push(Spanned { token: Token::Newline, at });
+                    tokens.push(Spanned {
+                        token: Token::Newline,
+                        at,
+                    });
                     take(&mut tokens);
                     tokens.clear();
                 }
@@ -96,8 +103,11 @@ fn lines<'a>(
             '#' => at += rest.find('\n').unwrap_or(rest.len()),
             // A backslash joins lines. Elsewhere it is not valid Python, and ignoring it does not change any data.
             '\\' => {
-                at +=
-                    if rest.starts_with("\\\r\n") { 3 } else { 1 + usize::from(rest[1..].starts_with('\n')) }
+                at += if rest.starts_with("\\\r\n") {
+                    3
+                } else {
+                    1 + usize::from(rest[1..].starts_with('\n'))
+                }
             }
             c if c.is_whitespace() || c == '\u{feff}' => at += c.len_utf8(),
             c if c.is_alphabetic() || c == '_' || c == '"' || c == '\'' => {
@@ -107,10 +117,16 @@ fn lines<'a>(
                 {
                     let (value, len) = string(&rest[word.len()..], raw, unicode)
                         .map_err(|message| Problem::new(at, message))?;
-                    tokens.push(Spanned { token: Token::Str(value), at });
+                    tokens.push(Spanned {
+                        token: Token::Str(value),
+                        at,
+                    });
                     at += word.len() + len;
                 } else {
-                    tokens.push(Spanned { token: Token::Name(word), at });
+                    tokens.push(Spanned {
+                        token: Token::Name(word),
+                        at,
+                    });
                     at += word.len();
                 }
             }
@@ -118,7 +134,10 @@ fn lines<'a>(
                 let len = rest
                     .find(|c: char| !(c.is_ascii_alphanumeric() || c == '.' || c == '_'))
                     .unwrap_or(rest.len());
-                tokens.push(Spanned { token: Token::Number(&rest[..len]), at });
+                tokens.push(Spanned {
+                    token: Token::Number(&rest[..len]),
+                    at,
+                });
                 at += len;
             }
             c => {
@@ -127,15 +146,26 @@ fn lines<'a>(
                     ')' | ']' | '}' => depth = depth.saturating_sub(1),
                     _ => {}
                 }
-                let may_be_long = matches!(rest.as_bytes().get(1), Some(b'=' | b'*' | b'/' | b'<' | b'>'));
-                let op = may_be_long.then(|| LONG_OPS.iter().find(|op| rest.starts_with(**op))).flatten();
+                let may_be_long = matches!(
+                    rest.as_bytes().get(1),
+                    Some(b'=' | b'*' | b'/' | b'<' | b'>')
+                );
+                let op = may_be_long
+                    .then(|| LONG_OPS.iter().find(|op| rest.starts_with(**op)))
+                    .flatten();
                 let len = op.map_or(c.len_utf8(), |op| op.len());
-                tokens.push(Spanned { token: Token::Op(&rest[..len]), at });
+                tokens.push(Spanned {
+                    token: Token::Op(&rest[..len]),
+                    at,
+                });
                 at += len;
             }
         }
     }
-    tokens.push(Spanned { token: Token::End, at });
+    tokens.push(Spanned {
+        token: Token::End,
+        at,
+    });
     take(&mut tokens);
     Ok(())
 }
@@ -143,7 +173,10 @@ fn lines<'a>(
 /// Returns the letters, digits and underscores at the start of `text`.
 fn word(text: &str) -> &str {
     // Bytes are quicker, and nearly all names are ASCII.
-    let ascii = text.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
+    let ascii = text
+        .bytes()
+        .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
+        .count();
     let others = text[ascii..].find(|c: char| !(c.is_alphanumeric() || c == '_'));
     others.map_or(text, |end| &text[..ascii + end])
 }
@@ -163,13 +196,17 @@ fn string_prefix(word: &str) -> Option<bool> {
 fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'static str> {
     const UNCLOSED: &str = "this string is not closed";
     let quote = &text[..1];
-    let triple = ["\"\"\"", "'''"].into_iter().find(|triple| text.starts_with(triple));
+    let triple = ["\"\"\"", "'''"]
+        .into_iter()
+        .find(|triple| text.starts_with(triple));
     let end = triple.unwrap_or(quote);
     let mut value = String::new();
     let mut at = end.len();
     loop {
-        let plain =
-            text[at..].bytes().take_while(|byte| !matches!(byte, b'"' | b'\'' | b'\\' | b'\n')).count();
+        let plain = text[at..]
+            .bytes()
+            .take_while(|byte| !matches!(byte, b'"' | b'\'' | b'\\' | b'\n'))
+            .count();
         value.push_str(&text[at..at + plain]);
         at += plain;
         let rest = &text[at..];
@@ -219,7 +256,11 @@ fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
             };
         }
         '0'..='7' => {
-            let len = text[1..].bytes().take(3).take_while(|b| (b'0'..=b'7').contains(b)).count();
+            let len = text[1..]
+                .bytes()
+                .take(3)
+                .take_while(|b| (b'0'..=b'7').contains(b))
+                .count();
             return Some((code_point(text.get(1..1 + len), 8)?.into(), 1 + len));
         }
         _ => return Some((text[..whole].into(), whole)),
@@ -256,7 +297,10 @@ mod tests {
             strings(r#"'a' "b" '\'' "\n" '\d' '\x41' '\101' r'\n' u'x' '\u00e9'"#),
             ["a", "b", "'", "\n", "\\d", "A", "A", "\\n", "x", "é"]
         );
-        assert_eq!(strings("'''a\n'b''' \"\"\"c\"\"\" '' 'a\\\nb'"), ["a\n'b", "c", "", "ab"]);
+        assert_eq!(
+            strings("'''a\n'b''' \"\"\"c\"\"\" '' 'a\\\nb'"),
+            ["a\n'b", "c", "", "ab"]
+        );
     }
 
     #[test]
@@ -268,7 +312,13 @@ mod tests {
 
     #[test]
     fn newlines_count_outside_brackets_only() {
-        let count = |text| tokenize(text).unwrap().iter().filter(|t| t.token == Token::Newline).count();
+        let count = |text| {
+            tokenize(text)
+                .unwrap()
+                .iter()
+                .filter(|t| t.token == Token::Newline)
+                .count()
+        };
         assert_eq!(count("\n\na\n\nb # c\n"), 2);
         assert_eq!(count("[a,\n b]\n"), 1);
         assert_eq!(count("a = \\\n b\n"), 1);

@@ -12,7 +12,10 @@ enum GlobPart {
     Any,
     One,
     Char(char),
-    Set { negated: bool, ranges: Vec<(char, char)> },
+    Set {
+        negated: bool,
+        ranges: Vec<(char, char)>,
+    },
 }
 
 impl GlobPart {
@@ -80,7 +83,9 @@ impl Glob {
                 (None, None) => return true,
                 _ => {}
             }
-            let Some((from, start)) = &mut retry else { return false };
+            let Some((from, start)) = &mut retry else {
+                return false;
+            };
             if start.next().is_none() {
                 return false;
             }
@@ -147,7 +152,11 @@ mod tests {
             ("", "", true),
             ("", "a", false),
         ] {
-            assert_eq!(Glob::new(pattern).matches(text), matches, "{pattern} {text}");
+            assert_eq!(
+                Glob::new(pattern).matches(text),
+                matches,
+                "{pattern} {text}"
+            );
         }
     }
 

@@ -71,7 +71,10 @@ mod tests {
     fn words_are_split_as_in_python() {
         for (text, words) in [
             ("--a --b=1  -- 1\t2", vec!["--a", "--b=1", "--", "1", "2"]),
-            ("--embed 'function f() {}' \"a b\"c", vec!["--embed", "function f() {}", "a bc"]),
+            (
+                "--embed 'function f() {}' \"a b\"c",
+                vec!["--embed", "function f() {}", "a bc"],
+            ),
             (r#"a\ b "\"\\\n" '\n'"#, vec!["a b", r#""\\n"#, r"\n"]),
             ("'' x\"\"", vec!["", "x"]),
             // The crate `shlex` gives other results for these: a comment, "a\r", "$x `", "ab", "ab".

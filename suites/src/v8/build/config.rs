@@ -19,7 +19,12 @@ const MIPS: [&str; 4] = ["mips", "mipsel", "mips64", "mips64el"];
 ///
 /// # Errors
 /// What is wrong with the configuration, with the key.
-pub fn read(bytes: &[u8], dialect: &Dialect, keys: &Keys, lenient: bool) -> Result<StatedConfig, String> {
+pub fn read(
+    bytes: &[u8],
+    dialect: &Dialect,
+    keys: &Keys,
+    lenient: bool,
+) -> Result<StatedConfig, String> {
     let config: Map<String, Value> =
         serde_json::from_slice(bytes).map_err(|e| format!("is not a JSON object: {e}"))?;
     match keys {
@@ -49,16 +54,30 @@ fn flag(config: &Map<String, Value>, key: &str) -> Result<bool, String> {
 }
 
 /// Reads a configuration of V8 11.4 or earlier.
-fn named_keys(config: &Map<String, Value>, dialect: &Dialect, keys: &[Key]) -> Result<StatedConfig, String> {
+fn named_keys(
+    config: &Map<String, Value>,
+    dialect: &Dialect,
+    keys: &[Key],
+) -> Result<StatedConfig, String> {
     let cpu = text(config, dialect.build.arch_key)?;
     // V8 calls GN's x86 ia32.
-    let arch = if cpu == "x86" { "ia32".into() } else { cpu.clone() };
+    let arch = if cpu == "x86" {
+        "ia32".into()
+    } else {
+        cpu.clone()
+    };
     let mut variables = BTreeMap::new();
     for key in keys {
-        variables.insert(key.variable.clone(), Variable::Bool(flag(config, &key.key)? != key.inverted));
+        variables.insert(
+            key.variable.clone(),
+            Variable::Bool(flag(config, &key.key)? != key.inverted),
+        );
     }
     let mips = if MIPS.contains(&arch.as_str()) {
-        Some(Mips { variant: text(config, "mips_arch_variant")?, msa: flag(config, "mips_use_msa")? })
+        Some(Mips {
+            variant: text(config, "mips_arch_variant")?,
+            msa: flag(config, "mips_use_msa")?,
+        })
     } else {
         None
     };
@@ -67,7 +86,13 @@ fn named_keys(config: &Map<String, Value>, dialect: &Dialect, keys: &[Key]) -> R
         Simulator::Key(key) => Some(flag(config, key)?),
         Simulator::Foreign(_) => None,
     };
-    Ok(StatedConfig { arch, variables, mips, simulator, missing: Vec::new() })
+    Ok(StatedConfig {
+        arch,
+        variables,
+        mips,
+        simulator,
+        missing: Vec::new(),
+    })
 }
 
 /// Reads a configuration of V8 11.5 or later: every key is a variable, whatever its type.
@@ -78,13 +103,18 @@ fn every(
     lenient: bool,
 ) -> Result<StatedConfig, String> {
     let arch = text(config, dialect.build.arch_key)?;
-    let missing: Vec<String> =
-        required.iter().filter(|key| !config.contains_key(**key)).map(|key| (*key).to_owned()).collect();
+    let missing: Vec<String> = required
+        .iter()
+        .filter(|key| !config.contains_key(**key))
+        .map(|key| (*key).to_owned())
+        .collect();
     if let Some(key) = missing.first().filter(|_| !lenient) {
         return Err(lacks(key));
     }
-    let mut variables: BTreeMap<String, Variable> =
-        config.iter().map(|(key, value)| (key.clone(), variable(value))).collect();
+    let mut variables: BTreeMap<String, Variable> = config
+        .iter()
+        .map(|(key, value)| (key.clone(), variable(value)))
+        .collect();
     for key in &missing {
         variables.insert(key.clone(), Variable::Bool(false));
     }
@@ -92,7 +122,13 @@ fn every(
         Simulator::Key(key) => Some(variables.get(key).is_some_and(Variable::is_true)),
         _ => None,
     };
-    Ok(StatedConfig { arch, variables, mips: None, simulator, missing })
+    Ok(StatedConfig {
+        arch,
+        variables,
+        mips: None,
+        simulator,
+        missing,
+    })
 }
 
 /// Converts a value to a variable of conditions.
@@ -120,9 +156,13 @@ mod tests {
     }
 
     fn newest(changes: &[(&str, Option<Value>)], lenient: bool) -> Result<StatedConfig, String> {
-        let ConfigKeys::Every { required, .. } = NEWEST.build.keys else { panic!() };
-        let mut config: Map<String, Value> =
-            required.iter().map(|key| ((*key).to_owned(), Value::Bool(false))).collect();
+        let ConfigKeys::Every { required, .. } = NEWEST.build.keys else {
+            panic!()
+        };
+        let mut config: Map<String, Value> = required
+            .iter()
+            .map(|key| ((*key).to_owned(), Value::Bool(false)))
+            .collect();
         config.insert("arch".into(), "x64".into());
         for (key, value) in changes {
             match value {
@@ -130,7 +170,12 @@ mod tests {
                 None => config.remove(*key),
             };
         }
-        read(&serde_json::to_vec(&config).unwrap(), &NEWEST, &keys(&NEWEST), lenient)
+        read(
+            &serde_json::to_vec(&config).unwrap(),
+            &NEWEST,
+            &keys(&NEWEST),
+            lenient,
+        )
     }
 
     #[test]
@@ -146,17 +191,26 @@ mod tests {
         assert_eq!(stated.variables["flavour"], Variable::Text("sweet".into()));
         assert_eq!(stated.variables["level"], Variable::Int(3));
         assert_eq!(stated.variables["odd"], Variable::Many(Vec::new()));
-        assert_eq!((stated.arch.as_str(), stated.simulator), ("x64", Some(false)));
+        assert_eq!(
+            (stated.arch.as_str(), stated.simulator),
+            ("x64", Some(false))
+        );
     }
 
     #[test]
     fn what_is_missing_is_named() {
-        assert_eq!(newest(&[("arch", None)], true).unwrap_err(), "lacks the key 'arch'");
+        assert_eq!(
+            newest(&[("arch", None)], true).unwrap_err(),
+            "lacks the key 'arch'"
+        );
         assert_eq!(
             newest(&[("arch", Some(1.into()))], false).unwrap_err(),
             "the key 'arch' should be a string"
         );
-        assert_eq!(newest(&[("tsan", None)], false).unwrap_err(), "lacks the key 'tsan'");
+        assert_eq!(
+            newest(&[("tsan", None)], false).unwrap_err(),
+            "lacks the key 'tsan'"
+        );
         let stated = newest(&[("tsan", None)], true).unwrap();
         assert_eq!(
             (stated.missing, stated.variables["tsan"].clone()),
@@ -171,7 +225,10 @@ mod tests {
             assert!(refused(b"{").starts_with("is not a JSON object: EOF"));
             assert!(refused(b"[1]").starts_with("is not a JSON object: "));
             assert!(refused(b"").starts_with("is not a JSON object: "));
-            assert_eq!(refused(b"{}"), format!("lacks the key '{}'", dialect.build.arch_key));
+            assert_eq!(
+                refused(b"{}"),
+                format!("lacks the key '{}'", dialect.build.arch_key)
+            );
         }
     }
 

@@ -1,6 +1,9 @@
 //! V8's names for this host, and a check of its SIMD support.
 
-#![allow(clippy::disallowed_methods, reason = "these files are the kernel's, in /proc, /sys and /dev")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
 
 /// Returns V8's name for this host's architecture.
 pub fn host_arch() -> &'static str {
@@ -32,7 +35,10 @@ pub fn lacks_simd(arch: &str) -> bool {
 /// Whether this host has LoongArch's vector instructions (V8 15.6 `local/utils.py`: IsLoongArchLSXSupported).
 pub fn has_lsx() -> bool {
     let is_features = |line: &&str| line.to_lowercase().starts_with("features");
-    cpuinfo().lines().filter(is_features).any(|line| line.split(' ').any(|feature| feature == "lsx"))
+    cpuinfo()
+        .lines()
+        .filter(is_features)
+        .any(|line| line.split(' ').any(|feature| feature == "lsx"))
 }
 
 fn cpuinfo() -> String {
@@ -41,7 +47,10 @@ fn cpuinfo() -> String {
 
 /// Whether `cpuinfo` lists facilities, and 135 (VEF1) is not one of them.
 fn without_vef1(cpuinfo: &str) -> bool {
-    let mut lines = cpuinfo.lines().filter(|line| line.starts_with("facilities")).peekable();
+    let mut lines = cpuinfo
+        .lines()
+        .filter(|line| line.starts_with("facilities"))
+        .peekable();
     lines.peek().is_some() && !lines.any(|line| line.split(' ').any(|facility| facility == "135"))
 }
 
@@ -50,8 +59,12 @@ fn before_power9(cpuinfo: &str) -> bool {
     let version = cpuinfo.lines().find_map(|line| {
         let (key, value) = line.split_once(':')?;
         let digits = value.trim().strip_prefix("POWER")?;
-        let end = digits.find(|c: char| !c.is_ascii_digit()).unwrap_or(digits.len());
-        (key.trim() == "cpu").then(|| digits[..end].parse::<u32>().ok()).flatten()
+        let end = digits
+            .find(|c: char| !c.is_ascii_digit())
+            .unwrap_or(digits.len());
+        (key.trim() == "cpu")
+            .then(|| digits[..end].parse::<u32>().ok())
+            .flatten()
     });
     version.is_some_and(|version| version < 9)
 }
@@ -62,10 +75,14 @@ mod tests {
 
     #[test]
     fn processors_without_vector_instructions_are_told_by_what_they_say() {
-        assert!(!without_vef1("vendor_id : IBM\nfacilities : 0 1 2 135 146\n"));
+        assert!(!without_vef1(
+            "vendor_id : IBM\nfacilities : 0 1 2 135 146\n"
+        ));
         assert!(without_vef1("facilities : 0 1 2 1350\n"));
         assert!(!without_vef1(""), "what says nothing is not doubted");
-        assert!(before_power9("processor : 0\ncpu\t\t: POWER8 (raw), altivec supported\n"));
+        assert!(before_power9(
+            "processor : 0\ncpu\t\t: POWER8 (raw), altivec supported\n"
+        ));
         assert!(!before_power9("cpu : POWER10, altivec supported\n"));
         assert!(!before_power9("cpu : PPC970\n"));
     }

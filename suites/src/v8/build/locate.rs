@@ -69,7 +69,14 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
     let file = dir.join(CONFIG_FILE);
     match root.read(&file) {
         Ok(bytes) => Ok(Some(LocatedBuild { dir, file, bytes })),
-        Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        Err(e)
+            if matches!(
+                e.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
+            Ok(None)
+        }
         Err(source) => Err(OpenError::Read { path: file, source }),
     }
 }
@@ -85,7 +92,10 @@ enum Chosen {
 pub fn builds(root: &Path) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for place in BUILDS {
-        let entries = std::fs::read_dir(root.join(place)).into_iter().flatten().flatten();
+        let entries = std::fs::read_dir(root.join(place))
+            .into_iter()
+            .flatten()
+            .flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         found.extend(
             names
@@ -101,7 +111,11 @@ pub fn builds(root: &Path) -> Vec<String> {
 fn among(root: &Path, options: &Options) -> Chosen {
     let mut found = builds(root);
     if found.len() > 1 && (options.arch.is_some() || options.mode.is_some()) {
-        let fitting: Vec<String> = found.iter().filter(|dir| fits(dir, options)).cloned().collect();
+        let fitting: Vec<String> = found
+            .iter()
+            .filter(|dir| fits(dir, options))
+            .cloned()
+            .collect();
         if fitting.len() == 1 {
             found = fitting;
         }
@@ -116,7 +130,9 @@ fn among(root: &Path, options: &Options) -> Chosen {
 /// Whether a directory is called `ARCH.MODE`, as far as the options set these.
 fn fits(dir: &str, options: &Options) -> bool {
     let name = dir.rsplit('/').next().unwrap_or_default();
-    let Some((arch, mode)) = name.split_once('.') else { return false };
+    let Some((arch, mode)) = name.split_once('.') else {
+        return false;
+    };
     options.arch.as_deref().is_none_or(|wanted| wanted == arch)
         && options.mode.as_deref().is_none_or(|wanted| wanted == mode)
 }
@@ -128,7 +144,10 @@ pub fn classic(outdir: &Path) -> Vec<String> {
     let mut found: Vec<String> = entries
         .filter(|entry| entry.path().is_dir())
         .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| name.split_once('.').is_some_and(|(_, mode)| classic_mode(mode).is_ok()))
+        .filter(|name| {
+            name.split_once('.')
+                .is_some_and(|(_, mode)| classic_mode(mode).is_ok())
+        })
         .collect();
     found.sort_unstable();
     found
@@ -152,7 +171,10 @@ mod tests {
     /// Returns the build that is found, relative to the root.
     fn found(builds: &[&str], change: impl FnOnce(&mut Options)) -> Result<Option<String>, String> {
         let root = tree(builds);
-        let mut options = Options { root: root.path().into(), ..Options::default() };
+        let mut options = Options {
+            root: root.path().into(),
+            ..Options::default()
+        };
         change(&mut options);
         let found = find(&options).map_err(|error| error.to_string())?;
         Ok(found.map(|found| {
@@ -175,24 +197,47 @@ mod tests {
 
     #[test]
     fn where_v8_looks_comes_first() {
-        is(found(&["out", "out/build", "out/x64.release"], |_| ()), "out");
-        is(found(&["out/build", "out/x64.release"], |_| ()), "out/build");
+        is(
+            found(&["out", "out/build", "out/x64.release"], |_| ()),
+            "out",
+        );
+        is(
+            found(&["out/build", "out/x64.release"], |_| ()),
+            "out/build",
+        );
     }
 
     #[test]
     fn of_several_builds_options_choose_one() {
-        let builds = ["out/x64.release", "out/x64.debug", "out/ia32.release", "out.gn/mine"];
+        let builds = [
+            "out/x64.release",
+            "out/x64.debug",
+            "out/ia32.release",
+            "out.gn/mine",
+        ];
         let refused = found(&builds, |_| ()).unwrap_err();
         assert!(
             refused.contains("out.gn/mine out/ia32.release out/x64.debug out/x64.release")
                 && refused.contains("--outdir"),
             "{refused}"
         );
-        is(found(&builds, |options| options.mode = Some("debug".into())), "out/x64.debug");
-        is(found(&builds, |options| options.arch = Some("ia32".into())), "out/ia32.release");
+        is(
+            found(&builds, |options| options.mode = Some("debug".into())),
+            "out/x64.debug",
+        );
+        is(
+            found(&builds, |options| options.arch = Some("ia32".into())),
+            "out/ia32.release",
+        );
         assert!(found(&builds, |options| options.arch = Some("x64".into())).is_err());
-        is(found(&builds, |options| options.outdir = "out.gn/mine".into()), "out.gn/mine");
-        assert_eq!(found(&builds, |options| options.outdir = "elsewhere".into()), Ok(None));
+        is(
+            found(&builds, |options| options.outdir = "out.gn/mine".into()),
+            "out.gn/mine",
+        );
+        assert_eq!(
+            found(&builds, |options| options.outdir = "elsewhere".into()),
+            Ok(None)
+        );
         let both = |options: &mut Options| {
             options.arch = Some("x64".into());
             options.mode = Some("release".into());

@@ -56,8 +56,13 @@ pub struct Build {
 impl Build {
     /// Returns ` (ninja -C out/x64.release d8)` for a program in this build's directory; empty for a program elsewhere.
     pub fn how_to_make(&self, program: &Path, root: &Path) -> String {
-        let inside = self.dir.as_deref().and_then(|dir| Some((dir, program.strip_prefix(dir).ok()?)));
-        let Some((dir, target)) = inside else { return String::new() };
+        let inside = self
+            .dir
+            .as_deref()
+            .and_then(|dir| Some((dir, program.strip_prefix(dir).ok()?)));
+        let Some((dir, target)) = inside else {
+            return String::new();
+        };
         let dir = dir.strip_prefix(root).unwrap_or(dir);
         format!(" (ninja -C {} {})", dir.display(), target.display())
     }
@@ -74,7 +79,11 @@ impl Build {
             // None of V8's properties applies.
             Layout::Node => {
                 let build = Self::of_host(options, dialect, &keys)?;
-                return Ok(Self { variables: BTreeMap::new(), keys: Vec::new(), ..build });
+                return Ok(Self {
+                    variables: BTreeMap::new(),
+                    keys: Vec::new(),
+                    ..build
+                });
             }
             Layout::Configured | Layout::PerMode => {}
         }
@@ -94,15 +103,22 @@ impl Build {
             && let Some(build) = Self::of_name(&outdir, options, dialect, &keys)?
         {
             // A build's configuration says more than its directory's name.
-            let says =
-                build.dir.clone().map(|dir| locate::in_directory(&options.root, dir)).transpose()?.flatten();
+            let says = build
+                .dir
+                .clone()
+                .map(|dir| locate::in_directory(&options.root, dir))
+                .transpose()?
+                .flatten();
             return match says {
                 Some(found) => Self::configured(found, options, dialect, &keys, lenient),
                 None => Ok(build),
             };
         }
         if options.outdir != Options::default().outdir && options.shell_dir.is_none() {
-            return Err(OpenError::NoBuild { dir: outdir, found: locate::builds(&options.root) });
+            return Err(OpenError::NoBuild {
+                dir: outdir,
+                found: locate::builds(&options.root),
+            });
         }
         Self::of_host(options, dialect, &keys)
     }
@@ -116,14 +132,23 @@ impl Build {
         lenient: bool,
     ) -> Result<Self, OpenError> {
         let LocatedBuild { dir, file, bytes } = found;
-        let stated = config::read(&bytes, dialect, keys, lenient)
-            .map_err(|reason| OpenError::BuildConfig { file: file.clone(), reason })?;
+        let stated = config::read(&bytes, dialect, keys, lenient).map_err(|reason| {
+            OpenError::BuildConfig {
+                file: file.clone(),
+                reason,
+            }
+        })?;
         let mut variables = stated.variables;
-        for variable in UNCONFIGURED.into_iter().filter(|_| dialect.layout == Layout::PerMode) {
+        for variable in UNCONFIGURED
+            .into_iter()
+            .filter(|_| dialect.layout == Layout::PerMode)
+        {
             let stated = options.build_with.iter().any(|with| with == variable);
             variables.insert(variable.into(), stated.into());
         }
-        let simulator = stated.simulator.unwrap_or_else(|| is_foreign(dialect, &stated.arch));
+        let simulator = stated
+            .simulator
+            .unwrap_or_else(|| is_foreign(dialect, &stated.arch));
         let mut build = Self {
             dir: Some(dir),
             arch: stated.arch,
@@ -136,7 +161,11 @@ impl Build {
             mips: stated.mips,
             simulator,
         };
-        build.mode = match (build.has(Property::Debug), build.has(Property::Dchecks), dialect.build.dchecks) {
+        build.mode = match (
+            build.has(Property::Debug),
+            build.has(Property::Dchecks),
+            dialect.build.dchecks,
+        ) {
             (true, _, _) => Mode::Debug,
             (false, true, Dchecks::Mode) => Mode::ReleaseWithDchecks,
             _ => Mode::Release,
@@ -163,7 +192,11 @@ impl Build {
         };
         let fitting: Vec<&String> = found.iter().filter(fits).collect();
         let refuse = |reason: &str, found: Vec<String>| {
-            Err(OpenError::NoBuildOf { reason: reason.into(), outdir: outdir.into(), found })
+            Err(OpenError::NoBuildOf {
+                reason: reason.into(),
+                outdir: outdir.into(),
+                found,
+            })
         };
         let [name] = fitting.as_slice() else {
             let reason = match fitting.as_slice() {
@@ -179,7 +212,10 @@ impl Build {
             Some(mode) => mode,
             None => classic_mode(dir_suffix)?,
         };
-        let options = Options { arch: Some(arch.into()), ..options.clone() };
+        let options = Options {
+            arch: Some(arch.into()),
+            ..options.clone()
+        };
         let mut build = Self::with_mode(&options, dialect, keys, mode);
         build.dir = Some(outdir.join(name));
         Ok(Some(build))
@@ -200,14 +236,28 @@ impl Build {
     fn with_mode(options: &Options, dialect: &Dialect, keys: &Keys, mode: Mode) -> Self {
         let arch = options.arch.clone().unwrap_or_else(|| host_arch().into());
         let mut variables: BTreeMap<String, Variable> = match keys {
-            Keys::Named(keys) => keys.iter().map(|key| (key.variable.clone(), key.unbuilt.into())).collect(),
+            Keys::Named(keys) => keys
+                .iter()
+                .map(|key| (key.variable.clone(), key.unbuilt.into()))
+                .collect(),
             Keys::Every { unbuilt, .. } => {
-                let cpus = ["arch", "current_cpu", "target_cpu", "v8_current_cpu", "v8_target_cpu"];
-                let texts = cpus.into_iter().map(|name| (name.to_owned(), arch.as_str().into()));
+                let cpus = [
+                    "arch",
+                    "current_cpu",
+                    "target_cpu",
+                    "v8_current_cpu",
+                    "v8_target_cpu",
+                ];
+                let texts = cpus
+                    .into_iter()
+                    .map(|name| (name.to_owned(), arch.as_str().into()));
                 let flags = unbuilt_variables(&options.root, unbuilt)
                     .into_iter()
                     .map(|(name, value)| (name, value.into()));
-                texts.chain([("mips_arch_variant".to_owned(), "".into())]).chain(flags).collect()
+                texts
+                    .chain([("mips_arch_variant".to_owned(), "".into())])
+                    .chain(flags)
+                    .collect()
             }
         };
         if dialect.layout == Layout::PerMode {
@@ -232,7 +282,10 @@ impl Build {
             match MADE_WITH.iter().find(|(name, _)| name == with) {
                 Some((_, property)) => build.set(*property, true),
                 None => {
-                    build.variables.entry(with.clone()).and_modify(|value| *value = true.into());
+                    build
+                        .variables
+                        .entry(with.clone())
+                        .and_modify(|value| *value = true.into());
                 }
             }
         }
@@ -241,7 +294,12 @@ impl Build {
 
     /// Checks that `--arch` and `--mode` agree with the configuration. Modes other than release and debug replace the
     /// configured mode.
-    fn check_options(mut self, options: &Options, dialect: &Dialect, file: &Path) -> Result<Self, OpenError> {
+    fn check_options(
+        mut self,
+        options: &Options,
+        dialect: &Dialect,
+        file: &Path,
+    ) -> Result<Self, OpenError> {
         if let Some(arch) = options.arch.as_ref().filter(|arch| **arch != self.arch) {
             return Err(OpenError::BuildMismatch {
                 option: "--arch",
@@ -249,7 +307,9 @@ impl Build {
                 reason: format!("it is for {} ({})", self.arch, file.display()),
             });
         }
-        let Some(stated) = options.mode.as_deref() else { return Ok(self) };
+        let Some(stated) = options.mode.as_deref() else {
+            return Ok(self);
+        };
         let mode = match classic_mode(stated)? {
             // Later versions read from the configuration that a release build has checks.
             Mode::TryRelease | Mode::SlowRelease if dialect.build.dchecks == Dchecks::Mode => {
@@ -273,14 +333,18 @@ impl Build {
     /// Whether a status variable of the build is true. [`SANITIZED`] is true for any build with a sanitizer.
     pub fn is(&self, variable: &str) -> bool {
         match self.variables.get(variable) {
-            None if variable == SANITIZED => Property::SANITIZERS.iter().any(|property| self.has(*property)),
+            None if variable == SANITIZED => Property::SANITIZERS
+                .iter()
+                .any(|property| self.has(*property)),
             value => value.is_some_and(Variable::is_true),
         }
     }
 
     /// Whether the build has a property.
     pub fn has(&self, property: Property) -> bool {
-        self.properties.iter().any(|(known, variable)| *known == property && self.holds(variable))
+        self.properties
+            .iter()
+            .any(|(known, variable)| *known == property && self.holds(variable))
     }
 
     /// Whether a variable from [`BuildRules::renamed`] or [`BuildRules::properties`] holds; `!` before it negates it.
@@ -289,13 +353,17 @@ impl Build {
     /// [`BuildRules::properties`]: crate::v8::dialect::BuildRules::properties
     pub(super) fn holds(&self, variable: &str) -> bool {
         match variable.strip_prefix('!') {
-            Some(opposite) => self.variables.get(opposite).is_some_and(|value| !value.is_true()),
+            Some(opposite) => self
+                .variables
+                .get(opposite)
+                .is_some_and(|value| !value.is_true()),
             None => self.is(variable),
         }
     }
 
     fn set(&mut self, property: Property, holds: bool) {
-        let Some((_, variable)) = self.properties.iter().find(|(known, _)| *known == property) else {
+        let Some((_, variable)) = self.properties.iter().find(|(known, _)| *known == property)
+        else {
             return;
         };
         match variable.strip_prefix('!') {
@@ -357,9 +425,18 @@ fn by_name(keys: &Keys) -> Vec<Key> {
 /// Returns the options with the architecture and mode in a directory's name, unless the options set these themselves.
 fn with_name_of_dir(dir: &Path, options: &Options) -> Option<Options> {
     let name = dir.file_name()?.to_str()?;
-    let (arch, mode) = name.split_once('.').filter(|(_, mode)| classic_mode(mode).is_ok()).unzip();
-    let own = |stated: &Option<String>, name: Option<&str>| stated.clone().or_else(|| name.map(String::from));
-    Some(Options { arch: own(&options.arch, arch), mode: own(&options.mode, mode), ..options.clone() })
+    let (arch, mode) = name
+        .split_once('.')
+        .filter(|(_, mode)| classic_mode(mode).is_ok())
+        .unzip();
+    let own = |stated: &Option<String>, name: Option<&str>| {
+        stated.clone().or_else(|| name.map(String::from))
+    };
+    Some(Options {
+        arch: own(&options.arch, arch),
+        mode: own(&options.mode, mode),
+        ..options.clone()
+    })
 }
 
 /// Whether a version recognises a simulator by its architecture, and only a simulator runs this architecture here.

@@ -43,15 +43,28 @@ impl Build {
             variables.set(*name, Variable::None);
         }
         // V8 10.3 to 11.4: builds whose isolates cannot share memory.
-        if self.variables.contains_key("shared_ro_heap") && !self.variables.contains_key("js_shared_memory") {
-            let cages = self.is("pointer_compression") && !self.is("pointer_compression_shared_cage");
+        if self.variables.contains_key("shared_ro_heap")
+            && !self.variables.contains_key("js_shared_memory")
+        {
+            let cages =
+                self.is("pointer_compression") && !self.is("pointer_compression_shared_cage");
             let barriers = self.variables.get("write_barriers") != Some(&Variable::Bool(false));
-            variables.set("no_js_shared_memory", !self.is("shared_ro_heap") || cages || !barriers);
+            variables.set(
+                "no_js_shared_memory",
+                !self.is("shared_ro_heap") || cages || !barriers,
+            );
         }
         variables.set("novfp3", options.novfp3);
         variables.set("gc_fuzzer", options.random_gc_stress);
         variables.set("arch", self.arch.as_str());
-        variables.set("byteorder", if cfg!(target_endian = "big") { "big" } else { "little" });
+        variables.set(
+            "byteorder",
+            if cfg!(target_endian = "big") {
+                "big"
+            } else {
+                "little"
+            },
+        );
         variables.set("gc_stress", options.gc_stress || options.random_gc_stress);
         variables.set("isolates", options.isolates);
         variables.set("no_harness", options.no_harness);
@@ -64,7 +77,10 @@ impl Build {
             _ => host_system(),
         };
         variables.set("system", system);
-        variables.set("simulator_run", self.simulator && !options.slow_simulator_tests);
+        variables.set(
+            "simulator_run",
+            self.simulator && !options.slow_simulator_tests,
+        );
         // V8 7.0: as simulator_run, but for these architectures only.
         let simulator = ["mipsel", "arm", "arm64"].contains(&self.arch.as_str()) && self.simulator;
         variables.set("simulator", simulator);
@@ -105,7 +121,11 @@ impl Build {
     /// Returns the names that properties had in earlier versions, with their values, for conditions of trees with no
     /// known version.
     pub fn renamed(&self, dialect: &Dialect) -> impl Iterator<Item = (&'static str, bool)> {
-        dialect.build.renamed.iter().map(|(old, new)| (*old, self.holds(new)))
+        dialect
+            .build
+            .renamed
+            .iter()
+            .map(|(old, new)| (*old, self.holds(new)))
     }
 
     fn lacks_simd(&self, extra_flags: &[String], dialect: &Dialect, simd_mips: bool) -> bool {
@@ -114,7 +134,9 @@ impl Build {
         if rules.archs_without_msa.contains(&arch) {
             return !simd_mips;
         }
-        extra_flags.iter().any(|flag| rules.flags.contains(&flag.as_str()))
+        extra_flags
+            .iter()
+            .any(|flag| rules.flags.contains(&flag.as_str()))
             || rules.archs.contains(&arch)
             || rules.without_lsx && arch == "loong64" && (self.simulator || !has_lsx())
             || !self.simulator && lacks_simd(arch)

@@ -2,12 +2,12 @@
 
 use super::older::V7_0;
 use super::versions::{
-    BENCHMARKS, CCTEST, DEBUGGER, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA, SUITE,
-    TEST262, UNITTESTS, WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
+    BENCHMARKS, CCTEST, DEBUGGER, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA,
+    SUITE, TEST262, UNITTESTS, WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
 };
 use super::{
-    BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Judging, Layout, Listing, NamedBy, Part,
-    Predictable, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
+    BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Judging, Layout, Listing,
+    NamedBy, Part, Predictable, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
 };
 use crate::expectations::{Syntax, Vocabulary};
 use crate::kit::shard::Sharding;
@@ -26,26 +26,50 @@ const ORDER: &[Part] = &[
 ];
 
 /// The order of message tests, in which the source's flags come before the mode's.
-const SOURCE_FIRST: &[Part] =
-    &[Part::Seed, Part::Status, Part::Variant, Part::Source, Part::Mode, Part::Files, Part::Extra];
+const SOURCE_FIRST: &[Part] = &[
+    Part::Seed,
+    Part::Status,
+    Part::Variant,
+    Part::Source,
+    Part::Mode,
+    Part::Files,
+    Part::Extra,
+];
 
 /// The order of generated tests, which get no flags of the mode.
-const NO_MODE: &[Part] = &[Part::Seed, Part::Files, Part::Status, Part::Variant, Part::Extra];
+const NO_MODE: &[Part] = &[
+    Part::Seed,
+    Part::Files,
+    Part::Status,
+    Part::Variant,
+    Part::Extra,
+];
 
 const JS: &[&str] = &[".js"];
 
-const CLASSIC: SuiteRules = SuiteRules { extensions: JS, order: ORDER, ..SUITE };
+const CLASSIC: SuiteRules = SuiteRules {
+    extensions: JS,
+    order: ORDER,
+    ..SUITE
+};
 
 const MJSUNIT_5: SuiteRules = SuiteRules {
     excluded_files: &["mjsunit.js"],
-    directives: Directives { env: false, module: true, ..MJSUNIT.directives },
+    directives: Directives {
+        env: false,
+        module: true,
+        ..MJSUNIT.directives
+    },
     extensions: JS,
     order: ORDER,
     ..MJSUNIT
 };
 
 const MESSAGE_5: SuiteRules = SuiteRules {
-    directives: Directives { module: true, ..MESSAGE.directives },
+    directives: Directives {
+        module: true,
+        ..MESSAGE.directives
+    },
     extensions: JS,
     order: SOURCE_FIRST,
     variants: SuiteVariants::And("preparser"),
@@ -55,14 +79,22 @@ const MESSAGE_5: SuiteRules = SuiteRules {
 const PREPARSER_5: SuiteRules = SuiteRules {
     name: "preparser",
     order: NO_MODE,
-    listing: Listing::Templates { throws: "--throws", expectation: false, files: false },
+    listing: Listing::Templates {
+        throws: "--throws",
+        expectation: false,
+        files: false,
+    },
     variants: SuiteVariants::Default,
     ..CLASSIC
 };
 
 /// Until V8 5.0, the suite also has files with expectations.
 const PREPARSER_4: SuiteRules = SuiteRules {
-    listing: Listing::Templates { throws: "--throws", expectation: false, files: true },
+    listing: Listing::Templates {
+        throws: "--throws",
+        expectation: false,
+        files: true,
+    },
     ..PREPARSER_5
 };
 
@@ -75,19 +107,44 @@ const FUZZER_5: SuiteRules = SuiteRules {
     ..FUZZER
 };
 
-const BENCHMARKS_5: SuiteRules = SuiteRules { order: ORDER, variants: SuiteVariants::Fast, ..BENCHMARKS };
+const BENCHMARKS_5: SuiteRules = SuiteRules {
+    order: ORDER,
+    variants: SuiteVariants::Fast,
+    ..BENCHMARKS
+};
 
 /// The suite's flags come after the mode's.
-const MODE_FIRST: &[Part] =
-    &[Part::Seed, Part::Status, Part::Variant, Part::Mode, Part::Suite, Part::Files, Part::Extra];
+const MODE_FIRST: &[Part] = &[
+    Part::Seed,
+    Part::Status,
+    Part::Variant,
+    Part::Mode,
+    Part::Suite,
+    Part::Files,
+    Part::Extra,
+];
 
 const CCTEST_5: SuiteRules = SuiteRules {
-    order: &[Part::Seed, Part::Status, Part::Variant, Part::Files, Part::Mode, Part::Extra],
+    order: &[
+        Part::Seed,
+        Part::Status,
+        Part::Variant,
+        Part::Files,
+        Part::Mode,
+        Part::Extra,
+    ],
     ..CCTEST
 };
 
 const UNITTESTS_5: SuiteRules = SuiteRules {
-    order: &[Part::Seed, Part::Status, Part::Variant, Part::Suite, Part::Mode, Part::Extra],
+    order: &[
+        Part::Seed,
+        Part::Status,
+        Part::Variant,
+        Part::Suite,
+        Part::Mode,
+        Part::Extra,
+    ],
     ..UNITTESTS
 };
 
@@ -95,7 +152,12 @@ const PROMISES_5: SuiteRules = SuiteRules {
     name: "promises-aplus",
     order: MODE_FIRST,
     test_dirs: &["promises-tests/lib/tests"],
-    before: &["lib/global.js", "lib/require.js", "lib/mocha.js", "lib/adapter.js"],
+    before: &[
+        "lib/global.js",
+        "lib/require.js",
+        "lib/mocha.js",
+        "lib/adapter.js",
+    ],
     after: &["lib/run-tests.js"],
     flags: &["--allow-natives-syntax"],
     isolates: false,
@@ -123,16 +185,28 @@ const SIMDJS_5: SuiteRules = SuiteRules {
 const INTL_5: SuiteRules = SuiteRules {
     extensions: JS,
     order: ORDER,
-    excluded_files: &["assert.js", "utils.js", "regexp-assert.js", "regexp-prepare.js"],
+    excluded_files: &[
+        "assert.js",
+        "utils.js",
+        "regexp-assert.js",
+        "regexp-prepare.js",
+    ],
     before: &["assert.js", "utils.js", "regexp-prepare.js"],
     after: &["regexp-assert.js"],
-    directives: Directives { flags: true, ..CLASSIC.directives },
+    directives: Directives {
+        flags: true,
+        ..CLASSIC.directives
+    },
     unset_env: &[],
     ..INTL
 };
 
 /// The suite until V8 5.0.
-const INTL_4: SuiteRules = SuiteRules { before: &["assert.js", "utils.js"], after: &[], ..INTL_5 };
+const INTL_4: SuiteRules = SuiteRules {
+    before: &["assert.js", "utils.js"],
+    after: &[],
+    ..INTL_5
+};
 
 /// In V8 6.5, the files come first.
 const FILES_FIRST: &[Part] = &[
@@ -147,13 +221,19 @@ const FILES_FIRST: &[Part] = &[
 ];
 
 const fn files_first(rules: SuiteRules) -> SuiteRules {
-    SuiteRules { order: FILES_FIRST, ..rules }
+    SuiteRules {
+        order: FILES_FIRST,
+        ..rules
+    }
 }
 
 const SUITES_6_5: Suites = Suites::new(&[
     files_first(MJSUNIT_5),
     files_first(MESSAGE_5),
-    files_first(SuiteRules { extensions: JS, ..WEBKIT }),
+    files_first(SuiteRules {
+        extensions: JS,
+        ..WEBKIT
+    }),
     files_first(INTL_5),
     files_first(DEBUGGER_5),
     files_first(INSPECTOR_6),
@@ -162,19 +242,34 @@ const SUITES_6_5: Suites = Suites::new(&[
     BENCHMARKS_5,
     CCTEST_5,
     UNITTESTS_5,
-    SuiteRules { order: &[Part::Seed, Part::Files, Part::Extra], ..MKGROKDUMP },
+    SuiteRules {
+        order: &[Part::Seed, Part::Files, Part::Extra],
+        ..MKGROKDUMP
+    },
 ]);
 
-const fn suites(intl: SuiteRules, preparser: SuiteRules, inspector: SuiteRules) -> [SuiteRules; 18] {
+const fn suites(
+    intl: SuiteRules,
+    preparser: SuiteRules,
+    inspector: SuiteRules,
+) -> [SuiteRules; 18] {
     [
         MJSUNIT_5,
         MESSAGE_5,
-        SuiteRules { extensions: JS, order: ORDER, ..WEBKIT },
+        SuiteRules {
+            extensions: JS,
+            order: ORDER,
+            ..WEBKIT
+        },
         intl,
         preparser,
         FUZZER_5,
         BENCHMARKS_5,
-        SuiteRules { order: MODE_FIRST, extensions: JS, ..MOZILLA },
+        SuiteRules {
+            order: MODE_FIRST,
+            extensions: JS,
+            ..MOZILLA
+        },
         CCTEST_5,
         UNITTESTS_5,
         SuiteRules {
@@ -187,7 +282,10 @@ const fn suites(intl: SuiteRules, preparser: SuiteRules, inspector: SuiteRules) 
         TEST262_5,
         DEBUGGER_5,
         inspector,
-        SuiteRules { order: &[Part::Seed, Part::Files, Part::Extra], ..MKGROKDUMP },
+        SuiteRules {
+            order: &[Part::Seed, Part::Files, Part::Extra],
+            ..MKGROKDUMP
+        },
         SuiteRules {
             extensions: JS,
             order: ORDER,
@@ -207,7 +305,10 @@ const SUITES_4: Suites = Suites::new(&suites(INTL_4, PREPARSER_4, INSPECTOR_5));
 const DEBUGGER_5: SuiteRules = SuiteRules {
     extensions: JS,
     order: ORDER,
-    directives: Directives { module: true, ..DEBUGGER.directives },
+    directives: Directives {
+        module: true,
+        ..DEBUGGER.directives
+    },
     ..DEBUGGER
 };
 
@@ -216,7 +317,10 @@ const INSPECTOR_6: SuiteRules = SuiteRules {
     extensions: JS,
     order: ORDER,
     excluded_files: &["protocol-test.js"],
-    directives: Directives { quoted: true, ..INSPECTOR.directives },
+    directives: Directives {
+        quoted: true,
+        ..INSPECTOR.directives
+    },
     ..INSPECTOR
 };
 
@@ -233,7 +337,10 @@ const SUITES_3_20: Suites = Suites::new(&suites_3(ORDER));
 const fn suites_3(mjsunit: &'static [Part]) -> [SuiteRules; 5] {
     [
         SuiteRules {
-            directives: Directives { env: false, ..MJSUNIT.directives },
+            directives: Directives {
+                env: false,
+                ..MJSUNIT.directives
+            },
             harness_optional: false,
             order: mjsunit,
             ..MJSUNIT_5
@@ -247,11 +354,19 @@ const fn suites_3(mjsunit: &'static [Part]) -> [SuiteRules; 5] {
         SuiteRules {
             shell: "preparser",
             shell_flags: &[],
-            listing: Listing::Templates { throws: "throws", expectation: true, files: true },
+            listing: Listing::Templates {
+                throws: "throws",
+                expectation: true,
+                files: true,
+            },
             ..PREPARSER_5
         },
         CCTEST_5,
-        SuiteRules { extensions: JS, order: ORDER, ..WEBKIT },
+        SuiteRules {
+            extensions: JS,
+            order: ORDER,
+            ..WEBKIT
+        },
     ]
 }
 
@@ -277,7 +392,8 @@ pub(super) const VERSIONS: &[Since] = &[
 ];
 
 /// The versions at which something changed, for trees whose status files have their own line syntax.
-pub(super) const VERSIONS_IN_LINES: &[Since] = &[Since::new(3, 14, &V3_14), Since::new(3, 15, &V3_20)];
+pub(super) const VERSIONS_IN_LINES: &[Since] =
+    &[Since::new(3, 14, &V3_14), Since::new(3, 15, &V3_20)];
 
 /// V8 5.3 to 5.9, and the base of all versions between the status files in Python (2013) and the test processors
 /// (2017).
@@ -292,7 +408,11 @@ pub const V5_4: Dialect = Dialect {
         "--debug-code",
         "--verify-heap",
     ],
-    release_flags: &["--nohard-abort", "--nodead-code-elimination", "--nofold-constants"],
+    release_flags: &[
+        "--nohard-abort",
+        "--nodead-code-elimination",
+        "--nofold-constants",
+    ],
     no_snapshot_flags: &[],
     predictable: Predictable::All,
     build: BuildRules {
@@ -345,7 +465,17 @@ pub const V5_4: Dialect = Dialect {
         ("dev", &["default", "turbofan", "ignition_staging"]),
         ("more", &["ignition", "stress", "turbofan_opt"]),
         ("extra", &["nocrankshaft"]),
-        ("exhaustive", &["default", "turbofan", "ignition_staging", "ignition", "stress", "turbofan_opt"]),
+        (
+            "exhaustive",
+            &[
+                "default",
+                "turbofan",
+                "ignition_staging",
+                "ignition",
+                "stress",
+                "turbofan_opt",
+            ],
+        ),
     ],
     feature_flags: &[],
     layout: Layout::PerMode,
@@ -360,28 +490,54 @@ pub const V5_4: Dialect = Dialect {
 };
 
 /// V8 6.0 to 6.4.
-pub const V6_3: Dialect = Dialect { name: "V8 6.3", suites: &SUITES_6, ..V5_4 };
+pub const V6_3: Dialect = Dialect {
+    name: "V8 6.3",
+    suites: &SUITES_6,
+    ..V5_4
+};
 
 /// V8 6.5, in the transition from one runner to the next.
 pub const V6_5: Dialect = Dialect {
     name: "V8 6.5",
     suites: &SUITES_6_5,
-    timeouts: Timeouts { slow: 1.0, always: 2.0, ..V5_4.timeouts },
+    timeouts: Timeouts {
+        slow: 1.0,
+        always: 2.0,
+        ..V5_4.timeouts
+    },
     ..V6_3
 };
 
 /// V8 5.1 and 5.2: Ignition may be an option rather than a variant.
-pub const V5_2: Dialect = Dialect { name: "V8 5.2", variables: &["ignition"], ..V5_4 };
+pub const V5_2: Dialect = Dialect {
+    name: "V8 5.2",
+    variables: &["ignition"],
+    ..V5_4
+};
 
 /// V8 4 and 5.0.
-pub const V5_0: Dialect = Dialect { name: "V8 5.0", suites: &SUITES_4, ..V5_2 };
+pub const V5_0: Dialect = Dialect {
+    name: "V8 5.0",
+    suites: &SUITES_4,
+    ..V5_2
+};
 
 /// V8 3.26 to 3.31. From 3.21 on, SLOW tests get no extra time.
-pub const V3_31: Dialect =
-    Dialect { name: "V8 3.31", timeouts: Timeouts { slow: 1.0, ..V5_4.timeouts }, ..V5_0 };
+pub const V3_31: Dialect = Dialect {
+    name: "V8 3.31",
+    timeouts: Timeouts {
+        slow: 1.0,
+        ..V5_4.timeouts
+    },
+    ..V5_0
+};
 
 /// V8 3.21 to 3.25: tests get no seed.
-pub const V3_25: Dialect = Dialect { name: "V8 3.25", passes_seed: false, ..V3_31 };
+pub const V3_25: Dialect = Dialect {
+    name: "V8 3.25",
+    passes_seed: false,
+    ..V3_31
+};
 
 /// V8 3.14 and its neighbours (2012): status files have their own line syntax.
 pub const V3_14: Dialect = Dialect {
@@ -420,4 +576,8 @@ pub const V3_14: Dialect = Dialect {
 };
 
 /// V8 3.15 to 3.20.
-pub const V3_20: Dialect = Dialect { name: "V8 3.20", suites: &SUITES_3_20, ..V3_14 };
+pub const V3_20: Dialect = Dialect {
+    name: "V8 3.20",
+    suites: &SUITES_3_20,
+    ..V3_14
+};

@@ -29,17 +29,31 @@ pub struct Detected {
 
 impl Detected {
     fn of(dialect: &Dialect) -> Self {
-        Self { dialect: *dialect, version: None, newer: false, assumed: false, doubts: Vec::new() }
+        Self {
+            dialect: *dialect,
+            version: None,
+            newer: false,
+            assumed: false,
+            doubts: Vec::new(),
+        }
     }
 
     fn of_newer(root: &ReadRoot, version: Option<Version>) -> Self {
         let (dialect, doubts) = newer::rules(root);
-        Self { dialect, version, newer: true, assumed: false, doubts }
+        Self {
+            dialect,
+            version,
+            newer: true,
+            assumed: false,
+            doubts,
+        }
     }
 
     /// Returns a warning for a tree that is newer than all whose runners were compared.
     pub fn warning(&self) -> Option<String> {
-        let version = self.version.filter(|version| self.newer && *version > NEWEST_COMPARED)?;
+        let version = self
+            .version
+            .filter(|version| self.newer && *version > NEWEST_COMPARED)?;
         Some(format!(
             "V8 {version} is newer than {NEWEST_COMPARED}, the latest version that was compared; \
              'runner verify' checks that the same tests run as with tools/run-tests.py"
@@ -48,7 +62,8 @@ impl Detected {
 
     /// Whether the tree is one of V8 whose own runner needs Python 2.
     pub fn needs_python2(&self) -> bool {
-        self.version.is_some_and(|version| version < Version::new(9, 8))
+        self.version
+            .is_some_and(|version| version < Version::new(9, 8))
     }
 }
 
@@ -58,7 +73,9 @@ impl fmt::Display for Detected {
         let name = self.dialect.name;
         match self.version {
             Some(version) if self.dialect.layout == Layout::Node => write!(f, "{name} {version}"),
-            Some(version) if !name.ends_with(&format!(" {version}")) => write!(f, "{name} (for {version})"),
+            Some(version) if !name.ends_with(&format!(" {version}")) => {
+                write!(f, "{name} (for {version})")
+            }
             _ => f.write_str(name),
         }
     }
@@ -84,8 +101,13 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
             false => (classic::VERSIONS, &classic::V5_4),
         };
         let version = version.or_else(|| header("src/version.cc"));
-        let dialect = version.and_then(|version| Since::find([versions], version)).unwrap_or(without);
-        return Detected { version, ..Detected::of(dialect) };
+        let dialect = version
+            .and_then(|version| Since::find([versions], version))
+            .unwrap_or(without);
+        return Detected {
+            version,
+            ..Detected::of(dialect)
+        };
     }
     if let Some(version) = version {
         if version > NEWEST_NUMBERED {
@@ -93,12 +115,20 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
         }
         let eras = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
         let dialect = Since::find(eras, version).unwrap_or(&NEWEST);
-        return Detected { version: Some(version), ..Detected::of(dialect) };
+        return Detected {
+            version: Some(version),
+            ..Detected::of(dialect)
+        };
     }
-    let contains =
-        |file: &str, word: &str| root.text(runner.join(file)).is_some_and(|text| text.contains(word));
+    let contains = |file: &str, word: &str| {
+        root.text(runner.join(file))
+            .is_some_and(|text| text.contains(word))
+    };
     if !runner.is_dir() {
-        return Detected { assumed: true, ..Detected::of(by_keys(config)) };
+        return Detected {
+            assumed: true,
+            ..Detected::of(by_keys(config))
+        };
     }
     if contains("local/variants.py", "def negate_flag") {
         return Detected::of_newer(root, None);
@@ -117,10 +147,15 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
 /// Returns the rules for a build by the names of its keys, which until V8 11.4 are those of GN.
 fn by_keys(config: Option<&[u8]>) -> &'static Dialect {
     let named_by_gn = |config: &[u8]| {
-        let keys: Option<serde_json::Map<String, serde_json::Value>> = serde_json::from_slice(config).ok();
+        let keys: Option<serde_json::Map<String, serde_json::Value>> =
+            serde_json::from_slice(config).ok();
         keys.is_some_and(|keys| keys.contains_key("v8_target_cpu") && !keys.contains_key("arch"))
     };
-    if config.is_some_and(named_by_gn) { &V9_2 } else { &NEWEST }
+    if config.is_some_and(named_by_gn) {
+        &V9_2
+    } else {
+        &NEWEST
+    }
 }
 
 #[cfg(test)]
@@ -176,7 +211,11 @@ mod tests {
     #[test]
     fn eras_follow_one_another_without_a_gap() {
         let all = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS].concat();
-        for table in [all.as_slice(), classic::VERSIONS, classic::VERSIONS_IN_LINES] {
+        for table in [
+            all.as_slice(),
+            classic::VERSIONS,
+            classic::VERSIONS_IN_LINES,
+        ] {
             assert!(table.windows(2).all(|two| two[0].0 < two[1].0));
         }
         for Since(version, dialect) in all {
@@ -189,15 +228,26 @@ mod tests {
         let of = |major, minor| detected(&[("include/v8-version.h", &header(major, minor))], None);
         assert!(of(13, 9).newer && of(15, 6).newer && of(15, 6).warning().is_none());
         let warning = of(15, 7).warning().unwrap();
-        assert!(warning.starts_with("V8 15.7 is newer than 15.6") && warning.contains("runner verify"));
+        assert!(
+            warning.starts_with("V8 15.7 is newer than 15.6") && warning.contains("runner verify")
+        );
     }
 
     #[test]
     fn a_runner_without_test_processors_is_classic() {
         let execution = ("tools/testrunner/local/execution.py", "");
-        assert_eq!(tree(&[execution, ("include/v8-version.h", &header(5, 9))]), V5_4.name);
-        assert_eq!(tree(&[execution, ("tools/testrunner/local/old_statusfile.py", "")]), V3_14.name);
-        assert_eq!(tree(&[execution, ("tools/testrunner/testproc/base.py", "")]), V7_0.name);
+        assert_eq!(
+            tree(&[execution, ("include/v8-version.h", &header(5, 9))]),
+            V5_4.name
+        );
+        assert_eq!(
+            tree(&[execution, ("tools/testrunner/local/old_statusfile.py", "")]),
+            V3_14.name
+        );
+        assert_eq!(
+            tree(&[execution, ("tools/testrunner/testproc/base.py", "")]),
+            V7_0.name
+        );
         for (major, minor, name) in [
             (3, 22, V3_25.name),
             (3, 29, V3_31.name),
@@ -209,22 +259,44 @@ mod tests {
             (6, 5, V6_5.name),
         ] {
             let header = header(major, minor);
-            assert_eq!(tree(&[execution, ("include/v8-version.h", &header)]), name, "{major}.{minor}");
+            assert_eq!(
+                tree(&[execution, ("include/v8-version.h", &header)]),
+                name,
+                "{major}.{minor}"
+            );
         }
         let lines = ("tools/testrunner/local/old_statusfile.py", "");
         let header = "#define MAJOR_VERSION 3\n#define MINOR_VERSION 18\n";
-        assert_eq!(tree(&[execution, lines, ("src/version.cc", header)]), V3_20.name);
+        assert_eq!(
+            tree(&[execution, lines, ("src/version.cc", header)]),
+            V3_20.name
+        );
     }
 
     #[test]
     fn without_a_header_the_runner_shows_its_age() {
         let variants = "tools/testrunner/local/variants.py";
         let runner = "tools/testrunner/standard_runner.py";
-        let build_config = ("tools/testrunner/build_config.py", "def ensure_vars(self, build_vars): pass");
+        let build_config = (
+            "tools/testrunner/build_config.py",
+            "def ensure_vars(self, build_vars): pass",
+        );
         assert_eq!(tree(&[build_config]), NEWEST.name);
-        assert!(detected(&[build_config, (variants, "def negate_flag(flag): pass")], None).newer);
-        assert_eq!(tree(&[(variants, "INCOMPATIBLE_FLAGS_PER_VARIANT = {}")]), V9_2.name);
-        assert_eq!(tree(&[(variants, "A = 1"), (runner, "EXTRA_DEFAULT_FLAGS = []")]), V8_4.name);
+        assert!(
+            detected(
+                &[build_config, (variants, "def negate_flag(flag): pass")],
+                None
+            )
+            .newer
+        );
+        assert_eq!(
+            tree(&[(variants, "INCOMPATIBLE_FLAGS_PER_VARIANT = {}")]),
+            V9_2.name
+        );
+        assert_eq!(
+            tree(&[(variants, "A = 1"), (runner, "EXTRA_DEFAULT_FLAGS = []")]),
+            V8_4.name
+        );
         assert_eq!(tree(&[(variants, "A = 1"), (runner, "A = 1")]), V7_0.name);
     }
 
@@ -236,7 +308,10 @@ mod tests {
             found.dialect.name
         };
         assert_eq!(name(None), NEWEST.name);
-        assert_eq!(name(Some("{\"arch\": \"x64\", \"v8_target_cpu\": \"x64\"}")), NEWEST.name);
+        assert_eq!(
+            name(Some("{\"arch\": \"x64\", \"v8_target_cpu\": \"x64\"}")),
+            NEWEST.name
+        );
         assert_eq!(name(Some("{\"v8_target_cpu\": \"x64\"}")), V9_2.name);
         assert_eq!(name(Some("{")), NEWEST.name);
     }

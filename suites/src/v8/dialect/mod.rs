@@ -25,10 +25,12 @@ pub use build_rules::{BuildRules, ConfigKey, ConfigKeys, Dchecks, NoSimd, Proper
 pub use checkout::{has_harness, looks_like_test262};
 pub use detect::{Detected, detect};
 pub use rules::{
-    Contradictions, Dialect, FileCheckExit, FileCheckRules, Layout, Predictable, SANITIZED, Templates,
-    Test262Rules, Timeouts,
+    Contradictions, Dialect, FileCheckExit, FileCheckRules, Layout, Predictable, SANITIZED,
+    Templates, Test262Rules, Timeouts,
 };
-pub use suite_rules::{Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites};
+pub use suite_rules::{
+    Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
+};
 pub use test262::{BARE_TEST262, SUITE as TEST262};
 pub use version::{Since, Version};
 

@@ -25,14 +25,24 @@ const FILECHECK: &str = "tools/testrunner/outproc/filecheck.py";
 /// Returns the rules of V8 13.8 with the later changes that the tree at `root` has, and a message for each rule that was
 /// only assumed.
 pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
-    let mut rules = Dialect { name: "V8 after 13.8", ..NEWEST };
-    let mut code = RunnerCode { root, texts: BTreeMap::new(), doubts: Vec::new() };
+    let mut rules = Dialect {
+        name: "V8 after 13.8",
+        ..NEWEST
+    };
+    let mut code = RunnerCode {
+        root,
+        texts: BTreeMap::new(),
+        doubts: Vec::new(),
+    };
     code.rules_of_builds(&mut rules);
     code.rules_of_commands(&mut rules);
     code.rules_of_judges(&mut rules);
     code.rules_of_suites(&mut rules);
     if !root.join("tools/testrunner").is_dir() {
-        let lack = format!("there is no tools/testrunner; using the variants and flags of {}", NEWEST.name);
+        let lack = format!(
+            "there is no tools/testrunner; using the variants and flags of {}",
+            NEWEST.name
+        );
         return (rules, vec![lack]);
     }
     (rules, code.doubts)
@@ -52,7 +62,10 @@ impl RunnerCode<'_> {
         let environment = "def _setup_env(";
         rules.corruption_api_leaks = self.is_new(BASE_RUNNER, "memory_corruption_api", environment);
         if self.is_new(BASE_RUNNER, "sandbox_hardware_support", environment) {
-            rules.hardware_sandbox_env = &[("LD_BIND_NOW", "1"), ("GLIBC_TUNABLES", "glibc.pthread.rseq=0")];
+            rules.hardware_sandbox_env = &[
+                ("LD_BIND_NOW", "1"),
+                ("GLIBC_TUNABLES", "glibc.pthread.rseq=0"),
+            ];
         }
         if self.has(BASE_RUNNER, "'all_arm64_features'") {
             rules.flag_variables = &[
@@ -67,16 +80,27 @@ impl RunnerCode<'_> {
     }
 
     fn rules_of_commands(&mut self, rules: &mut Dialect) {
-        rules.relative_paths =
-            self.is_new(TEST_CASE, "relative_to(cwd)", "self._get_files_params() + self.get_flags()");
+        rules.relative_paths = self.is_new(
+            TEST_CASE,
+            "relative_to(cwd)",
+            "self._get_files_params() + self.get_flags()",
+        );
         let flags = &mut rules.contradictions;
         // The function has moved to another file.
         flags.values_lack_negation = !self.has(TEST_CASE, "def negate_flag(normalized_flag)")
-            && self.is_new(VARIANTS, "'=' in flag", "def negate_flag(flag): if flag.startswith(");
-        flags.fuzzing_covers_all =
-            self.is_new(TEST_CASE, "'--fuzzing' in flags", "remove_flags_after(flags, '--fuzzing')");
+            && self.is_new(
+                VARIANTS,
+                "'=' in flag",
+                "def negate_flag(flag): if flag.startswith(",
+            );
+        flags.fuzzing_covers_all = self.is_new(
+            TEST_CASE,
+            "'--fuzzing' in flags",
+            "remove_flags_after(flags, '--fuzzing')",
+        );
         flags.no_abort_switch = self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
-        flags.processing_mode_switch = self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");
+        flags.processing_mode_switch =
+            self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");
         flags.overwriting_switch = self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
     }
 
@@ -87,32 +111,51 @@ impl RunnerCode<'_> {
             "'Warning: unknown flag --enable-slow-asserts.'",
         );
         // This change is one of indentation alone: `return False` has left the loop over the blocks.
-        let lines: Vec<&str> = self.text(LINES).lines().filter(|line| !line.trim().is_empty()).collect();
-        rules.lines_every_block =
-            !lines.windows(2).any(|two| two == ["          return True", "      return False"]);
-        if self.is_new(MESSAGE, "startswith('V8 is running with')", &format!("'{EXPERIMENTAL}'")) {
+        let lines: Vec<&str> = self
+            .text(LINES)
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .collect();
+        rules.lines_every_block = !lines
+            .windows(2)
+            .any(|two| two == ["          return True", "      return False"]);
+        if self.is_new(
+            MESSAGE,
+            "startswith('V8 is running with')",
+            &format!("'{EXPERIMENTAL}'"),
+        ) {
             rules.templates.ignored_prefixes = &["V8 is running with"];
         }
-        rules.filecheck.with_stderr =
-            self.is_new(FILECHECK, "output.stderr.encode", "input=output.stdout.encode('utf-8'),");
+        rules.filecheck.with_stderr = self.is_new(
+            FILECHECK,
+            "output.stderr.encode",
+            "input=output.stdout.encode('utf-8'),",
+        );
     }
 
     /// No whole tree after 13.8 could be had. These rules are from single files that other projects have copied from V8.
     fn rules_of_suites(&mut self, rules: &mut Dialect) {
         if self.has(FILECHECK, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";
-            rules.filecheck.exit =
-                if self.has(config, "expect_d8_fails=str(self.path_js).startswith('crash'))") {
-                    FileCheckExit::ByName
-                } else if ["expect_d8_fails", "crash"].iter().any(|word| self.text(config).contains(word)) {
-                    FileCheckExit::Unknown
-                } else {
-                    FileCheckExit::Zero
-                };
+            rules.filecheck.exit = if self.has(
+                config,
+                "expect_d8_fails=str(self.path_js).startswith('crash'))",
+            ) {
+                FileCheckExit::ByName
+            } else if ["expect_d8_fails", "crash"]
+                .iter()
+                .any(|word| self.text(config).contains(word))
+            {
+                FileCheckExit::Unknown
+            } else {
+                FileCheckExit::Zero
+            };
         }
         rules.test262.no_can_block = self.has("test/test262/testcfg.py", "'--no-can-block'");
-        rules.seeds_fuzz_tests =
-            self.has("test/unittests/testcfg.py", "b64encode(str(self.random_seed).encode())");
+        rules.seeds_fuzz_tests = self.has(
+            "test/unittests/testcfg.py",
+            "b64encode(str(self.random_seed).encode())",
+        );
     }
 
     /// Whether a rule is the new one, by a piece of its new code and a piece of its old code.
@@ -132,11 +175,14 @@ impl RunnerCode<'_> {
     /// Whether a file has this piece of code. Comments, line breaks and the kind of quotes make no difference.
     fn has(&mut self, file: &'static str, piece: &str) -> bool {
         let piece = bare_tokens(piece);
-        bare_tokens(self.text(file)).windows(piece.len()).any(|window| window == piece)
+        bare_tokens(self.text(file))
+            .windows(piece.len())
+            .any(|window| window == piece)
     }
 
     fn text(&mut self, file: &'static str) -> &str {
-        let read = || String::from_utf8_lossy(&self.root.read(file).unwrap_or_default()).into_owned();
+        let read =
+            || String::from_utf8_lossy(&self.root.read(file).unwrap_or_default()).into_owned();
         self.texts.entry(file).or_insert_with(read)
     }
 }

@@ -5,13 +5,13 @@
 //! are read from it ([`crate::v8::runner_source`]).
 
 use super::versions::{
-    BENCHMARKS, CCTEST, DEBUGGER, DEBUGGING, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA,
-    SUITE, SUITES_9_2, TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_API_TESTS, WASM_JS, WASM_SPEC_TESTS,
-    WEBKIT, hidden_key, inverted, key,
+    BENCHMARKS, CCTEST, DEBUGGER, DEBUGGING, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP,
+    MOZILLA, SUITE, SUITES_9_2, TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_API_TESTS, WASM_JS,
+    WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
 };
 use super::{
-    BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Listing, Part, Predictable, SANITIZED,
-    Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
+    BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Listing, Part, Predictable,
+    SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
 };
 use crate::kit::shard::Sharding;
 
@@ -21,7 +21,10 @@ const SUITES_8_4: Suites = Suites::new(&[
     WEBKIT,
     INTL,
     DEBUGGER,
-    SuiteRules { excluded_files: &["protocol-test.js"], ..INSPECTOR },
+    SuiteRules {
+        excluded_files: &["protocol-test.js"],
+        ..INSPECTOR
+    },
     TEST262,
     MOZILLA,
     CCTEST,
@@ -40,30 +43,50 @@ const JS_ONLY: &[&str] = &[".js"];
 /// Until V8 7.6, a test's source states that it is a module.
 const MJSUNIT_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
-    excluded_files: &["mjsunit.js", "mjsunit_suppressions.js", "mjsunit_numfuzz.js"],
-    directives: Directives { module: true, ..MJSUNIT.directives },
+    excluded_files: &[
+        "mjsunit.js",
+        "mjsunit_suppressions.js",
+        "mjsunit_numfuzz.js",
+    ],
+    directives: Directives {
+        module: true,
+        ..MJSUNIT.directives
+    },
     ..MJSUNIT
 };
 
 const MESSAGE_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
-    directives: Directives { module: true, ..MESSAGE.directives },
+    directives: Directives {
+        module: true,
+        ..MESSAGE.directives
+    },
     ..MESSAGE
 };
 
 const DEBUGGER_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
-    directives: Directives { module: true, ..DEBUGGER.directives },
+    directives: Directives {
+        module: true,
+        ..DEBUGGER.directives
+    },
     ..DEBUGGER
 };
 
-const INSPECTOR_7_6: SuiteRules =
-    SuiteRules { extensions: JS_ONLY, excluded_files: &["protocol-test.js"], ..INSPECTOR };
+const INSPECTOR_7_6: SuiteRules = SuiteRules {
+    extensions: JS_ONLY,
+    excluded_files: &["protocol-test.js"],
+    ..INSPECTOR
+};
 
 /// Tests from the suite's templates get neither a seed nor the mode's flags.
 const PREPARSER: SuiteRules = SuiteRules {
     name: "preparser",
-    listing: Listing::Templates { throws: "--throws", expectation: false, files: false },
+    listing: Listing::Templates {
+        throws: "--throws",
+        expectation: false,
+        files: false,
+    },
     variants: SuiteVariants::Default,
     order: &[Part::Extra, Part::Files, Part::Variant, Part::Status],
     ..SUITE
@@ -75,7 +98,10 @@ const SUITES_7_8: Suites = Suites::new(&[
     WEBKIT,
     INTL,
     DEBUGGER,
-    SuiteRules { excluded_files: &["protocol-test.js"], ..INSPECTOR },
+    SuiteRules {
+        excluded_files: &["protocol-test.js"],
+        ..INSPECTOR
+    },
     TEST262,
     MOZILLA,
     CCTEST,
@@ -92,28 +118,49 @@ const SUITES_7_8: Suites = Suites::new(&[
 const SUITES_7_6: Suites = Suites::new(&[
     MJSUNIT_7_6,
     MESSAGE_7_6,
-    SuiteRules { extensions: JS_ONLY, ..WEBKIT },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..WEBKIT
+    },
     INTL_7_6,
     DEBUGGER_7_6,
     INSPECTOR_7_6,
-    SuiteRules { extensions: JS_ONLY, ..TEST262 },
-    SuiteRules { extensions: JS_ONLY, ..MOZILLA },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..TEST262
+    },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..MOZILLA
+    },
     CCTEST,
     UNITTESTS,
     FUZZER,
     BENCHMARKS,
     MKGROKDUMP,
     WASM_JS,
-    SuiteRules { extensions: JS_ONLY, ..WASM_SPEC_TESTS },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..WASM_SPEC_TESTS
+    },
     WASM_API_TESTS,
     PREPARSER,
 ]);
 
 /// The suite keeps the environment's `LC_ALL`.
-const INTL_7_6: SuiteRules = SuiteRules { extensions: JS_ONLY, unset_env: &[], ..INTL };
+const INTL_7_6: SuiteRules = SuiteRules {
+    extensions: JS_ONLY,
+    unset_env: &[],
+    ..INTL
+};
 
 const INTL_7_1: SuiteRules = SuiteRules {
-    excluded_files: &["assert.js", "utils.js", "regexp-assert.js", "regexp-prepare.js"],
+    excluded_files: &[
+        "assert.js",
+        "utils.js",
+        "regexp-assert.js",
+        "regexp-prepare.js",
+    ],
     before: &["assert.js", "utils.js", "regexp-prepare.js"],
     after: &["regexp-assert.js"],
     ..INTL_7_6
@@ -123,18 +170,30 @@ const INTL_7_1: SuiteRules = SuiteRules {
 const SUITES_7_1: Suites = Suites::new(&[
     MJSUNIT_7_6,
     MESSAGE_7_6,
-    SuiteRules { extensions: JS_ONLY, ..WEBKIT },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..WEBKIT
+    },
     INTL_7_1,
     DEBUGGER_7_6,
     INSPECTOR_7_6,
-    SuiteRules { extensions: JS_ONLY, ..TEST262 },
-    SuiteRules { extensions: JS_ONLY, ..MOZILLA },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..TEST262
+    },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..MOZILLA
+    },
     CCTEST,
     UNITTESTS,
     FUZZER,
     BENCHMARKS,
     MKGROKDUMP,
-    SuiteRules { extensions: JS_ONLY, ..WASM_SPEC_TESTS },
+    SuiteRules {
+        extensions: JS_ONLY,
+        ..WASM_SPEC_TESTS
+    },
     PREPARSER,
 ]);
 
@@ -202,20 +261,40 @@ pub(super) const VERSIONS: &[Since] = &[
 ];
 
 /// V8 8.9 to 9.1.
-pub const V9_1: Dialect =
-    Dialect { name: "V8 9.1", timeouts: Timeouts { builds: BUILDS_9_1, ..TIMEOUTS_9_2 }, ..V9_2 };
+pub const V9_1: Dialect = Dialect {
+    name: "V8 9.1",
+    timeouts: Timeouts {
+        builds: BUILDS_9_1,
+        ..TIMEOUTS_9_2
+    },
+    ..V9_2
+};
 
-const BUILDS_9_1: &[(&str, f64)] =
-    &[("lite_mode", 2.0), ("predictable", 4.0), (SANITIZED, 1.5), ("is_full_debug", 4.0)];
+const BUILDS_9_1: &[(&str, f64)] = &[
+    ("lite_mode", 2.0),
+    ("predictable", 4.0),
+    (SANITIZED, 1.5),
+    ("is_full_debug", 4.0),
+];
 
 /// V8 8.7 and 8.8.
-pub const V8_8: Dialect = Dialect { name: "V8 8.8", lines_exit_code_counts: false, ..V9_1 };
+pub const V8_8: Dialect = Dialect {
+    name: "V8 8.8",
+    lines_exit_code_counts: false,
+    ..V9_1
+};
 
 /// V8 8.5 and 8.6.
-pub const V8_6: Dialect = Dialect { name: "V8 8.6", suites: &SUITES_9_2, ..V8_4 };
+pub const V8_6: Dialect = Dialect {
+    name: "V8 8.6",
+    suites: &SUITES_9_2,
+    ..V8_4
+};
 
 const TIMEOUTS_8_4: Timeouts = Timeouts {
-    slow_archs: &["arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x"],
+    slow_archs: &[
+        "arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x",
+    ],
     builds: BUILDS_9_1,
     ..TIMEOUTS_9_2
 };
@@ -244,21 +323,35 @@ pub const V7_9: Dialect = Dialect {
     name: "V8 7.9",
     runner_flags: &[],
     no_snapshot_flags: &["--no-turbo-verify-allocation"],
-    timeouts: Timeouts { slow_arch: 4.0, ..TIMEOUTS_8_4 },
+    timeouts: Timeouts {
+        slow_arch: 4.0,
+        ..TIMEOUTS_8_4
+    },
     suites: &SUITES_7_8,
     ..V8_4
 };
 
 /// V8 7.7 and 7.8.
-pub const V7_8: Dialect =
-    Dialect { name: "V8 7.8", asan_flags: &["--invoke-weak-callbacks", "--omit-quit"], ..V7_9 };
+pub const V7_8: Dialect = Dialect {
+    name: "V8 7.8",
+    asan_flags: &["--invoke-weak-callbacks", "--omit-quit"],
+    ..V7_9
+};
 
 /// V8 7.6.
-pub const V7_6: Dialect =
-    Dialect { name: "V8 7.6", suites: &SUITES_7_6, message_basename_is_js: true, ..V7_8 };
+pub const V7_6: Dialect = Dialect {
+    name: "V8 7.6",
+    suites: &SUITES_7_6,
+    message_basename_is_js: true,
+    ..V7_8
+};
 
 /// V8 7.5.
-pub const V7_5: Dialect = Dialect { name: "V8 7.5", timeouts: TIMEOUTS_7_0, ..V7_6 };
+pub const V7_5: Dialect = Dialect {
+    name: "V8 7.5",
+    timeouts: TIMEOUTS_7_0,
+    ..V7_6
+};
 
 /// V8 7.4. From this version on, tests are loaded as they are needed, and divided among shards by a hash.
 pub const V7_4: Dialect = Dialect {
@@ -276,17 +369,29 @@ pub const V7_3: Dialect = Dialect {
 };
 
 /// V8 7.2.
-pub const V7_2: Dialect =
-    Dialect { name: "V8 7.2", build: BuildRules { dchecks: Dchecks::Ignored, ..V7_3.build }, ..V7_3 };
+pub const V7_2: Dialect = Dialect {
+    name: "V8 7.2",
+    build: BuildRules {
+        dchecks: Dchecks::Ignored,
+        ..V7_3.build
+    },
+    ..V7_3
+};
 
 /// V8 7.1.
-pub const V7_1: Dialect = Dialect { name: "V8 7.1", suites: &SUITES_7_1, ..V7_2 };
+pub const V7_1: Dialect = Dialect {
+    name: "V8 7.1",
+    suites: &SUITES_7_1,
+    ..V7_2
+};
 
 const TIMEOUTS_7_0: Timeouts = Timeouts {
     default: 60.0,
     debug: 4.0,
     slow_arch: 2.0,
-    slow_archs: &["arm", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "arm64"],
+    slow_archs: &[
+        "arm", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "arm64",
+    ],
     builds: &[("predictable", 2.0)],
     words: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
     words_in_source: true,
@@ -305,9 +410,16 @@ pub const V7_0: Dialect = Dialect {
         "--concurrent-recompilation",
     ],
     predictable: Predictable::Positive,
-    build: BuildRules { keys: ConfigKeys::Named(CONFIG_7_0), ..V7_1.build },
+    build: BuildRules {
+        keys: ConfigKeys::Named(CONFIG_7_0),
+        ..V7_1.build
+    },
     ..V7_1
 };
 
 /// V8 6.6 to 6.8.
-pub const V6_8: Dialect = Dialect { name: "V8 6.8", no_snapshot_flags: &[], ..V7_0 };
+pub const V6_8: Dialect = Dialect {
+    name: "V8 6.8",
+    no_snapshot_flags: &[],
+    ..V7_0
+};

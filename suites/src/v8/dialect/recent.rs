@@ -5,13 +5,13 @@
 
 use super::builtin::VARIANTS_13_8;
 use super::versions::{
-    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, SUITE, SUITES_9_2, TEST262,
-    TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_SPEC_TESTS,
+    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, SUITE, SUITES_9_2,
+    TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_SPEC_TESTS,
 };
 use super::{
-    BuildRules, ConfigKeys, Contradictions, Dialect, Directives, Judging, Listing, NamedBy, NoSimd, Property,
-    SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules, Timeouts,
-    Version,
+    BuildRules, ConfigKeys, Contradictions, Dialect, Directives, Judging, Listing, NamedBy, NoSimd,
+    Property, SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates,
+    Test262Rules, Timeouts, Version,
 };
 use crate::files::binary::Format;
 use crate::kind::TERM_GRACE;
@@ -69,32 +69,56 @@ const BIGINT: SuiteRules = SuiteRules {
 };
 
 /// The suite looks for files with no extension at all, and so has no tests.
-const FUZZILLI: SuiteRules = SuiteRules { name: "fuzzilli", listing: Listing::Nothing, ..SUITE };
+const FUZZILLI: SuiteRules = SuiteRules {
+    name: "fuzzilli",
+    listing: Listing::Nothing,
+    ..SUITE
+};
 
 /// V8 9.3 and 9.4: flags contradict their own negations; HEAVY tests exist and count as SLOW.
 const V9_3: Dialect = Dialect {
     name: "V8 9.3",
     suites: &SUITES_9_3,
-    contradictions: Contradictions { negations: true, ..V9_2.contradictions },
+    contradictions: Contradictions {
+        negations: true,
+        ..V9_2.contradictions
+    },
     heavy_is_slow: true,
-    timeouts: Timeouts { builds: BUILDS_9_3, ..TIMEOUTS_9_2 },
+    timeouts: Timeouts {
+        builds: BUILDS_9_3,
+        ..TIMEOUTS_9_2
+    },
     ..V9_2
 };
 
-const BUILDS_9_3: &[(&str, f64)] =
-    &[("lite_mode", 2.0), ("predictable", 4.0), ("tsan", 2.0), (SANITIZED, 1.5), ("is_full_debug", 4.0)];
+const BUILDS_9_3: &[(&str, f64)] = &[
+    ("lite_mode", 2.0),
+    ("predictable", 4.0),
+    ("tsan", 2.0),
+    (SANITIZED, 1.5),
+    ("is_full_debug", 4.0),
+];
 
 /// V8 9.5 to 9.8.
 const V9_5: Dialect = Dialect {
     name: "V8 9.5",
     build: BuildRules {
-        no_simd: NoSimd { archs: &["loong64", "riscv64"], ..V9_3.build.no_simd },
+        no_simd: NoSimd {
+            archs: &["loong64", "riscv64"],
+            ..V9_3.build.no_simd
+        },
         ..V9_3.build
     },
     ..V9_3
 };
 
-const SUITES_9_9: Suites = Suites::with(&SUITES_9_3, &[SuiteRules { source_flags: &[], ..WASM_SPEC_TESTS }]);
+const SUITES_9_9: Suites = Suites::with(
+    &SUITES_9_3,
+    &[SuiteRules {
+        source_flags: &[],
+        ..WASM_SPEC_TESTS
+    }],
+);
 
 /// V8 9.9 and 10.0: the list of flags that switch off SIMD has all its commas.
 const V9_9: Dialect = Dialect {
@@ -118,38 +142,68 @@ const V9_9: Dialect = Dialect {
     ..V9_5
 };
 
-const SUITES_10_1: Suites =
-    Suites::with(&SUITES_9_9, &[SuiteRules { source_flags: &["--no-stress-opt"], ..MESSAGE }]);
+const SUITES_10_1: Suites = Suites::with(
+    &SUITES_9_9,
+    &[SuiteRules {
+        source_flags: &["--no-stress-opt"],
+        ..MESSAGE
+    }],
+);
 
 /// V8 10.1 and 10.2: message tests get `--no-stress-opt`, which contradicts the variant that stresses them.
-const V10_1: Dialect = Dialect { name: "V8 10.1", suites: &SUITES_10_1, ..V9_9 };
+const V10_1: Dialect = Dialect {
+    name: "V8 10.1",
+    suites: &SUITES_10_1,
+    ..V9_9
+};
 
-const SUITES_10_3: Suites =
-    Suites::with(&SUITES_10_1, &[SuiteRules { listing: Listing::Binary(Format::Marked), ..CCTEST }]);
+const SUITES_10_3: Suites = Suites::with(
+    &SUITES_10_1,
+    &[SuiteRules {
+        listing: Listing::Binary(Format::Marked),
+        ..CCTEST
+    }],
+);
 
 /// V8 10.3.
 const V10_3: Dialect = Dialect {
     name: "V8 10.3",
     suites: &SUITES_10_3,
     timeouts: Timeouts {
-        words: &[("--stress-opt", 4.0), ("--jitless", 2.0), ("--no-turbofan", 2.0), ("--noenable-vfp3", 2.0)],
+        words: &[
+            ("--stress-opt", 4.0),
+            ("--jitless", 2.0),
+            ("--no-turbofan", 2.0),
+            ("--noenable-vfp3", 2.0),
+        ],
         ..V10_1.timeouts
     },
     ..V10_1
 };
 
 /// V8 10.4.
-const V10_4: Dialect = Dialect { name: "V8 10.4", blank_webkit_passes: true, ..V10_3 };
+const V10_4: Dialect = Dialect {
+    name: "V8 10.4",
+    blank_webkit_passes: true,
+    ..V10_3
+};
 
 /// V8 10.5: outcomes of status files filter tests only after variants are applied.
-const V10_5: Dialect = Dialect { name: "V8 10.5", filters_before_variants: false, ..V10_4 };
+const V10_5: Dialect = Dialect {
+    name: "V8 10.5",
+    filters_before_variants: false,
+    ..V10_4
+};
 
 /// V8 10.6: SIGTERM comes before SIGKILL when a test times out.
 const V10_6: Dialect = Dialect {
     name: "V8 10.6",
     term_grace: Some(TERM_GRACE),
     build: BuildRules {
-        no_simd: NoSimd { archs: &["loong64", "riscv32"], ..V10_5.build.no_simd },
+        no_simd: NoSimd {
+            archs: &["loong64", "riscv32"],
+            ..V10_5.build.no_simd
+        },
         ..V10_5.build
     },
     ..V10_5
@@ -157,29 +211,48 @@ const V10_6: Dialect = Dialect {
 
 const SUITES_10_7: Suites = Suites::with(&SUITES_10_3, &[MESSAGE, TEST262_10_7]);
 
-const TEST262_10_7: SuiteRules =
-    SuiteRules { excluded_dirs_without_i18n: &["intl402", "Intl402"], ..TEST262 };
+const TEST262_10_7: SuiteRules = SuiteRules {
+    excluded_dirs_without_i18n: &["intl402", "Intl402"],
+    ..TEST262
+};
 
 /// V8 10.7 and 10.8.
 const V10_7: Dialect = Dialect {
     name: "V8 10.7",
     suites: &SUITES_10_7,
     timeouts: Timeouts {
-        words: &[("--jitless", 2.0), ("--no-turbofan", 2.0), ("--noenable-vfp3", 2.0)],
+        words: &[
+            ("--jitless", 2.0),
+            ("--no-turbofan", 2.0),
+            ("--noenable-vfp3", 2.0),
+        ],
         ..V10_6.timeouts
     },
     ..V10_6
 };
 
 /// V8 10.9.
-const V10_9: Dialect =
-    Dialect { name: "V8 10.9", test262: Test262Rules { raw_has_no_harness: true, ..V10_7.test262 }, ..V10_7 };
+const V10_9: Dialect = Dialect {
+    name: "V8 10.9",
+    test262: Test262Rules {
+        raw_has_no_harness: true,
+        ..V10_7.test262
+    },
+    ..V10_7
+};
 
-const UNITTESTS_11_0: SuiteRules = SuiteRules { variants: SuiteVariants::Additional, ..UNITTESTS };
+const UNITTESTS_11_0: SuiteRules = SuiteRules {
+    variants: SuiteVariants::Additional,
+    ..UNITTESTS
+};
 const SUITES_11_0: Suites = Suites::with(&SUITES_10_7, &[UNITTESTS_11_0]);
 
 /// V8 11.0.
-const V11_0: Dialect = Dialect { name: "V8 11.0", suites: &SUITES_11_0, ..V10_9 };
+const V11_0: Dialect = Dialect {
+    name: "V8 11.0",
+    suites: &SUITES_11_0,
+    ..V10_9
+};
 
 const SUITES_11_1: Suites = Suites::with(
     &SUITES_11_0,
@@ -205,14 +278,20 @@ const V11_1: Dialect = Dialect {
     ..V11_0
 };
 
-const UNITTESTS_11_3: SuiteRules = SuiteRules { shell: "v8_unittests", ..UNITTESTS_11_0 };
+const UNITTESTS_11_3: SuiteRules = SuiteRules {
+    shell: "v8_unittests",
+    ..UNITTESTS_11_0
+};
 const SUITES_11_3: Suites = Suites::with(&SUITES_11_1, &[UNITTESTS_11_3]);
 
 /// V8 11.3.
 const V11_3: Dialect = Dialect {
     name: "V8 11.3",
     suites: &SUITES_11_3,
-    test262: Test262Rules { async_file: Some("harness-done.js"), ..V11_1.test262 },
+    test262: Test262Rules {
+        async_file: Some("harness-done.js"),
+        ..V11_1.test262
+    },
     ..V11_1
 };
 
@@ -223,8 +302,14 @@ pub const EXPERIMENTAL: &str =
 /// V8 11.4.
 const V11_4: Dialect = Dialect {
     name: "V8 11.4",
-    templates: Templates { ignored_lines: &[EXPERIMENTAL], ..V11_3.templates },
-    test262: Test262Rules { splits_feature_flags: true, ..V11_3.test262 },
+    templates: Templates {
+        ignored_lines: &[EXPERIMENTAL],
+        ..V11_3.templates
+    },
+    test262: Test262Rules {
+        splits_feature_flags: true,
+        ..V11_3.test262
+    },
     ..V11_3
 };
 
@@ -338,55 +423,100 @@ const RENAMED: &[(&str, &str)] = &[
     ("ubsan_vptr", "ubsan"),
 ];
 
-const BUILDS_11_5: &[(&str, f64)] =
-    &[("full_debug", 4.0), ("lite_mode", 2.0), ("tsan", 2.0), (SANITIZED, 1.5), ("verify_predictable", 4.0)];
+const BUILDS_11_5: &[(&str, f64)] = &[
+    ("full_debug", 4.0),
+    ("lite_mode", 2.0),
+    ("tsan", 2.0),
+    (SANITIZED, 1.5),
+    ("verify_predictable", 4.0),
+];
 
 /// V8 11.5: every key of a build's configuration is a status variable.
 const V11_5: Dialect = Dialect {
     name: "V8 11.5",
     build: BuildRules {
-        keys: ConfigKeys::Every { required: REQUIRED, unbuilt: UNBUILT },
+        keys: ConfigKeys::Every {
+            required: REQUIRED,
+            unbuilt: UNBUILT,
+        },
         arch_key: "arch",
         properties: PROPERTIES_11_5,
         renamed: RENAMED,
         simulator: Simulator::Key("simulator_run"),
         ..V11_4.build
     },
-    timeouts: Timeouts { builds: BUILDS_11_5, ..V11_4.timeouts },
+    timeouts: Timeouts {
+        builds: BUILDS_11_5,
+        ..V11_4.timeouts
+    },
     ..V11_4
 };
 
 /// V8 11.6.
 const V11_6: Dialect = Dialect {
     name: "V8 11.6",
-    build: BuildRules { no_simd: NoSimd { archs: &["loong64"], ..V11_5.build.no_simd }, ..V11_5.build },
-    templates: Templates { addresses: true, ..V11_5.templates },
+    build: BuildRules {
+        no_simd: NoSimd {
+            archs: &["loong64"],
+            ..V11_5.build.no_simd
+        },
+        ..V11_5.build
+    },
+    templates: Templates {
+        addresses: true,
+        ..V11_5.templates
+    },
     ..V11_5
 };
 
 const SUITES_11_7: Suites = Suites::with(
     &SUITES_11_3,
     &[
-        SuiteRules { judging: Judging::PlausibleGrokDump, ..MKGROKDUMP },
-        SuiteRules { listing: Listing::Benchmarks { second_gbemu: false }, ..BENCHMARKS },
+        SuiteRules {
+            judging: Judging::PlausibleGrokDump,
+            ..MKGROKDUMP
+        },
+        SuiteRules {
+            listing: Listing::Benchmarks {
+                second_gbemu: false,
+            },
+            ..BENCHMARKS
+        },
     ],
 );
 
 /// V8 11.7.
-const V11_7: Dialect = Dialect { name: "V8 11.7", suites: &SUITES_11_7, ..V11_6 };
+const V11_7: Dialect = Dialect {
+    name: "V8 11.7",
+    suites: &SUITES_11_7,
+    ..V11_6
+};
 
 /// V8 11.8 and 11.9.
 const V11_8: Dialect = Dialect {
     name: "V8 11.8",
-    test262: Test262Rules { async_must_complete: true, ..V11_7.test262 },
+    test262: Test262Rules {
+        async_must_complete: true,
+        ..V11_7.test262
+    },
     ..V11_7
 };
 
 /// V8 12.0.
-const V12_0: Dialect = Dialect { name: "V8 12.0", flaky_fails: true, writes_logs: true, ..V11_8 };
+const V12_0: Dialect = Dialect {
+    name: "V8 12.0",
+    flaky_fails: true,
+    writes_logs: true,
+    ..V11_8
+};
 
 /// V8 12.1: HEAVY tests come first, and get no more time than others.
-const V12_1: Dialect = Dialect { name: "V8 12.1", heavy_is_slow: false, heavy_first: true, ..V12_0 };
+const V12_1: Dialect = Dialect {
+    name: "V8 12.1",
+    heavy_is_slow: false,
+    heavy_first: true,
+    ..V12_0
+};
 
 /// V8 12.2.
 const V12_2: Dialect = Dialect {
@@ -398,19 +528,29 @@ const V12_2: Dialect = Dialect {
 
 /// The variable is the seed of fuzz tests that run as ordinary tests: 43 times the letter A.
 const UNITTESTS_12_3: SuiteRules = SuiteRules {
-    env: &[("FUZZTEST_PRNG_SEED", "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA")],
+    env: &[(
+        "FUZZTEST_PRNG_SEED",
+        "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
+    )],
     ..UNITTESTS_11_3
 };
 const SUITES_12_3: Suites = Suites::with(&SUITES_11_7, &[UNITTESTS_12_3]);
 
 /// V8 12.3 to 12.5.
-const V12_3: Dialect = Dialect { name: "V8 12.3", suites: &SUITES_12_3, ..V12_2 };
+const V12_3: Dialect = Dialect {
+    name: "V8 12.3",
+    suites: &SUITES_12_3,
+    ..V12_2
+};
 
 /// V8 12.6.
 const V12_6: Dialect = Dialect {
     name: "V8 12.6",
     templates: Templates {
-        ignored_lines: &[EXPERIMENTAL, "Concurrent maglev has been disabled for tracing."],
+        ignored_lines: &[
+            EXPERIMENTAL,
+            "Concurrent maglev has been disabled for tracing.",
+        ],
         ..V12_3.templates
     },
     ..V12_3
@@ -419,35 +559,60 @@ const V12_6: Dialect = Dialect {
 /// V8 12.7.
 const V12_7: Dialect = Dialect {
     name: "V8 12.7",
-    contradictions: Contradictions { same_flag_agrees: true, ..V12_6.contradictions },
-    test262: Test262Rules { local_staging_once: true, ..V12_6.test262 },
+    contradictions: Contradictions {
+        same_flag_agrees: true,
+        ..V12_6.contradictions
+    },
+    test262: Test262Rules {
+        local_staging_once: true,
+        ..V12_6.test262
+    },
     ..V12_6
 };
 
 /// V8 12.8.
 const V12_8: Dialect = Dialect {
     name: "V8 12.8",
-    predictable_flags: &["--predictable", "--verify-predictable", "--no-inline-new", "--omit-quit"],
+    predictable_flags: &[
+        "--predictable",
+        "--verify-predictable",
+        "--no-inline-new",
+        "--omit-quit",
+    ],
     ..V12_7
 };
 
 /// V8 12.9 to 13.1.
 const V12_9: Dialect = Dialect {
     name: "V8 12.9",
-    test262: Test262Rules { module_source_file: Some("harness-abstractmodulesource.js"), ..V12_8.test262 },
+    test262: Test262Rules {
+        module_source_file: Some("harness-abstractmodulesource.js"),
+        ..V12_8.test262
+    },
     ..V12_8
 };
 
-const BUILDS_13_2: &[(&str, f64)] =
-    &[("full_debug", 4.0), ("lite_mode", 2.0), ("tsan", 2.0), (SANITIZED, 1.5), ("verify_predictable", 8.0)];
+const BUILDS_13_2: &[(&str, f64)] = &[
+    ("full_debug", 4.0),
+    ("lite_mode", 2.0),
+    ("tsan", 2.0),
+    (SANITIZED, 1.5),
+    ("verify_predictable", 8.0),
+];
 
 /// V8 13.2: all flags of a command line can contradict each other.
 const V13_2: Dialect = Dialect {
     name: "V8 13.2",
-    contradictions: Contradictions { whole_command: true, ..V12_9.contradictions },
+    contradictions: Contradictions {
+        whole_command: true,
+        ..V12_9.contradictions
+    },
     // The type of the device, on Android.
     none_variables: &["device_type"],
-    timeouts: Timeouts { builds: BUILDS_13_2, ..V12_9.timeouts },
+    timeouts: Timeouts {
+        builds: BUILDS_13_2,
+        ..V12_9.timeouts
+    },
     ..V12_9
 };
 
@@ -477,26 +642,47 @@ const FUZZER_13_3: SuiteRules = SuiteRules {
 };
 const SUITES_13_3: Suites = Suites::with(
     &SUITES_12_3,
-    &[FUZZER_13_3, SuiteRules { source_flags: &["--experimental-wasm-exnref"], ..WASM_SPEC_TESTS }],
+    &[
+        FUZZER_13_3,
+        SuiteRules {
+            source_flags: &["--experimental-wasm-exnref"],
+            ..WASM_SPEC_TESTS
+        },
+    ],
 );
 
 /// V8 13.3 and 13.4.
-const V13_3: Dialect = Dialect { name: "V8 13.3", suites: &SUITES_13_3, ..V13_2 };
+const V13_3: Dialect = Dialect {
+    name: "V8 13.3",
+    suites: &SUITES_13_3,
+    ..V13_2
+};
 
-const SUITES_13_5: Suites =
-    Suites::with(&SUITES_13_3, &[SuiteRules { judging: Judging::Fuzzer, ..FUZZER_13_3 }]);
+const SUITES_13_5: Suites = Suites::with(
+    &SUITES_13_3,
+    &[SuiteRules {
+        judging: Judging::Fuzzer,
+        ..FUZZER_13_3
+    }],
+);
 
 /// V8 13.5 and 13.6.
 const V13_5: Dialect = Dialect {
     name: "V8 13.5",
     suites: &SUITES_13_5,
-    templates: Templates { negative_numbers: true, ..V13_3.templates },
+    templates: Templates {
+        negative_numbers: true,
+        ..V13_3.templates
+    },
     ..V13_3
 };
 
 const FILECHECK: SuiteRules = SuiteRules {
     name: "filecheck",
-    directives: Directives { flags: true, ..SUITE.directives },
+    directives: Directives {
+        flags: true,
+        ..SUITE.directives
+    },
     isolates: false,
     judging: Judging::FileCheck,
     ..SUITE
@@ -504,13 +690,27 @@ const FILECHECK: SuiteRules = SuiteRules {
 const SUITES_13_7: Suites = Suites::with(&SUITES_13_5, &[FILECHECK]);
 
 /// V8 13.7.
-const V13_7: Dialect = Dialect { name: "V8 13.7", suites: &SUITES_13_7, ..V13_5 };
+const V13_7: Dialect = Dialect {
+    name: "V8 13.7",
+    suites: &SUITES_13_7,
+    ..V13_5
+};
 
 /// The harness comes before the files in `// Files:`.
-const SUITES_13_8: Suites = Suites::with(&SUITES_13_7, &[SuiteRules { files_first: false, ..MJSUNIT }]);
+const SUITES_13_8: Suites = Suites::with(
+    &SUITES_13_7,
+    &[SuiteRules {
+        files_first: false,
+        ..MJSUNIT
+    }],
+);
 
-const MORE_13_8: [&str; 4] =
-    ["stress", "stress_js_bg_compile_wasm_code_gc", "stress_incremental_marking", "future"];
+const MORE_13_8: [&str; 4] = [
+    "stress",
+    "stress_js_bg_compile_wasm_code_gc",
+    "stress_incremental_marking",
+    "future",
+];
 
 /// V8 13.8.
 const V13_8: Dialect = Dialect {

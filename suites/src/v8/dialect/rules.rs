@@ -249,8 +249,10 @@ impl Timeouts {
     /// test's source.
     pub fn with_words(&self, mut seconds: f64, args: &[Arg], source: &[String]) -> f64 {
         for (word, factor) in self.words {
-            let occurrences =
-                args.iter().filter(|arg| matches!(arg, Arg::Text(text) if text == word)).count();
+            let occurrences = args
+                .iter()
+                .filter(|arg| matches!(arg, Arg::Text(text) if text == word))
+                .count();
             // `args` includes the source's flags: one occurrence of such a word comes from the source.
             let in_source = || source.iter().any(|flag| flag == word);
             let counts = self.words_in_source || occurrences > usize::from(in_source());

@@ -40,7 +40,10 @@ impl Suites {
 
     /// Creates the suites of `base`, in which `own` replaces suites of the same name and adds others.
     pub const fn with(base: &'static Suites, own: &'static [SuiteRules]) -> Self {
-        Self { own, base: Some(base) }
+        Self {
+            own,
+            base: Some(base),
+        }
     }
 
     /// Returns the rules of the suite called `name`.
@@ -233,12 +236,27 @@ mod tests {
     use super::*;
 
     const BASE: Suites = Suites::new(&[
-        SuiteRules { name: "a", shell: "base", ..SUITE },
-        SuiteRules { name: "b", shell: "base", ..SUITE },
+        SuiteRules {
+            name: "a",
+            shell: "base",
+            ..SUITE
+        },
+        SuiteRules {
+            name: "b",
+            shell: "base",
+            ..SUITE
+        },
     ]);
     const NEXT: Suites = Suites::with(
         &BASE,
-        &[SuiteRules { name: "b", shell: "next", ..SUITE }, SuiteRules { name: "c", ..SUITE }],
+        &[
+            SuiteRules {
+                name: "b",
+                shell: "next",
+                ..SUITE
+            },
+            SuiteRules { name: "c", ..SUITE },
+        ],
     );
 
     #[test]

@@ -29,7 +29,10 @@ pub const BARE_TEST262: Dialect = Dialect {
     runner_flags: &[],
     gc_stress_flags: &[],
     // As in test262-harness.
-    timeouts: Timeouts { default: 10.0, ..V9_2.timeouts },
+    timeouts: Timeouts {
+        default: 10.0,
+        ..V9_2.timeouts
+    },
     term_grace: Some(TERM_GRACE),
     suites: &SUITES,
     variants: &[("default", &[])],

@@ -31,9 +31,13 @@ impl Version {
             })
         };
         // V8 3 has no prefix `V8_`.
-        let either =
-            |kind: &str| number(&format!("V8_{kind}_VERSION")).or_else(|| number(&format!("{kind}_VERSION")));
-        Some(Self { major: either("MAJOR")?, minor: either("MINOR")? })
+        let either = |kind: &str| {
+            number(&format!("V8_{kind}_VERSION")).or_else(|| number(&format!("{kind}_VERSION")))
+        };
+        Some(Self {
+            major: either("MAJOR")?,
+            minor: either("MINOR")?,
+        })
     }
 }
 
@@ -62,7 +66,10 @@ impl Since {
     ) -> Option<&'static Dialect> {
         let mut entries = eras.into_iter().flatten();
         let first = entries.next()?;
-        let found = entries.take_while(|Self(since, _)| *since <= version).last().unwrap_or(first);
+        let found = entries
+            .take_while(|Self(since, _)| *since <= version)
+            .last()
+            .unwrap_or(first);
         Some(found.1)
     }
 }
@@ -74,9 +81,12 @@ mod tests {
 
     #[test]
     fn the_latest_entry_that_is_not_later_counts() {
-        const ERAS: [&[Since]; 2] =
-            [&[Since::new(7, 0, &V7_0), Since::new(8, 4, &V8_4)], &[Since::new(9, 2, &V9_2)]];
-        let found = |major, minor| Since::find(ERAS, Version::new(major, minor)).map(|found| found.name);
+        const ERAS: [&[Since]; 2] = [
+            &[Since::new(7, 0, &V7_0), Since::new(8, 4, &V8_4)],
+            &[Since::new(9, 2, &V9_2)],
+        ];
+        let found =
+            |major, minor| Since::find(ERAS, Version::new(major, minor)).map(|found| found.name);
         assert_eq!(found(6, 9), Some(V7_0.name), "earlier than all");
         assert_eq!(found(8, 3), Some(V7_0.name));
         assert_eq!(found(8, 4), Some(V8_4.name));

@@ -3,8 +3,9 @@
 use super::builtin::VARIANTS_9_2;
 use super::{
     BuildRules, ConfigKey, ConfigKeys, Contradictions, Dchecks, Dialect, Directives, FileCheckExit,
-    FileCheckRules, Judging, Layout, Listing, NamedBy, NoSimd, Part, Predictable, Property, SANITIZED,
-    Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules, Timeouts,
+    FileCheckRules, Judging, Layout, Listing, NamedBy, NoSimd, Part, Predictable, Property,
+    SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules,
+    Timeouts,
 };
 use crate::expectations::{Syntax, Vocabulary};
 use crate::files::binary::Format;
@@ -58,13 +59,22 @@ pub(super) const MJSUNIT: SuiteRules = SuiteRules {
     before: &["mjsunit.js"],
     number_fuzzer_file: Some("mjsunit_numfuzz.js"),
     harness_optional: true,
-    directives: Directives { flags: true, files: true, env: true, file_name: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        files: true,
+        env: true,
+        file_name: true,
+        ..NO_DIRECTIVES
+    },
     ..SUITE
 };
 
 pub(super) const MESSAGE: SuiteRules = SuiteRules {
     name: "message",
-    directives: Directives { flags: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        ..NO_DIRECTIVES
+    },
     removed_flags: &["--enable-slow-asserts"],
     isolates: false,
     judging: Judging::Template,
@@ -76,7 +86,12 @@ pub(super) const WEBKIT: SuiteRules = SuiteRules {
     excluded_dirs: &["resources"],
     before: &["resources/standalone-pre.js"],
     after: &["resources/standalone-post.js"],
-    directives: Directives { flags: true, files: true, file_name: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        files: true,
+        file_name: true,
+        ..NO_DIRECTIVES
+    },
     judging: Judging::Lines { comments: true },
     ..SUITE
 };
@@ -85,7 +100,11 @@ pub(super) const INTL: SuiteRules = SuiteRules {
     name: "intl",
     excluded_files: &["assert.js", "utils.js"],
     before: &["assert.js", "utils.js"],
-    directives: Directives { flags: true, env: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        env: true,
+        ..NO_DIRECTIVES
+    },
     flags: &["--allow-natives-syntax"],
     // V8's runner deletes it from its own environment (https://crbug.com/v8/8845).
     unset_env: &["LC_ALL"],
@@ -97,7 +116,11 @@ pub(super) const DEBUGGER: SuiteRules = SuiteRules {
     excluded_files: &["test-api.js"],
     before: &["../mjsunit/mjsunit.js", "test-api.js"],
     files_first: false,
-    directives: Directives { flags: true, files: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        files: true,
+        ..NO_DIRECTIVES
+    },
     flags: &["--enable-inspector", "--allow-natives-syntax"],
     ..SUITE
 };
@@ -109,7 +132,10 @@ pub(super) const INSPECTOR: SuiteRules = SuiteRules {
     excluded_files: &["protocol-test.js", "wasm-inspector-test.js"],
     excluded_dirs: &["resources"],
     before: &["protocol-test.js"],
-    directives: Directives { flags: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        flags: true,
+        ..NO_DIRECTIVES
+    },
     isolates: false,
     judging: Judging::Lines { comments: false },
     ..SUITE
@@ -120,7 +146,11 @@ pub(super) const TEST262: SuiteRules = SuiteRules {
     test_dirs: &["data/test", "local-tests/test"],
     excluded_dirs_without_i18n: &["intl402"],
     excluded_suffixes: &["_FIXTURE.js"],
-    before: &["data/harness/sta.js", "data/harness/assert.js", "harness-adapt.js"],
+    before: &[
+        "data/harness/sta.js",
+        "data/harness/assert.js",
+        "harness-adapt.js",
+    ],
     isolates: false,
     judging: Judging::Test262,
     ..SUITE
@@ -132,7 +162,9 @@ const PLAIN: &[Part] = &[Part::Files, Part::Seed, Part::Extra];
 pub(super) const MOZILLA: SuiteRules = SuiteRules {
     name: "mozilla",
     test_dirs: &["data"],
-    top_dirs: &["ecma", "ecma_2", "ecma_3", "js1_1", "js1_2", "js1_3", "js1_4", "js1_5"],
+    top_dirs: &[
+        "ecma", "ecma_2", "ecma_3", "js1_1", "js1_2", "js1_3", "js1_4", "js1_5",
+    ],
     excluded_files: &["browser.js", "shell.js", "jsref.js", "template.js"],
     excluded_dirs: &["CVS", ".svn"],
     before: &["mozilla-shell-emulation.js"],
@@ -165,7 +197,10 @@ pub(super) const FUZZER: SuiteRules = SuiteRules {
     shell: "",
     shell_flags: &[],
     order: PLAIN,
-    listing: Listing::Fuzzer { dirs: FUZZERS, named_by: NamedBy::First },
+    listing: Listing::Fuzzer {
+        dirs: FUZZERS,
+        named_by: NamedBy::First,
+    },
     variants: SuiteVariants::Default,
     ..SUITE
 };
@@ -192,8 +227,11 @@ const FUZZERS: &[&str] = &[
     "wasm_types_section",
 ];
 
-pub(super) const BENCHMARKS: SuiteRules =
-    SuiteRules { name: "benchmarks", listing: Listing::Benchmarks { second_gbemu: true }, ..SUITE };
+pub(super) const BENCHMARKS: SuiteRules = SuiteRules {
+    name: "benchmarks",
+    listing: Listing::Benchmarks { second_gbemu: true },
+    ..SUITE
+};
 
 pub(super) const MKGROKDUMP: SuiteRules = SuiteRules {
     name: "mkgrokdump",
@@ -226,9 +264,17 @@ pub(super) const WASM_JS: SuiteRules = SuiteRules {
     name: "wasm-js",
     extensions: &[".any.js"],
     test_dirs: &["tests"],
-    before: &["../mjsunit/mjsunit.js", "third_party/testharness.js", "testharness-additions.js", "report.js"],
+    before: &[
+        "../mjsunit/mjsunit.js",
+        "third_party/testharness.js",
+        "testharness-additions.js",
+        "report.js",
+    ],
     after: &["after.js"],
-    directives: Directives { meta: true, ..NO_DIRECTIVES },
+    directives: Directives {
+        meta: true,
+        ..NO_DIRECTIVES
+    },
     source_flags: &["--wasm-staging"],
     proposals: true,
     isolates: false,
@@ -244,8 +290,11 @@ pub(super) const WASM_SPEC_TESTS: SuiteRules = SuiteRules {
     ..SUITE
 };
 
-pub(super) const WASM_API_TESTS: SuiteRules =
-    SuiteRules { name: "wasm-api-tests", shell: "wasm_api_tests", ..UNITTESTS };
+pub(super) const WASM_API_TESTS: SuiteRules = SuiteRules {
+    name: "wasm-api-tests",
+    shell: "wasm_api_tests",
+    ..UNITTESTS
+};
 
 pub(super) const SUITES_9_2: Suites = Suites::new(&[
     MJSUNIT,
@@ -269,17 +318,34 @@ pub(super) const SUITES_9_2: Suites = Suites::new(&[
 
 /// Creates a key whose variable is shown under its own name.
 pub(super) const fn key(key: &'static str, variable: &'static str) -> ConfigKey {
-    ConfigKey { key, variable, inverted: false, shown: Some(variable), unbuilt: false }
+    ConfigKey {
+        key,
+        variable,
+        inverted: false,
+        shown: Some(variable),
+        unbuilt: false,
+    }
 }
 
 /// Creates a key whose variable is not shown.
-pub(super) const fn hidden_key(name: &'static str, variable: &'static str, unbuilt: bool) -> ConfigKey {
-    ConfigKey { shown: None, unbuilt, ..key(name, variable) }
+pub(super) const fn hidden_key(
+    name: &'static str,
+    variable: &'static str,
+    unbuilt: bool,
+) -> ConfigKey {
+    ConfigKey {
+        shown: None,
+        unbuilt,
+        ..key(name, variable)
+    }
 }
 
 /// Creates a key whose variable is its negation.
 pub(super) const fn inverted(name: &'static str, variable: &'static str) -> ConfigKey {
-    ConfigKey { inverted: true, ..key(name, variable) }
+    ConfigKey {
+        inverted: true,
+        ..key(name, variable)
+    }
 }
 
 // In the order in which V8's runners print what they detected.
@@ -303,7 +369,10 @@ const CONFIG_9_2: &[ConfigKey] = &[
     key("v8_enable_verify_csa", "verify_csa"),
     key("v8_enable_lite_mode", "lite_mode"),
     key("v8_enable_pointer_compression", "pointer_compression"),
-    key("v8_enable_pointer_compression_shared_cage", "pointer_compression_shared_cage"),
+    key(
+        "v8_enable_pointer_compression_shared_cage",
+        "pointer_compression_shared_cage",
+    ),
     key("v8_enable_third_party_heap", "third_party_heap"),
     ConfigKey {
         shown: Some("webassembly"),
@@ -364,7 +433,9 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
     default: 60.0,
     debug: 4.0,
     slow_arch: 4.5,
-    slow_archs: &["arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "riscv64"],
+    slow_archs: &[
+        "arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "riscv64",
+    ],
     // ThreadSanitizer counts here, and again as a sanitizer.
     builds: &[
         ("lite_mode", 2.0),
@@ -373,7 +444,12 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
         (SANITIZED, 1.5),
         ("is_full_debug", 4.0),
     ],
-    words: &[("--stress-opt", 4.0), ("--jitless", 2.0), ("--no-opt", 2.0), ("--noenable-vfp3", 2.0)],
+    words: &[
+        ("--stress-opt", 4.0),
+        ("--jitless", 2.0),
+        ("--no-opt", 2.0),
+        ("--noenable-vfp3", 2.0),
+    ],
     words_in_source: true,
     slow: 4.0,
     always: 1.0,
@@ -451,7 +527,12 @@ pub const V9_2: Dialect = Dialect {
         simulator: Simulator::Configured,
         no_simd: NoSimd {
             // V8's list of five lacks a comma between the second and third, so those two match nothing.
-            flags: &["--noenable-sse3", "--no-enable-ssse3", "--noenable-sse4-1", "--no-enable-sse4_1"],
+            flags: &[
+                "--noenable-sse3",
+                "--no-enable-ssse3",
+                "--noenable-sse4-1",
+                "--no-enable-sse4_1",
+            ],
             archs: &[],
             without_lsx: false,
             archs_without_msa: &["mips64el", "mipsel"],
@@ -474,7 +555,15 @@ pub const V9_2: Dialect = Dialect {
     slow_variants: &["stress", "stress_snapshot", "nooptimization"],
     aliases: &[
         ("dev", &["default"]),
-        ("more", &["jitless", "stress", "stress_js_bg_compile_wasm_code_gc", "stress_incremental_marking"]),
+        (
+            "more",
+            &[
+                "jitless",
+                "stress",
+                "stress_js_bg_compile_wasm_code_gc",
+                "stress_incremental_marking",
+            ],
+        ),
         (
             "exhaustive",
             &[
@@ -523,7 +612,10 @@ pub const V9_2: Dialect = Dialect {
     lines_skip_hashes: true,
     lines_skip_unknown_flags: false,
     lines_every_block: false,
-    filecheck: FileCheckRules { exit: FileCheckExit::Any, with_stderr: false },
+    filecheck: FileCheckRules {
+        exit: FileCheckExit::Any,
+        with_stderr: false,
+    },
     template_exit_code_counts: true,
     test262: Test262Rules {
         raw_has_no_harness: false,
@@ -544,10 +636,19 @@ pub const V9_2: Dialect = Dialect {
     default_suites_always: false,
     sharding: Sharding::Hash,
     feature_flags: &[
-        ("Intl.DateTimeFormat-dayPeriod", "--harmony-intl-dateformat-day-period"),
+        (
+            "Intl.DateTimeFormat-dayPeriod",
+            "--harmony-intl-dateformat-day-period",
+        ),
         ("Intl.Locale-info", "--harmony_intl_locale_info"),
-        ("Symbol.prototype.description", "--harmony-symbol-description"),
-        ("FinalizationRegistry", "--harmony-weak-refs-with-cleanup-some"),
+        (
+            "Symbol.prototype.description",
+            "--harmony-symbol-description",
+        ),
+        (
+            "FinalizationRegistry",
+            "--harmony-weak-refs-with-cleanup-some",
+        ),
         ("WeakRef", "--harmony-weak-refs-with-cleanup-some"),
         ("host-gc-required", "--expose-gc-as=v8GC"),
         ("IsHTMLDDA", "--allow-natives-syntax"),

@@ -48,14 +48,20 @@ pub enum Keys {
 }
 
 /// The files that may have `class BuildConfig`, newer ones first.
-const CONFIG_FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrunner/base_runner.py"];
+const CONFIG_FILES: [&str; 2] = [
+    "tools/testrunner/build_config.py",
+    "tools/testrunner/base_runner.py",
+];
 const BASE_RUNNER: &str = CONFIG_FILES[1];
 /// The GN file whose action writes the configuration.
 const BUILD_GN: &str = "BUILD.gn";
 /// Keys whose variables have a fixed value if there is no build. Other variables are false, except inverted ones whose
 /// name does not start with `no_`.
-const UNBUILT_VALUES: [(&str, bool); 3] =
-    [("v8_enable_concurrent_marking", true), ("v8_enable_turbofan", true), ("v8_enable_webassembly", true)];
+const UNBUILT_VALUES: [(&str, bool); 3] = [
+    ("v8_enable_concurrent_marking", true),
+    ("v8_enable_turbofan", true),
+    ("v8_enable_webassembly", true),
+];
 
 /// Returns the keys that a tree's runner reads, or those of its dialect if the tree has no such code.
 pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
@@ -64,8 +70,12 @@ pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
         ConfigKeys::Named(known) => {
             let texts = CONFIG_FILES.map(|file| root.text(file));
             let [_, base_runner] = &texts;
-            let config = texts.iter().flatten().find(|text| text.contains("class BuildConfig"));
-            let found = config.map(|config| keys(config, base_runner.as_deref().unwrap_or_default()));
+            let config = texts
+                .iter()
+                .flatten()
+                .find(|text| text.contains("class BuildConfig"));
+            let found =
+                config.map(|config| keys(config, base_runner.as_deref().unwrap_or_default()));
             Keys::Named(
                 found
                     .filter(|found| !found.is_empty())
@@ -78,7 +88,10 @@ pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
 /// Returns the variables of a tree without a build: the `known` ones, and the keys that only the tree's own version has,
 /// since status files may name those as well.
 pub fn unbuilt_variables(root: &ReadRoot, known: &[(&str, bool)]) -> Vec<(String, bool)> {
-    let mut unbuilt: Vec<_> = known.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
+    let mut unbuilt: Vec<_> = known
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), *value))
+        .collect();
     for name in gn_keys(&root.text(BUILD_GN).unwrap_or_default()) {
         if !unbuilt.iter().any(|(known, _)| *known == name) && !is_text(&name) {
             unbuilt.push((name, false));
@@ -94,11 +107,19 @@ fn is_text(key: &str) -> bool {
 
 /// Returns the keys that the action `v8_dump_build_config` of a BUILD.gn writes: `"KEY=$VALUE",` in its `args`.
 fn gn_keys(build_gn: &str) -> Vec<String> {
-    let Some(start) = build_gn.find("action(\"v8_dump_build_config\")") else { return Vec::new() };
+    let Some(start) = build_gn.find("action(\"v8_dump_build_config\")") else {
+        return Vec::new();
+    };
     let action = &build_gn[start..];
     let action = &action[..action.find("\n}").unwrap_or(action.len())];
-    let Some(args) = action.find("args = [") else { return Vec::new() };
-    let lines = action[args..].lines().skip(1).map(str::trim).take_while(|line| *line != "]");
+    let Some(args) = action.find("args = [") else {
+        return Vec::new();
+    };
+    let lines = action[args..]
+        .lines()
+        .skip(1)
+        .map(str::trim)
+        .take_while(|line| *line != "]");
     let key = |line: &str| {
         let (key, _) = line.strip_prefix('"')?.split_once('=')?;
         let is_word = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -112,8 +133,12 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
 pub fn false_variables(root: &ReadRoot) -> Vec<String> {
     let text = root.text(BASE_RUNNER).unwrap_or_default();
     let body = &function(&text, "_get_statusfile_variables").unwrap_or_default();
-    let table = between(body, &[Token::Name("return"), Token::Op("{")])
-        .or_else(|| between(body, &[Token::Name("update"), Token::Op("("), Token::Op("{")]));
+    let table = between(body, &[Token::Name("return"), Token::Op("{")]).or_else(|| {
+        between(
+            body,
+            &[Token::Name("update"), Token::Op("("), Token::Op("{")],
+        )
+    });
     let mut found = Vec::new();
     for entry in table.unwrap_or_default().windows(3) {
         if let [Token::Str(name), Token::Op(":"), Token::Name("False")] = entry {
@@ -130,8 +155,13 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
     let names = status_names(base_runner);
     let mut found: Vec<Key> = Vec::new();
     for at in 0..config.len() {
-        let [Token::Name("self"), Token::Op("."), Token::Name(variable), Token::Op("="), rest @ ..] =
-            &config[at..]
+        let [
+            Token::Name("self"),
+            Token::Op("."),
+            Token::Name(variable),
+            Token::Op("="),
+            rest @ ..,
+        ] = &config[at..]
         else {
             continue;
         };
@@ -139,15 +169,27 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
             [Token::Name("not"), rest @ ..] => (true, rest),
             rest => (false, rest),
         };
-        let [Token::Name("build_config"), Token::Op("["), Token::Str(key), Token::Op("]"), ..] = rest else {
+        let [
+            Token::Name("build_config"),
+            Token::Op("["),
+            Token::Str(key),
+            Token::Op("]"),
+            ..,
+        ] = rest
+        else {
             continue;
         };
         // Keys of the architecture are not flags.
-        if key.contains("cpu") || key.starts_with("mips_") || found.iter().any(|other| other.key == *key) {
+        if key.contains("cpu")
+            || key.starts_with("mips_")
+            || found.iter().any(|other| other.key == *key)
+        {
             continue;
         }
         // A variable whose name is a string further down is one that `__str__` prints.
-        let shown = config[at..].iter().any(|token| matches!(token, Token::Str(text) if text == variable));
+        let shown = config[at..]
+            .iter()
+            .any(|token| matches!(token, Token::Str(text) if text == variable));
         let unbuilt = match UNBUILT_VALUES.iter().find(|(known, _)| known == key) {
             Some((_, unbuilt)) => *unbuilt,
             // A variable that negates a key is true, unless its name negates it again, as in `no_i18n`.
@@ -160,9 +202,17 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
             shown: shown.then(|| (*variable).into()),
             unbuilt,
         };
-        let under_its_own = names.iter().any(|(name, of)| name == variable && of == variable);
-        let other = names.iter().filter(|(_, of)| of == variable && !under_its_own);
-        found.extend(other.map(|(name, _)| Key { variable: name.clone(), shown: None, ..own.clone() }));
+        let under_its_own = names
+            .iter()
+            .any(|(name, of)| name == variable && of == variable);
+        let other = names
+            .iter()
+            .filter(|(_, of)| of == variable && !under_its_own);
+        found.extend(other.map(|(name, _)| Key {
+            variable: name.clone(),
+            shown: None,
+            ..own.clone()
+        }));
         found.push(own);
     }
     found
@@ -219,7 +269,10 @@ mod tests {
             .map(|key| {
                 let not = if key.inverted { "not " } else { "" };
                 let detected = if key.shown.is_some() { " shown" } else { "" };
-                format!("{} = {not}{}{detected} {}", key.variable, key.key, key.unbuilt)
+                format!(
+                    "{} = {not}{}{detected} {}",
+                    key.variable, key.key, key.unbuilt
+                )
             })
             .collect();
         assert_eq!(
@@ -240,7 +293,9 @@ mod tests {
     fn a_tree_without_a_runner_has_the_keys_of_its_version() {
         let root = tempfile::tempdir().unwrap();
         for dialect in [&V9_2, &V7_0] {
-            let ConfigKeys::Named(known) = dialect.build.keys else { panic!("{}", dialect.name) };
+            let ConfigKeys::Named(known) = dialect.build.keys else {
+                panic!("{}", dialect.name)
+            };
             assert_eq!(
                 build_keys(&root.path().into(), dialect),
                 Keys::Named(known.iter().map(Key::from).collect())
@@ -256,10 +311,16 @@ mod tests {
             \"asan=$is_asan\",\n    \"brand_new=$v8_brand_new\",\n  ]\n}\n";
         std::fs::write(root.path().join(BUILD_GN), gn).unwrap();
         assert_eq!(gn_keys(gn), ["current_cpu", "asan", "brand_new"]);
-        let Keys::Every { unbuilt, .. } = build_keys(&root.path().into(), &NEWEST) else { panic!() };
+        let Keys::Every { unbuilt, .. } = build_keys(&root.path().into(), &NEWEST) else {
+            panic!()
+        };
         let unbuilt = unbuilt_variables(&root.path().into(), unbuilt);
         assert_eq!(unbuilt.iter().filter(|(name, _)| name == "asan").count(), 1);
-        assert_eq!(unbuilt.last(), Some(&("brand_new".into(), false)), "no text, and none twice");
+        assert_eq!(
+            unbuilt.last(),
+            Some(&("brand_new".into(), false)),
+            "no text, and none twice"
+        );
     }
 
     #[test]
@@ -278,7 +339,9 @@ mod tests {
             ["a"]
         );
         assert_eq!(
-            found("    v = dict(x)\n    v.update({\n      'c': False, 'd': f() and False})\n    return v"),
+            found(
+                "    v = dict(x)\n    v.update({\n      'c': False, 'd': f() and False})\n    return v"
+            ),
             ["c"]
         );
         assert!(found("    pass").is_empty());

@@ -62,7 +62,10 @@ mod tests {
     #[test]
     fn the_order_of_a_command_line_is_read_from_the_runner() {
         let body = |parts: &[&str]| {
-            let calls: Vec<String> = parts.iter().map(|part| format!("self._get_{part}()")).collect();
+            let calls: Vec<String> = parts
+                .iter()
+                .map(|part| format!("self._get_{part}()"))
+                .collect();
             format!(
                 "class TestCase:\n  def get_command(self):\n    self._get_cmd_env()\n  def _get_cmd_params(self):\n    \
                 \"\"\"text\"\"\"\n    return (\n        {}\n    )\n  def _get_other(self):\n    pass\n",
@@ -80,19 +83,42 @@ mod tests {
         let found = read(&body(&six)).unwrap();
         assert_eq!(
             found,
-            [Part::Seed, Part::Files, Part::Extra, Part::Variant, Part::Status, Part::Mode, Part::Source]
+            [
+                Part::Seed,
+                Part::Files,
+                Part::Extra,
+                Part::Variant,
+                Part::Status,
+                Part::Mode,
+                Part::Source
+            ]
         );
         assert_eq!(read(&body(&six[..3])), None);
         let unknown: Vec<&str> = six.into_iter().chain(["new_flags"]).collect();
-        assert_eq!(read(&body(&unknown)), None, "a part that nothing is known of");
+        assert_eq!(
+            read(&body(&unknown)),
+            None,
+            "a part that nothing is known of"
+        );
         assert_eq!(read("x = 1\n"), None);
         assert_eq!(read("x = '"), None);
     }
 
     #[test]
     fn flags_from_a_separate_method_follow_the_files() {
-        let parts = ["random_seed", "mode", "extra", "variant", "source", "suite", "statusfile"];
-        let calls: Vec<String> = parts.iter().map(|part| format!("self._get_{part}_flags()")).collect();
+        let parts = [
+            "random_seed",
+            "mode",
+            "extra",
+            "variant",
+            "source",
+            "suite",
+            "statusfile",
+        ];
+        let calls: Vec<String> = parts
+            .iter()
+            .map(|part| format!("self._get_{part}_flags()"))
+            .collect();
         let found = read(&format!(
             "class T:\n  def _get_cmd_params(self):\n    return (self._get_files_params() + self.get_flags())\n  \
             def get_flags(self):\n    return ({})\n",
@@ -111,8 +137,17 @@ mod tests {
         assert_eq!(found.as_deref(), Some(expected.as_slice()));
     }
 
-    const WORDS: [&str; 9] =
-        ["def", "_get_cmd_params", "get_flags", "_get_files_params", "_get_new_flags", "(", ")", "\n", "'"];
+    const WORDS: [&str; 9] = [
+        "def",
+        "_get_cmd_params",
+        "get_flags",
+        "_get_files_params",
+        "_get_new_flags",
+        "(",
+        ")",
+        "\n",
+        "'",
+    ];
 
     proptest! {
         #[test]

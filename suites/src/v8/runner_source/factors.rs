@@ -6,7 +6,10 @@ use super::source::{between, function, tokens};
 use crate::syntax::python::token::Token;
 
 /// The files that may have the factors, newer ones first.
-const FILES: [&str; 2] = ["tools/testrunner/build_config.py", "tools/testrunner/base_runner.py"];
+const FILES: [&str; 2] = [
+    "tools/testrunner/build_config.py",
+    "tools/testrunner/base_runner.py",
+];
 
 /// Returns the factors of builds for which a variable is true. From V8 11.5 on they are in the table SCALE_FACTOR, from
 /// 10.5 on in `factors` in `timeout_scalefactor`, before that in the statements of `_timeout_scalefactor`. `None` if
@@ -20,10 +23,21 @@ pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
 
 /// Reads `SCALE_FACTOR = dict(NAME=NUMBER, ...)`.
 fn table(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
-    let of =
-        |name| between(tokens, &[Token::Name(name), Token::Op("="), Token::Name("dict"), Token::Op("(")]);
+    let of = |name| {
+        between(
+            tokens,
+            &[
+                Token::Name(name),
+                Token::Op("="),
+                Token::Name("dict"),
+                Token::Op("("),
+            ],
+        )
+    };
     let entries = of("SCALE_FACTOR").or_else(|| of("factors"))?;
-    let entries = entries.split(|token| *token == Token::Op(",")).filter(|entry| !entry.is_empty());
+    let entries = entries
+        .split(|token| *token == Token::Op(","))
+        .filter(|entry| !entry.is_empty());
     entries
         .map(|entry| match entry {
             [Token::Name(name), Token::Op("="), Token::Number(number)] => {
@@ -73,14 +87,20 @@ mod tests {
     }
 
     fn is(found: Option<Vec<(String, f64)>>, expected: &[(&str, f64)]) {
-        let expected: Vec<(String, f64)> = expected.iter().map(|(name, f)| ((*name).into(), *f)).collect();
+        let expected: Vec<(String, f64)> = expected
+            .iter()
+            .map(|(name, f)| ((*name).into(), *f))
+            .collect();
         assert_eq!(found, Some(expected));
     }
 
     #[test]
     fn each_era_says_them_in_its_own_way() {
         let table = "X = 1\nSCALE_FACTOR = dict(\n    slow_mode=4,\n    checked=1.5,\n)\n";
-        is(found(FILES[0], table), &[("slow_mode", 4.0), ("checked", 1.5)]);
+        is(
+            found(FILES[0], table),
+            &[("slow_mode", 4.0), ("checked", 1.5)],
+        );
         let local = "class C:\n  def timeout_scalefactor(self, f):\n    factors = dict(a=2)\n    return f\n";
         is(found(FILES[0], local), &[("a", 2.0)]);
         let code = "class R:\n  def _timeout_scalefactor(self, options):\n    factor = 1\n    \

@@ -7,14 +7,23 @@ use crate::syntax::python::token::{Spanned, Token, tokenize};
 /// Returns the tokens of a text, without line ends; empty if it is not Python.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let spanned: Vec<Spanned<'_>> = tokenize(text).unwrap_or_default();
-    spanned.into_iter().map(|spanned| spanned.token).filter(|token| *token != Token::Newline).collect()
+    spanned
+        .into_iter()
+        .map(|spanned| spanned.token)
+        .filter(|token| *token != Token::Newline)
+        .collect()
 }
 
 /// Returns the tokens of the first function with this name, from its `(` to the next definition. Only that part of the
 /// text is tokenized, which is a small one in V8's runner.
 pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
-    let begins_line =
-        |at: &usize| text[..*at].trim_end_matches([' ', '\t']).chars().next_back().is_none_or(|c| c == '\n');
+    let begins_line = |at: &usize| {
+        text[..*at]
+            .trim_end_matches([' ', '\t'])
+            .chars()
+            .next_back()
+            .is_none_or(|c| c == '\n')
+    };
     let mut definitions = memmem::find_iter(text.as_bytes(), "def ").filter(begins_line);
     let parameters = |at: usize| {
         text[at + "def ".len()..]
@@ -23,12 +32,17 @@ pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
             .filter(|rest| rest.trim_start().starts_with('('))
     };
     let start = text.len() - definitions.find_map(parameters)?.len();
-    Some(tokens(&text[start..definitions.find(|at| *at > start).unwrap_or(text.len())]))
+    Some(tokens(
+        &text[start..definitions.find(|at| *at > start).unwrap_or(text.len())],
+    ))
 }
 
 /// Returns the tokens between `opening`, which ends with a bracket, and the bracket that closes it.
 pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &[Token<'_>]) -> Option<&'t [Token<'a>]> {
-    let start = tokens.windows(opening.len()).position(|window| window == opening)? + opening.len();
+    let start = tokens
+        .windows(opening.len())
+        .position(|window| window == opening)?
+        + opening.len();
     let mut depth = 1;
     let end = tokens[start..].iter().position(|token| {
         match token {
@@ -54,7 +68,10 @@ mod tests {
             function(text, "b").unwrap(),
             [&head[..], &[Token::Name("undef"), open, close, Token::End]].concat()
         );
-        assert_eq!(function(text, "c").unwrap(), [&head[..], &[Token::Number("3"), Token::End]].concat());
+        assert_eq!(
+            function(text, "c").unwrap(),
+            [&head[..], &[Token::Number("3"), Token::End]].concat()
+        );
         assert_eq!(function(text, "A"), None);
     }
 

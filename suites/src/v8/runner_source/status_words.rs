@@ -31,7 +31,15 @@ fn read(source: &str) -> Option<StatusWords> {
     let module = Module::read(Path::new(FILE), source).ok()?;
     let tokens = tokens(source);
     let each = |variable| {
-        between(&tokens, &[Token::Name("for"), Token::Name(variable), Token::Name("in"), Token::Op("[")])
+        between(
+            &tokens,
+            &[
+                Token::Name("for"),
+                Token::Name(variable),
+                Token::Name("in"),
+                Token::Op("["),
+            ],
+        )
     };
     let word = |token: &Token<'_>| match token {
         Token::Str(text) => Some(Some(text.clone())),
@@ -46,7 +54,10 @@ fn read(source: &str) -> Option<StatusWords> {
         let found: Option<Vec<Option<String>>> = list.iter().map(word).collect();
         Some(found?.into_iter().flatten().collect())
     };
-    Some(StatusWords { keywords: words(each("key")?)?, constants: words(each("var")?)? })
+    Some(StatusWords {
+        keywords: words(each("key")?)?,
+        constants: words(each("var")?)?,
+    })
 }
 
 #[cfg(test)]
@@ -67,9 +78,20 @@ mod tests {
 
     #[test]
     fn what_cannot_be_read_whole_is_not_read() {
-        assert_eq!(read("for key in [A]: pass\nfor var in ['a']: pass\n"), None, "A has no value");
-        assert_eq!(read("A = 'A'\nfor key in [A]: pass\n"), None, "no constants");
-        assert_eq!(read("A = 'A'\nfor key in [A] + x: pass\nfor var in [f()]: pass\n"), None);
+        assert_eq!(
+            read("for key in [A]: pass\nfor var in ['a']: pass\n"),
+            None,
+            "A has no value"
+        );
+        assert_eq!(
+            read("A = 'A'\nfor key in [A]: pass\n"),
+            None,
+            "no constants"
+        );
+        assert_eq!(
+            read("A = 'A'\nfor key in [A] + x: pass\nfor var in [f()]: pass\n"),
+            None
+        );
         assert_eq!(read("'"), None);
     }
 

@@ -31,7 +31,9 @@ impl SuiteConfig {
     pub fn read(dir: &Path, root: &ReadRoot) -> (Self, Vec<String>) {
         let file = dir.join(FILE);
         let shown = file.strip_prefix(root).unwrap_or(&file);
-        root.text(&file).map(|source| Self::of(&source, shown)).unwrap_or_default()
+        root.text(&file)
+            .map(|source| Self::of(&source, shown))
+            .unwrap_or_default()
     }
 
     fn of(source: &str, file: &Path) -> (Self, Vec<String>) {
@@ -46,7 +48,10 @@ impl SuiteConfig {
             Ok(Some(value)) => {
                 let strings = value.strings();
                 if strings.is_none() {
-                    problems.push(format!("{}: {name} is not a list of strings; ignored", file.display()));
+                    problems.push(format!(
+                        "{}: {name} is not a list of strings; ignored",
+                        file.display()
+                    ));
                 }
                 strings
             }
@@ -60,15 +65,30 @@ impl SuiteConfig {
         let default_flags = table("default_flags");
         let mut excluded = |name| {
             let found = returned(&tokens, name, &module);
-            if found.is_none() && tokens.windows(2).any(|two| two == [Token::Name("def"), Token::Name(name)])
+            if found.is_none()
+                && tokens
+                    .windows(2)
+                    .any(|two| two == [Token::Name("def"), Token::Name(name)])
             {
-                problems.push(format!("{}: the result of {name} is not understood; ignored", file.display()));
+                problems.push(format!(
+                    "{}: the result of {name} is not understood; ignored",
+                    file.display()
+                ));
             }
             found
         };
         let excluded_files = excluded("excluded_files");
         let excluded_dirs = excluded("excluded_dirs");
-        (Self { excluded_files, excluded_dirs, sub_tests, additional_variants, default_flags }, problems)
+        (
+            Self {
+                excluded_files,
+                excluded_dirs,
+                sub_tests,
+                additional_variants,
+                default_flags,
+            },
+            problems,
+        )
     }
 }
 
@@ -82,15 +102,27 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
         Token::Op(")"),
         Token::Op(":"),
     ];
-    let start = tokens.windows(head.len()).position(|window| window == head)? + head.len();
+    let start = tokens
+        .windows(head.len())
+        .position(|window| window == head)?
+        + head.len();
     let body = &tokens[start..];
     let (elements, set) = match body {
         [Token::Name("return"), Token::Op("{"), ..] => {
             (between(body, &[Token::Name("return"), Token::Op("{")])?, 2)
         }
-        [Token::Name("return"), Token::Name("set"), Token::Op("("), ..] => {
-            (between(body, &[Token::Name("return"), Token::Name("set"), Token::Op("(")])?, 3)
-        }
+        [
+            Token::Name("return"),
+            Token::Name("set"),
+            Token::Op("("),
+            ..,
+        ] => (
+            between(
+                body,
+                &[Token::Name("return"), Token::Name("set"), Token::Op("(")],
+            )?,
+            3,
+        ),
         _ => return None,
     };
     // The directories that test262 leaves out of builds without internationalization are in the rules of the suite.
@@ -149,7 +181,10 @@ mod tests {
         assert_eq!(of("return self.dirs"), None);
         assert_eq!(of("return {f(1)}"), None);
         assert_eq!(of("return set()"), strings(&[]));
-        assert_eq!(of("return {'intl402'} if self.test_config.noi18n else set()"), strings(&[]));
+        assert_eq!(
+            of("return {'intl402'} if self.test_config.noi18n else set()"),
+            strings(&[])
+        );
     }
 
     #[test]
@@ -159,17 +194,35 @@ mod tests {
         assert_eq!(config.sub_tests, strings(&["json", "wasm/async"]));
         assert_eq!(config.additional_variants, strings(&["a"]));
         assert_eq!(config.default_flags, strings(&["--x"]));
-        let (config, problems) = SuiteConfig::of("SUB_TESTS = f()\n", Path::new("test/fuzzer/testcfg.py"));
+        let (config, problems) =
+            SuiteConfig::of("SUB_TESTS = f()\n", Path::new("test/fuzzer/testcfg.py"));
         assert_eq!(config, SuiteConfig::default());
         assert!(
             problems[0].starts_with("test/fuzzer/testcfg.py:1:13: calls are not supported"),
             "{problems:?}"
         );
-        assert_eq!(SuiteConfig::of("'", Path::new(FILE)).0, SuiteConfig::default());
+        assert_eq!(
+            SuiteConfig::of("'", Path::new(FILE)).0,
+            SuiteConfig::default()
+        );
     }
 
-    const WORDS: [&str; 14] =
-        ["def", "excluded_files", "(self)", ":", "return", "{", "}", "set", "(", ")", "'a'", "B", ",", "\n"];
+    const WORDS: [&str; 14] = [
+        "def",
+        "excluded_files",
+        "(self)",
+        ":",
+        "return",
+        "{",
+        "}",
+        "set",
+        "(",
+        ")",
+        "'a'",
+        "B",
+        ",",
+        "\n",
+    ];
 
     proptest! {
         #[test]

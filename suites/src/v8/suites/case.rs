@@ -40,11 +40,18 @@ impl PreparedTest for V8Test {
     fn withheld(&self) -> Option<Cause> {
         let feature = self.prepared.left_out.as_ref()?;
         let cause = Cause::new(format!("its feature {feature} is in SKIPPED_FEATURES"));
-        Some(cause.found_in(self.suite.run.root(), &self.suite.config_file(), "", feature))
+        Some(cause.found_in(
+            self.suite.run.root(),
+            &self.suite.config_file(),
+            "",
+            feature,
+        ))
     }
 
     fn own_flags(&self) -> OwnFlags {
-        let Self { suite, prepared, .. } = self;
+        let Self {
+            suite, prepared, ..
+        } = self;
         OwnFlags {
             build: [suite.run.mode_flags.as_slice(), &suite.run.extra_d8_flags].concat(),
             written: [prepared.source_flags.as_slice(), &prepared.suite_flags].concat(),
@@ -57,7 +64,9 @@ impl PreparedTest for V8Test {
     }
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
-        let Self { suite, prepared, .. } = self;
+        let Self {
+            suite, prepared, ..
+        } = self;
         let rules = suite.rules;
         let flags = self.flags(&context);
         let params = self.params(&flags, context.reverse);
@@ -74,11 +83,15 @@ impl PreparedTest for V8Test {
         let (judge, expected_file) = self.judging(&context.name.name, context.reverse);
         let expectation = self.expected(&context, &flags);
         // A test that is left out is listed with the expectation of its status file.
-        let (judge, expected_file, expectation) = match suite.run.as_predictable().filter(|_| context.runs) {
-            Some((judge, expectation)) => (judge, None, expectation),
-            None => (judge, expected_file, expectation),
-        };
-        let shell_flags = rules.shell_flags.iter().map(|flag| Arg::Text((*flag).into()));
+        let (judge, expected_file, expectation) =
+            match suite.run.as_predictable().filter(|_| context.runs) {
+                Some((judge, expectation)) => (judge, None, expectation),
+                None => (judge, expected_file, expectation),
+            };
+        let shell_flags = rules
+            .shell_flags
+            .iter()
+            .map(|flag| Arg::Text((*flag).into()));
         Ok(TestCase {
             prefix: context.prefix.to_vec(),
             program: suite.program_of(self.key).clone(),
@@ -112,7 +125,9 @@ impl PreparedTest for V8Test {
 impl V8Test {
     /// Returns the command line after the shell's flags.
     fn params(&self, flags: &CommandFlags, reverse: bool) -> Vec<Arg> {
-        let Self { suite, prepared, .. } = self;
+        let Self {
+            suite, prepared, ..
+        } = self;
         let keeps_extra_flags = suite.run.dialect.keeps_extra_flags;
         let mut params: Vec<Arg> = Vec::with_capacity(20);
         let is = |arg: &Arg, word: &str| matches!(arg, Arg::Text(text) if text == word);
@@ -157,7 +172,11 @@ impl V8Test {
     /// Returns the order of a command line's parts: the suite's own, or else the version's.
     fn order(&self) -> &[Part] {
         let own = self.suite.rules.order;
-        if own.is_empty() { self.suite.run.tables.order.as_slice() } else { own }
+        if own.is_empty() {
+            self.suite.run.tables.order.as_slice()
+        } else {
+            own
+        }
     }
 
     /// Returns an instance's flags, grouped by the parts of its command line.
@@ -206,7 +225,12 @@ impl V8Test {
             false => (Vec::new(), Vec::new()),
         };
         let file = [flags.source.as_slice(), &flags.suite, &flags.status].concat();
-        let flags = TestFlags { all: &all, without_extra: &without_extra, extra: &flags.extra, file: &file };
+        let flags = TestFlags {
+            all: &all,
+            without_extra: &without_extra,
+            extra: &flags.extra,
+            file: &file,
+        };
         context.expectation(Some(flags))
     }
 }

@@ -58,7 +58,10 @@ pub fn directives_of_file(
 fn independent_start(source: &[u8]) -> usize {
     let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
     // A directive may follow its slashes after any number of line ends.
-    let text = source[..line].iter().rposition(|byte| !is_space(*byte)).map_or(0, |last| last + 1);
+    let text = source[..line]
+        .iter()
+        .rposition(|byte| !is_space(*byte))
+        .map_or(0, |last| last + 1);
     if source[..text].ends_with(b"//") {
         return 0;
     }
@@ -76,14 +79,23 @@ fn independent_start(source: &[u8]) -> usize {
 ///
 /// # Errors
 /// A malformed directive: flags with an unclosed quote, or a variable without exactly one `=`.
-pub fn directives(source: &[u8], known: Directives, quoted: bool) -> Result<FoundDirectives, String> {
+pub fn directives(
+    source: &[u8],
+    known: Directives,
+    quoted: bool,
+) -> Result<FoundDirectives, String> {
     let mut found = FoundDirectives::default();
     add(&mut found, source, known, quoted)?;
     Ok(found)
 }
 
 /// Adds the directives of a source, or of its next piece.
-fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bool) -> Result<(), String> {
+fn add(
+    found: &mut FoundDirectives,
+    source: &[u8],
+    known: Directives,
+    quoted: bool,
+) -> Result<(), String> {
     // A directive takes the rest of its line, so another one of the same kind cannot begin within it.
     let mut flags_end = 0;
     let mut files_end = 0;
@@ -91,7 +103,10 @@ fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bo
     while let Some(at) = memchr::memmem::find(&source[from..], b"//").map(|offset| from + offset) {
         // `///` contains two places where a comment can begin.
         from = at + 1;
-        let blanks = source[at + 2..].iter().take_while(|byte| is_space(**byte)).count();
+        let blanks = source[at + 2..]
+            .iter()
+            .take_while(|byte| is_space(**byte))
+            .count();
         if blanks == 0 {
             continue;
         }
@@ -103,11 +118,13 @@ fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bo
                 flags_end = start + b"Flags:".len() + text.len();
                 let text = lossy(text);
                 if quoted {
-                    let words =
-                        shlex::split(&text).map_err(|e| format!("cannot split its flags '{text}': {e}"))?;
+                    let words = shlex::split(&text)
+                        .map_err(|e| format!("cannot split its flags '{text}': {e}"))?;
                     found.flags.extend(words);
                 } else {
-                    found.flags.extend(text.split_whitespace().map(String::from));
+                    found
+                        .flags
+                        .extend(text.split_whitespace().map(String::from));
                 }
             }
             Some(b'F') if known.files && at >= files_end && rest.starts_with(b"Files:") => {
@@ -115,7 +132,11 @@ fn add(found: &mut FoundDirectives, source: &[u8], known: Directives, quoted: bo
                 files_end = start + b"Files:".len() + text.len();
                 found.files.extend(words(text));
             }
-            Some(b'E') if known.env && found.env.is_none() && rest.starts_with(b"Environment Variables:") => {
+            Some(b'E')
+                if known.env
+                    && found.env.is_none()
+                    && rest.starts_with(b"Environment Variables:") =>
+            {
                 let env = found.env.insert(BTreeMap::new());
                 for pair in words(line(rest, b"Environment Variables:".len())) {
                     match pair.split_once('=') {
@@ -150,13 +171,22 @@ fn line(rest: &[u8], skip: usize) -> &[u8] {
 /// True if the text at `at` is a whole line. A `\r` before the `\n` counts as part of the line.
 fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
     let begins = at == 0 || source[at - 1] == b'\n';
-    begins && source[at..].strip_prefix(text).is_some_and(|rest| matches!(rest.first(), None | Some(b'\n')))
+    begins
+        && source[at..]
+            .strip_prefix(text)
+            .is_some_and(|rest| matches!(rest.first(), None | Some(b'\n')))
 }
 
 /// Decodes the text without leading and trailing white space.
 fn lossy(text: &[u8]) -> String {
-    let start = text.iter().position(|byte| !is_space(*byte)).unwrap_or(text.len());
-    let end = text.iter().rposition(|byte| !is_space(*byte)).map_or(start, |last| last + 1);
+    let start = text
+        .iter()
+        .position(|byte| !is_space(*byte))
+        .unwrap_or(text.len());
+    let end = text
+        .iter()
+        .rposition(|byte| !is_space(*byte))
+        .map_or(start, |last| last + 1);
     String::from_utf8_lossy(&text[start..end]).into_owned()
 }
 
@@ -189,15 +219,22 @@ mod tests {
 
     #[test]
     fn flags_of_all_lines_count_in_order() {
-        let found =
-            read("// Flags: --a --b='x y'\r\ncode(); // Flags: --c\n///\tFlags:-- 1 2 \n//\n\n Flags: --d");
-        assert_eq!(found.flags, ["--a", "--b=x y", "--c", "--", "1", "2", "--d"]);
+        let found = read(
+            "// Flags: --a --b='x y'\r\ncode(); // Flags: --c\n///\tFlags:-- 1 2 \n//\n\n Flags: --d",
+        );
+        assert_eq!(
+            found.flags,
+            ["--a", "--b=x y", "--c", "--", "1", "2", "--d"]
+        );
     }
 
     #[test]
     fn a_directive_takes_the_rest_of_its_line() {
         let found = read("// Flags: --a // Flags: --b // Files: c d\n");
-        assert_eq!(found.flags, ["--a", "//", "Flags:", "--b", "//", "Files:", "c", "d"]);
+        assert_eq!(
+            found.flags,
+            ["--a", "//", "Flags:", "--b", "//", "Files:", "c", "d"]
+        );
         assert_eq!(found.files, ["c", "d"]);
     }
 
@@ -213,14 +250,27 @@ mod tests {
     fn whole_line_directives_count_on_lines_of_their_own() {
         assert!(read("// NO HARNESS").no_harness);
         assert!(read("x\n// MODULE\ny").module);
-        assert!(!directives(b"// MODULE", Directives { module: false, ..ALL }, true).unwrap().module);
+        assert!(
+            !directives(
+                b"// MODULE",
+                Directives {
+                    module: false,
+                    ..ALL
+                },
+                true
+            )
+            .unwrap()
+            .module
+        );
     }
 
     #[test]
     fn the_first_environment_counts() {
-        let found =
-            read("// Environment Variables: TZ=Europe/Rome LC_ALL=de\n// Environment Variables: A=b\n");
-        let expected = [("TZ", "Europe/Rome"), ("LC_ALL", "de")].map(|(a, b)| (a.to_string(), b.to_string()));
+        let found = read(
+            "// Environment Variables: TZ=Europe/Rome LC_ALL=de\n// Environment Variables: A=b\n",
+        );
+        let expected =
+            [("TZ", "Europe/Rome"), ("LC_ALL", "de")].map(|(a, b)| (a.to_string(), b.to_string()));
         assert_eq!(found.env, Some(BTreeMap::from(expected)));
     }
 
@@ -239,7 +289,8 @@ mod tests {
 
     #[test]
     fn sources_need_not_be_utf8() {
-        let found = directives(b"\xff// Flags: --a\n// Env: TEST_FILE_NAME \xff", ALL, true).unwrap();
+        let found =
+            directives(b"\xff// Flags: --a\n// Env: TEST_FILE_NAME \xff", ALL, true).unwrap();
         assert_eq!(found.flags, ["--a"]);
         assert!(found.file_name);
     }
@@ -261,11 +312,17 @@ mod tests {
         );
         std::fs::write(&path, &source).unwrap();
         assert_eq!(
-            directives_of_file(&ReadRoot::default(), &path, ALL, true).unwrap().unwrap(),
+            directives_of_file(&ReadRoot::default(), &path, ALL, true)
+                .unwrap()
+                .unwrap(),
             read(&source)
         );
         std::fs::write(&path, format!("// Flags: '\n{source}")).unwrap();
-        assert!(directives_of_file(&ReadRoot::default(), &path, ALL, true).unwrap().is_err());
+        assert!(
+            directives_of_file(&ReadRoot::default(), &path, ALL, true)
+                .unwrap()
+                .is_err()
+        );
     }
 
     proptest! {

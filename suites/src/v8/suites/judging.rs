@@ -10,13 +10,17 @@ use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing};
 impl V8Test {
     /// Returns the judge of an instance, and the file that the judge compares the output with.
     pub fn judging(&self, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
-        let Self { suite, prepared, .. } = self;
+        let Self {
+            suite, prepared, ..
+        } = self;
         let dialect = &suite.run.dialect;
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match suite.rules.judging {
             // V8's runner looks only at the exit code, and so passes tests that did not run to their end.
-            Judging::ExitCode if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) => {
+            Judging::ExitCode
+                if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) =>
+            {
                 (Judge::Checks(Checks::default().of_google_test(name)), None)
             }
             Judging::ExitCode => (Judge::ExitCode, None),
@@ -28,14 +32,22 @@ impl V8Test {
                     FileCheckExit::Zero => Some(false),
                     FileCheckExit::ByName => Some(name.starts_with("crash")),
                 };
-                let judge = Judge::FileCheck { fails, with_stderr: dialect.filecheck.with_stderr };
+                let judge = Judge::FileCheck {
+                    fails,
+                    with_stderr: dialect.filecheck.with_stderr,
+                };
                 (judge, Some(suite.dir.arg(&file_name())))
             }
             Judging::Template => {
-                let file = if dialect.message_basename_is_js { format!("{name}.js") } else { file_name() };
+                let file = if dialect.message_basename_is_js {
+                    format!("{name}.js")
+                } else {
+                    file_name()
+                };
                 let judge = Judge::Template {
                     // A file called fail.js counts as well as a directory.
-                    fails: dialect.template_exit_code_counts && name.split('/').any(|part| part == "fail"),
+                    fails: dialect.template_exit_code_counts
+                        && name.split('/').any(|part| part == "fail"),
                     basename: file.rsplit('/').next().unwrap_or_default().into(),
                     exit_code_counts: dialect.template_exit_code_counts,
                     rules: template_rules(dialect),
@@ -57,7 +69,14 @@ impl V8Test {
             }
             Judging::Failed => {
                 let negative = name.ends_with("-n");
-                (Judge::Exception { expected: None, negative, must_complete: false }, None)
+                (
+                    Judge::Exception {
+                        expected: None,
+                        negative,
+                        must_complete: false,
+                    },
+                    None,
+                )
             }
             Judging::Promises => {
                 let judge = Judge::Phrases {
@@ -67,7 +86,10 @@ impl V8Test {
                 };
                 (judge, None)
             }
-            Judging::GrokDump => (Judge::GrokDump, Some(Arg::Path("tools/v8heapconst.py".into()))),
+            Judging::GrokDump => (
+                Judge::GrokDump,
+                Some(Arg::Path("tools/v8heapconst.py".into())),
+            ),
             Judging::PlausibleGrokDump => (Judge::PlausibleGrokDump, None),
             Judging::Test262 => {
                 let judge = Judge::Exception {
@@ -86,8 +108,16 @@ fn template_rules(dialect: &Dialect) -> TemplateRules {
     let templates = dialect.templates;
     TemplateRules {
         skip_linker_warnings: dialect.skip_linker_warnings,
-        ignored_lines: templates.ignored_lines.iter().map(|line| (*line).to_owned()).collect(),
-        ignored_prefixes: templates.ignored_prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
+        ignored_lines: templates
+            .ignored_lines
+            .iter()
+            .map(|line| (*line).to_owned())
+            .collect(),
+        ignored_prefixes: templates
+            .ignored_prefixes
+            .iter()
+            .map(|prefix| (*prefix).to_owned())
+            .collect(),
         addresses: templates.addresses,
         negative_numbers: templates.negative_numbers,
     }

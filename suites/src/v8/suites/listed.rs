@@ -66,19 +66,26 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
     match rules.listing {
         // Files are walked later.
         Listing::Files | Listing::Nothing => Ok(Vec::new()),
-        Listing::Templates { throws, expectation, files } => {
-            templates(dir, throws, expectation, files, inputs.root)
-        }
+        Listing::Templates {
+            throws,
+            expectation,
+            files,
+        } => templates(dir, throws, expectation, files, inputs.root),
         Listing::Fuzzer { dirs, named_by } => {
             let own = inputs.config.sub_tests.clone();
             let dirs = own.unwrap_or_else(|| dirs.iter().map(|dir| (*dir).to_owned()).collect());
             fuzzer(inputs.root, dir, dirs, named_by)
         }
-        Listing::Benchmarks { second_gbemu } => {
-            Ok(BENCHMARKS.iter().map(|name| benchmark(dir, name, second_gbemu)).collect())
-        }
+        Listing::Benchmarks { second_gbemu } => Ok(BENCHMARKS
+            .iter()
+            .map(|name| benchmark(dir, name, second_gbemu))
+            .collect()),
         Listing::Binary(format) => of_binary(format, inputs),
-        Listing::ShellItself => Ok(vec![plain(rules.shell, Vec::new(), Source::Text(String::new()))]),
+        Listing::ShellItself => Ok(vec![plain(
+            rules.shell,
+            Vec::new(),
+            Source::Text(String::new()),
+        )]),
         Listing::Python => python(rules, inputs),
         Listing::SimdJs => simdjs(inputs.root, dir),
     }
@@ -86,7 +93,13 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
 
 /// Creates a test without flags or a shell of its own.
 fn plain(name: impl Into<String>, args: Vec<Arg>, source: Source) -> ListedTest {
-    ListedTest { name: name.into(), args, flags: Vec::new(), shell: None, source }
+    ListedTest {
+        name: name.into(),
+        args,
+        flags: Vec::new(),
+        shell: None,
+        source,
+    }
 }
 
 /// Lists the tests of a binary: cctest, unittests and similar.
@@ -95,16 +108,32 @@ fn of_binary(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTes
         Program::Shell(shell) => PathBuf::from(shell.resolve(inputs.root)),
         Program::Builtin => PathBuf::new(),
     };
-    let names = binary::list(&binary, format, inputs.prefix, inputs.extra_flags, inputs.listings).map_err(
-        |source| {
-            let hint = if binary.exists() { String::new() } else { inputs.how_to_make.to_owned() };
-            OpenError::List { binary, hint, source }
-        },
-    )?;
+    let names = binary::list(
+        &binary,
+        format,
+        inputs.prefix,
+        inputs.extra_flags,
+        inputs.listings,
+    )
+    .map_err(|source| {
+        let hint = if binary.exists() {
+            String::new()
+        } else {
+            inputs.how_to_make.to_owned()
+        };
+        OpenError::List {
+            binary,
+            hint,
+            source,
+        }
+    })?;
     let tests = names.into_iter().map(|name| {
         let test = plain(name.clone(), Vec::new(), Source::Text(String::new()));
         match format {
-            Format::Words | Format::Marked => ListedTest { args: vec![Arg::Text(name)], ..test },
+            Format::Words | Format::Marked => ListedTest {
+                args: vec![Arg::Text(name)],
+                ..test
+            },
             Format::GoogleTest => {
                 let seed = inputs.seed;
                 let flags = [
@@ -112,7 +141,10 @@ fn of_binary(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTes
                     format!("--gtest_random_seed={seed}"),
                     "--gtest_print_time=0".into(),
                 ];
-                ListedTest { flags: flags.into(), ..test }
+                ListedTest {
+                    flags: flags.into(),
+                    ..test
+                }
             }
         }
     });
@@ -126,19 +158,37 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
         Program::Builtin => Arg::Text(rules.shell.into()),
     };
     let mut tests = Vec::new();
-    let scripts = SuiteRules { extensions: &[".py"], ..*rules };
+    let scripts = SuiteRules {
+        extensions: &[".py"],
+        ..*rules
+    };
     let scripts = walk_rules(&scripts, inputs.config, false);
     let mut names = Vec::new();
     let visit = |file: FoundFile<'_>| names.push(file.name.to_owned());
-    walk(&inputs.root.at(inputs.dir.path()), &scripts, |_| true, visit, &mut Vec::new())?;
+    walk(
+        &inputs.root.at(inputs.dir.path()),
+        &scripts,
+        |_| true,
+        visit,
+        &mut Vec::new(),
+    )?;
     for name in names {
         let file = format!("{name}.py");
         let path = inputs.dir.path().join(&file);
-        let bytes =
-            inputs.root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes = inputs.root.read(&path).map_err(|source| OpenError::Read {
+            path: path.clone(),
+            source,
+        })?;
         let mut args = vec![inputs.dir.arg(&file), Arg::Text("--".into()), shell.clone()];
-        args.extend(python_flags(&String::from_utf8_lossy(&bytes)).into_iter().map(Arg::Text));
-        tests.push(ListedTest { shell: Some(PYTHON.into()), ..plain(name, args, Source::File(path)) });
+        args.extend(
+            python_flags(&String::from_utf8_lossy(&bytes))
+                .into_iter()
+                .map(Arg::Text),
+        );
+        tests.push(ListedTest {
+            shell: Some(PYTHON.into()),
+            ..plain(name, args, Source::File(path))
+        });
     }
     Ok(tests)
 }
@@ -147,7 +197,10 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
 fn python_flags(text: &str) -> Vec<String> {
     let directive = |line: &str| {
         let (_, rest) = line.split_once('#')?;
-        let flags = rest.strip_prefix([' ', '\t'])?.trim_start().strip_prefix("Flags:")?;
+        let flags = rest
+            .strip_prefix([' ', '\t'])?
+            .trim_start()
+            .strip_prefix("Flags:")?;
         shlex::split(flags.trim()).ok()
     };
     text.split('\n').filter_map(directive).flatten().collect()
@@ -180,12 +233,18 @@ fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
         let stem = name.split('.').next().unwrap_or_default();
         test(format!("benchmarks/{stem}"))
     });
-    Ok([test("shell_test_runner".into())].into_iter().chain(benchmarks).collect())
+    Ok([test("shell_test_runner".into())]
+        .into_iter()
+        .chain(benchmarks)
+        .collect())
 }
 
 /// Returns the names of the regular files in a directory, in byte order.
 fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
-    let cannot = |source| OpenError::Read { path: dir.into(), source };
+    let cannot = |source| OpenError::Read {
+        path: dir.into(),
+        source,
+    };
     let mut names = Vec::new();
     for entry in root.list(dir).map_err(cannot)? {
         let entry = entry.map_err(cannot)?;
@@ -217,17 +276,29 @@ fn templates(
             let file = format!("{name}.js");
             let mut args = vec![dir.arg(&file)];
             args.extend(
-                expected.get(name).filter(|error| !error.is_empty()).into_iter().flat_map(|e| throwing(e)),
+                expected
+                    .get(name)
+                    .filter(|error| !error.is_empty())
+                    .into_iter()
+                    .flat_map(|e| throwing(e)),
             );
             tests.push(plain(name, args, Source::File(dir.path().join(file))));
         }
     }
     for name in names.iter().filter_map(|name| name.strip_suffix(".pyt")) {
         let path = dir.path().join(format!("{name}.pyt"));
-        let bytes = root.read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes = root.read(&path).map_err(|source| OpenError::Read {
+            path: path.clone(),
+            source,
+        })?;
         let shown = path.strip_prefix(root).unwrap_or(&path);
         for test in generate(shown, &String::from_utf8_lossy(&bytes))? {
-            let Generated { name: own, source, expectation, extra_flags } = test;
+            let Generated {
+                name: own,
+                source,
+                expectation,
+                extra_flags,
+            } = test;
             // The preparser reads a single line.
             let line = source.replace('\n', " ");
             let mut args = vec![Arg::Text("-e".into()), Arg::Text(line)];
@@ -245,11 +316,20 @@ fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>,
     let bytes = match root.read(path) {
         Ok(bytes) => bytes,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(HashMap::new()),
-        Err(source) => return Err(OpenError::Read { path: path.into(), source }),
+        Err(source) => {
+            return Err(OpenError::Read {
+                path: path.into(),
+                source,
+            });
+        }
     };
     let text = String::from_utf8_lossy(&bytes);
-    let is_word =
-        |word: &str| !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-');
+    let is_word = |word: &str| {
+        !word.is_empty()
+            && word
+                .chars()
+                .all(|c| c.is_alphanumeric() || c == '_' || c == '-')
+    };
     let is_number = |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_digit());
     let mut found = HashMap::new();
     for line in text.lines() {
@@ -258,12 +338,14 @@ fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>,
         let (name, words) = match parts.as_slice() {
             [name] if is_word(name) => (name, String::new()),
             [name, error] if is_word(name) && is_word(error) => (name, (*error).to_owned()),
-            [name, error, place] if is_word(name) && is_word(error) => match place.split_once(',') {
-                Some((begin, end)) if is_number(begin) && is_number(end) => {
-                    (name, format!("{error} {begin} {end}"))
+            [name, error, place] if is_word(name) && is_word(error) => {
+                match place.split_once(',') {
+                    Some((begin, end)) if is_number(begin) && is_number(end) => {
+                        (name, format!("{error} {begin} {end}"))
+                    }
+                    _ => continue,
                 }
-                _ => continue,
-            },
+            }
             _ => continue,
         };
         found.insert((*name).to_owned(), words);
@@ -287,9 +369,10 @@ fn fuzzer(
             let name = format!("{kind}/{}", file.name);
             let dirs = match named_by {
                 NamedBy::First => name.split('/').next().unwrap_or_default().to_owned(),
-                NamedBy::All => {
-                    name.rsplit_once('/').map(|(dirs, _)| dirs.replace('/', "_")).unwrap_or_default()
-                }
+                NamedBy::All => name
+                    .rsplit_once('/')
+                    .map(|(dirs, _)| dirs.replace('/', "_"))
+                    .unwrap_or_default(),
             };
             let args = vec![dir.arg(&name)];
             let source = Source::File(dir.path().join(&name));
@@ -298,7 +381,13 @@ fn fuzzer(
                 ..plain(name, args, source)
             });
         };
-        walk(&root.at(dir.path().join(&kind)), &rules, |_| true, visit, &mut Vec::new())?;
+        walk(
+            &root.at(dir.path().join(&kind)),
+            &rules,
+            |_| true,
+            visit,
+            &mut Vec::new(),
+        )?;
     }
     Ok(tests)
 }
@@ -415,7 +504,10 @@ mod tests {
         listing: Listing,
         config: &SuiteConfig,
     ) -> Result<Vec<ListedTest>, OpenError> {
-        let rules = SuiteRules { listing, ..*crate::v8::dialect::V9_2.suites.find("mjsunit").unwrap() };
+        let rules = SuiteRules {
+            listing,
+            ..*crate::v8::dialect::V9_2.suites.find("mjsunit").unwrap()
+        };
         let program = &Program::Builtin;
         list(
             &rules,
@@ -434,21 +526,40 @@ mod tests {
     }
 
     fn shown(tests: &[ListedTest]) -> Vec<String> {
-        let args = |test: &ListedTest| test.args.iter().map(Arg::relative).collect::<Vec<_>>().join(" ");
-        tests.iter().map(|test| format!("{}: {}", test.name, args(test))).collect()
+        let args = |test: &ListedTest| {
+            test.args
+                .iter()
+                .map(Arg::relative)
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
+        tests
+            .iter()
+            .map(|test| format!("{}: {}", test.name, args(test)))
+            .collect()
     }
 
     #[test]
     fn templates_are_tests_in_the_order_of_their_files() {
         let files = [
-            ("b.pyt", "Test('x', 'a\\nb', 'e')\nTest('x', 'c', None, ['--f'])"),
+            (
+                "b.pyt",
+                "Test('x', 'a\\nb', 'e')\nTest('x', 'c', None, ['--f'])",
+            ),
             ("a.pyt", "Template('$k', 'v $k')({'k': 'w'}, None)"),
             ("d.js", ""),
         ];
         let (root, dir) = tree(&files);
-        let listing = Listing::Templates { throws: "--throws", expectation: false, files: false };
+        let listing = Listing::Templates {
+            throws: "--throws",
+            expectation: false,
+            files: false,
+        };
         let found = listed(root.path(), &dir, listing).unwrap();
-        assert_eq!(shown(&found), ["a/w: -e v w", "b/x: -e a b --throws", "b/x: -e c --f"]);
+        assert_eq!(
+            shown(&found),
+            ["a/w: -e v w", "b/x: -e a b --throws", "b/x: -e c --f"]
+        );
         assert_eq!(found[1].source, Source::Text("a\nb".into()));
     }
 
@@ -463,7 +574,11 @@ mod tests {
             ("t.pyt", "Test('x', 'y', 'e')"),
         ];
         let (root, dir) = tree(&files);
-        let listing = Listing::Templates { throws: "throws", expectation: true, files: true };
+        let listing = Listing::Templates {
+            throws: "throws",
+            expectation: true,
+            files: true,
+        };
         let found = listed(root.path(), &dir, listing).unwrap();
         assert_eq!(
             shown(&found),
@@ -479,16 +594,30 @@ mod tests {
     #[test]
     fn a_broken_template_is_named_with_its_place() {
         let (root, dir) = tree(&[("b.pyt", "x = 1\nTest(x)\n")]);
-        let listing = Listing::Templates { throws: "--throws", expectation: false, files: false };
+        let listing = Listing::Templates {
+            throws: "--throws",
+            expectation: false,
+            files: false,
+        };
         let error = listed(root.path(), &dir, listing).unwrap_err().to_string();
-        assert!(error.starts_with("test/s/b.pyt:2:1: expected a string"), "{error}");
+        assert!(
+            error.starts_with("test/s/b.pyt:2:1: expected a string"),
+            "{error}"
+        );
     }
 
     #[test]
     fn fuzzers_have_a_shell_for_each_kind() {
-        let (root, dir) =
-            tree(&[("json/b", ""), ("json/a.x", ""), ("json/n/README.md", ""), ("regexp/c", "")]);
-        let listing = Listing::Fuzzer { dirs: &["regexp", "json", "wasm"], named_by: NamedBy::First };
+        let (root, dir) = tree(&[
+            ("json/b", ""),
+            ("json/a.x", ""),
+            ("json/n/README.md", ""),
+            ("regexp/c", ""),
+        ]);
+        let listing = Listing::Fuzzer {
+            dirs: &["regexp", "json", "wasm"],
+            named_by: NamedBy::First,
+        };
         let found = listed(root.path(), &dir, listing).unwrap();
         assert_eq!(
             shown(&found),
@@ -499,7 +628,10 @@ mod tests {
                 "regexp/c: test/s/regexp/c"
             ]
         );
-        let shells: Vec<_> = found.iter().filter_map(|test| test.shell.as_deref()).collect();
+        let shells: Vec<_> = found
+            .iter()
+            .filter_map(|test| test.shell.as_deref())
+            .collect();
         assert_eq!(
             shells,
             [
@@ -514,14 +646,23 @@ mod tests {
     #[test]
     fn fuzzers_in_directories_of_directories_are_called_after_all_of_them() {
         let (root, dir) = tree(&[("wasm/async/x", ""), ("json/y", ""), ("other/z", "")]);
-        let listing = Listing::Fuzzer { dirs: &["json"], named_by: NamedBy::All };
+        let listing = Listing::Fuzzer {
+            dirs: &["json"],
+            named_by: NamedBy::All,
+        };
         let config = SuiteConfig {
             sub_tests: Some(vec!["wasm/async".into(), "json".into()]),
             ..SuiteConfig::default()
         };
         let found = listed_with(root.path(), &dir, listing, &config).unwrap();
-        assert_eq!(shown(&found), ["json/y: test/s/json/y", "wasm/async/x: test/s/wasm/async/x"]);
-        assert_eq!(found[1].shell.as_deref(), Some("v8_simple_wasm_async_fuzzer"));
+        assert_eq!(
+            shown(&found),
+            ["json/y: test/s/json/y", "wasm/async/x: test/s/wasm/async/x"]
+        );
+        assert_eq!(
+            found[1].shell.as_deref(),
+            Some("v8_simple_wasm_async_fuzzer")
+        );
     }
 
     #[test]
@@ -542,6 +683,9 @@ mod tests {
             how_to_make: "",
         };
         let found = list(rules, &inputs).unwrap();
-        assert_eq!(shown(&found), ["wasm/t: test/s/wasm/t.py -- out/d8 --a b c --d"]);
+        assert_eq!(
+            shown(&found),
+            ["wasm/t: test/s/wasm/t.py -- out/d8 --a b c --d"]
+        );
     }
 }

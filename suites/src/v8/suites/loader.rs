@@ -43,12 +43,21 @@ impl V8Loader {
     fn also(&self, rules: &SuiteRules, dir: &Path) -> Option<String> {
         let name = match rules.variants {
             SuiteVariants::And(name) => name,
-            SuiteVariants::Default if self.run.dialect.default_suites_always => return Some(DEFAULT.into()),
+            SuiteVariants::Default if self.run.dialect.default_suites_always => {
+                return Some(DEFAULT.into());
+            }
             _ => return None,
         };
         let config = self.run.root().read(dir.join("testcfg.py")).ok()?;
         let is_named = memchr::memmem::find(&config, format!("\"{name}\"").as_bytes()).is_some();
-        (is_named && self.run.tables.variants.iter().any(|variant| variant.name == name)).then(|| name.into())
+        (is_named
+            && self
+                .run
+                .tables
+                .variants
+                .iter()
+                .any(|variant| variant.name == name))
+        .then(|| name.into())
     }
 }
 
@@ -75,7 +84,14 @@ impl Loader for V8Loader {
             needs_build: rules.shell != D8,
             also: self.also(rules, &dir),
             dir,
-            open: Box::new(|opening| SuiteOpener { run: &self.run, rules, opening }.open()),
+            open: Box::new(|opening| {
+                SuiteOpener {
+                    run: &self.run,
+                    rules,
+                    opening,
+                }
+                .open()
+            }),
         }))
     }
 }
@@ -89,18 +105,36 @@ struct SuiteOpener<'a> {
 
 impl SuiteOpener<'_> {
     fn open(&self) -> Result<Opened, OpenError> {
-        let Self { run, rules, opening: Opening { name, dir, reading, by_group, .. } } = self;
+        let Self {
+            run,
+            rules,
+            opening:
+                Opening {
+                    name,
+                    dir,
+                    reading,
+                    by_group,
+                    ..
+                },
+        } = self;
         if let Some(missing) = self.missing_program().filter(|_| *by_group) {
-            return Ok(Opened { missing: vec![missing], ..Opened::default() });
+            return Ok(Opened {
+                missing: vec![missing],
+                ..Opened::default()
+            });
         }
         let path = dir.path().join(format!("{name}.status"));
-        let bytes =
-            run.root().read(&path).map_err(|source| OpenError::Read { path: path.clone(), source })?;
+        let bytes = run.root().read(&path).map_err(|source| OpenError::Read {
+            path: path.clone(),
+            source,
+        })?;
         let shown = path.strip_prefix(run.root()).unwrap_or(&path);
         let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), *reading)?;
         let program = run.program(rules.shell);
         let (config, mut problems) = SuiteConfig::read(dir.path(), run.root());
-        if rules.judging == Judging::FileCheck && run.dialect.filecheck.exit == FileCheckExit::Unknown {
+        if rules.judging == Judging::FileCheck
+            && run.dialect.filecheck.exit == FileCheckExit::Unknown
+        {
             let file = shown.with_file_name("testcfg.py");
             problems.push(format!(
                 "{}: cannot read which tests must crash; exit codes are ignored",
@@ -108,22 +142,36 @@ impl SuiteOpener<'_> {
             ));
         }
         let mut listed = self.list(&program, &config)?;
-        let missing = if *by_group { self.leave_out_not_built(&mut listed) } else { Vec::new() };
+        let missing = if *by_group {
+            self.leave_out_not_built(&mut listed)
+        } else {
+            Vec::new()
+        };
         Ok(Opened {
             suite: Some(Box::new(Arc::new(self.suite(program, config, listed)?))),
             status,
             missing,
             // In known versions, the built-in tables cover whatever could not be read.
-            not_understood: if reading.variables.allows_unknown() { problems } else { Vec::new() },
+            not_understood: if reading.variables.allows_unknown() {
+                problems
+            } else {
+                Vec::new()
+            },
             ..Opened::default()
         })
     }
 
     /// Lists the tests that are not simply files.
     fn list(&self, program: &Program, config: &SuiteConfig) -> Result<Vec<ListedTest>, OpenError> {
-        let Self { run, rules, opening } = self;
+        let Self {
+            run,
+            rules,
+            opening,
+        } = self;
         let how_to_make = match &program {
-            Program::Shell(shell) => run.build.how_to_make(Path::new(&shell.resolve(run.root())), run.root()),
+            Program::Shell(shell) => run
+                .build
+                .how_to_make(Path::new(&shell.resolve(run.root())), run.root()),
             Program::Builtin => String::new(),
         };
         let inputs = ListingInputs {
@@ -146,22 +194,43 @@ impl SuiteOpener<'_> {
         config: SuiteConfig,
         listed: Vec<ListedTest>,
     ) -> Result<V8Suite, OpenError> {
-        let Self { run, rules, opening: Opening { dir, also, .. } } = self;
+        let Self {
+            run,
+            rules,
+            opening: Opening { dir, also, .. },
+        } = self;
         let root = run.root();
-        let mut shells: Vec<&String> = listed.iter().filter_map(|test| test.shell.as_ref()).collect();
+        let mut shells: Vec<&String> = listed
+            .iter()
+            .filter_map(|test| test.shell.as_ref())
+            .collect();
         shells.sort_unstable();
         shells.dedup();
-        let mut test_dirs: Vec<PathBuf> =
-            rules.test_dirs.iter().map(|test_dir| dir.path().join(test_dir)).collect();
+        let mut test_dirs: Vec<PathBuf> = rules
+            .test_dirs
+            .iter()
+            .map(|test_dir| dir.path().join(test_dir))
+            .collect();
         test_dirs.sort();
         let is_test262 = rules.judging == Judging::Test262;
-        let args = |files: &[&str]| files.iter().map(|file| dir.arg_normalized(root, file)).collect();
+        let args = |files: &[&str]| {
+            files
+                .iter()
+                .map(|file| dir.arg_normalized(root, file))
+                .collect()
+        };
         Ok(V8Suite {
             run: Arc::clone(run),
             rules,
-            test_dirs: test_dirs.iter().map(|test_dir| Place::new(root, test_dir)).collect(),
+            test_dirs: test_dirs
+                .iter()
+                .map(|test_dir| Place::new(root, test_dir))
+                .collect(),
             walk: walk_rules(rules, &config, run.build.has(Property::NoI18n)),
-            programs: shells.into_iter().map(|shell| (shell.clone(), run.program(shell))).collect(),
+            programs: shells
+                .into_iter()
+                .map(|shell| (shell.clone(), run.program(shell)))
+                .collect(),
             listed,
             variants: variants(rules, config.additional_variants.unwrap_or_default(), *also),
             before: args(rules.before),
@@ -178,14 +247,22 @@ impl SuiteOpener<'_> {
             },
             source_flags: match config.default_flags.filter(|_| rules.proposals) {
                 Some(own) => own,
-                None => rules.source_flags.iter().map(|flag| (*flag).into()).collect(),
+                None => rules
+                    .source_flags
+                    .iter()
+                    .map(|flag| (*flag).into())
+                    .collect(),
             },
             feature_flags: if is_test262 {
                 feature_flags(&root.at(dir.path()), &run.dialect)?
             } else {
                 Vec::new()
             },
-            skipped_features: if is_test262 { skipped_features(&root.at(dir.path()))? } else { Vec::new() },
+            skipped_features: if is_test262 {
+                skipped_features(&root.at(dir.path()))?
+            } else {
+                Vec::new()
+            },
             local_staging_once: is_test262 && run.dialect.test262.local_staging_once,
             dir: dir.clone(),
         })
@@ -202,7 +279,9 @@ impl SuiteOpener<'_> {
                 Listing::Binary(_) => true,
                 _ => !self.run.options.lists,
             };
-        needs_one.then(|| self.run.missing(self.opening.name, self.rules.shell)).flatten()
+        needs_one
+            .then(|| self.run.missing(self.opening.name, self.rules.shell))
+            .flatten()
     }
 
     /// Removes the tests whose own programs the build lacks, and returns these programs.
@@ -210,7 +289,10 @@ impl SuiteOpener<'_> {
         if self.run.build.dir.is_none() || self.run.options.lists {
             return Vec::new();
         }
-        let shells: BTreeSet<String> = listed.iter().filter_map(|test| test.shell.clone()).collect();
+        let shells: BTreeSet<String> = listed
+            .iter()
+            .filter_map(|test| test.shell.clone())
+            .collect();
         let gone: Vec<(String, Missing)> = shells
             .into_iter()
             .filter_map(|shell| Some((shell.clone(), self.run.missing(self.opening.name, &shell)?)))

@@ -8,7 +8,11 @@ use crate::v8::dialect::{Listing, SuiteRules};
 
 /// Returns the tests of one of V8's suites that a path in the suite's directory selects, or `None` if it selects none.
 pub fn of_rules(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pattern> {
-    let Typed { inside: rest, is_name, .. } = typed;
+    let Typed {
+        inside: rest,
+        is_name,
+        ..
+    } = typed;
     let is_listed = !matches!(rules.listing, Listing::Files);
     // The names of listed tests are the paths of their files, if they have any.
     let dirs: &[&str] = if is_listed { &[""] } else { rules.test_dirs };
@@ -27,20 +31,32 @@ pub fn of_rules(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pa
         return (is_dir && above).then_some(Pattern::All);
     };
     if is_listed {
-        return suite.join(rest).exists().then(|| Pattern::of_path(name, is_dir));
+        return suite
+            .join(rest)
+            .exists()
+            .then(|| Pattern::of_path(name, is_dir));
     }
     let is_file_of_test =
         rules.extensions.iter().any(|end| name.ends_with(end)) && suite.join(rest).is_file();
     // A test's name may be the path of a directory, or of another test.
-    let is_test = |name: &str| dirs.iter().any(|dir| has_extension(&suite.join(dir).join(name), rules));
+    let is_test = |name: &str| {
+        dirs.iter()
+            .any(|dir| has_extension(&suite.join(dir).join(name), rules))
+    };
     if is_test(name) && (is_name || !(is_dir || is_file_of_test)) {
         return Some(Pattern::Exact((*name).to_owned()));
     }
     if is_dir {
         return Some(Pattern::of_path(name, true));
     }
-    let stem = rules.extensions.iter().find_map(|extension| name.strip_suffix(extension))?;
-    suite.join(rest).is_file().then(|| Pattern::Exact(stem.to_owned()))
+    let stem = rules
+        .extensions
+        .iter()
+        .find_map(|extension| name.strip_suffix(extension))?;
+    suite
+        .join(rest)
+        .is_file()
+        .then(|| Pattern::Exact(stem.to_owned()))
 }
 
 /// True if `file` with one of the suite's extensions appended is an existing file.

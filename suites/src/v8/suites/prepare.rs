@@ -39,8 +39,8 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
         directives(&source, rules.directives, quoted)
             .and_then(|found| plain(suite, test.name, key, found, &source))
     } else {
-        let found =
-            directives_of_file(suite.run.root(), &path, rules.directives, quoted).map_err(unreadable)?;
+        let found = directives_of_file(suite.run.root(), &path, rules.directives, quoted)
+            .map_err(unreadable)?;
         found.and_then(|found| plain(suite, test.name, key, found, &[]))
     };
     prepared.map_err(|reason| format!("{reason} ({})", path.display()))
@@ -58,7 +58,13 @@ fn of_listed(suite: &V8Suite, test: &ListedTest) -> V8TestData {
 }
 
 /// Prepares a test of any suite except test262. `source` matters only to suites with `META` lines or of promises.
-fn plain(suite: &V8Suite, name: &str, key: FileKey, found: FoundDirectives, source: &[u8]) -> Result {
+fn plain(
+    suite: &V8Suite,
+    name: &str,
+    key: FileKey,
+    found: FoundDirectives,
+    source: &[u8],
+) -> Result {
     let rules = suite.rules;
     let run = &suite.run;
     let test = suite.file(name, key);
@@ -68,7 +74,10 @@ fn plain(suite: &V8Suite, name: &str, key: FileKey, found: FoundDirectives, sour
         named.push(embedded(&test));
     }
     // These paths are relative to the parent of the directory of suites.
-    let extra = found.files.iter().map(|file| suite.dir.arg_normalized(run.root(), &above(file)));
+    let extra = found
+        .files
+        .iter()
+        .map(|file| suite.dir.arg_normalized(run.root(), &above(file)));
     named.extend(extra);
     let mut files = Vec::new();
     if rules.files_first {
@@ -84,14 +93,26 @@ fn plain(suite: &V8Suite, name: &str, key: FileKey, found: FoundDirectives, sour
     files.append(&mut named);
     let by_name = suite.flag_tables.flags(name).unwrap_or(&suite.source_flags);
     let source_flags = by_name.iter().cloned().chain(found.flags).collect();
-    let meta = if rules.directives.meta { meta(source, name, &suite.flag_tables)? } else { Meta::default() };
+    let meta = if rules.directives.meta {
+        meta(source, name, &suite.flag_tables)?
+    } else {
+        Meta::default()
+    };
     let tests = suite.dir_of(key);
-    files.extend(meta.scripts.iter().map(|script| tests.arg_normalized(run.root(), script)));
+    files.extend(
+        meta.scripts
+            .iter()
+            .map(|script| tests.arg_normalized(run.root(), script)),
+    );
     if let Some(script) = rules.script_of_dirs {
-        let directories = name.match_indices('/').map(|(at, _)| format!("{}{script}", &name[..=at]));
+        let directories = name
+            .match_indices('/')
+            .map(|(at, _)| format!("{}{script}", &name[..=at]));
         let scripts = [script.to_owned()].into_iter().chain(directories);
         files.extend(
-            scripts.filter(|script| tests.path().join(script).exists()).map(|script| tests.arg(&script)),
+            scripts
+                .filter(|script| tests.path().join(script).exists())
+                .map(|script| tests.arg(&script)),
         );
     }
     if found.module {
@@ -108,21 +129,34 @@ fn plain(suite: &V8Suite, name: &str, key: FileKey, found: FoundDirectives, sour
         files,
         source_flags,
         long: meta.long,
-        negative: rules.judging == Judging::Promises && memchr::memmem::find(source, b"@negative").is_some(),
+        negative: rules.judging == Judging::Promises
+            && memchr::memmem::find(source, b"@negative").is_some(),
         suite_flags: rules.flags.iter().map(|flag| (*flag).into()).collect(),
-        env: env(suite).into_iter().chain(found.env.unwrap_or_default()).collect(),
+        env: env(suite)
+            .into_iter()
+            .chain(found.env.unwrap_or_default())
+            .collect(),
         ..V8TestData::default()
     })
 }
 
 /// Returns the environment variables that all tests of a suite get.
 fn env(suite: &V8Suite) -> BTreeMap<String, String> {
-    suite.rules.env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    suite
+        .rules
+        .env
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 /// Returns a path relative to the directory two levels above the suite's. Absolute paths stay as they are.
 fn above(file: &str) -> String {
-    if Path::new(file).is_absolute() { file.into() } else { format!("../../{file}") }
+    if Path::new(file).is_absolute() {
+        file.into()
+    } else {
+        format!("../../{file}")
+    }
 }
 
 /// Returns `TEST_FILE_NAME="<path>"`, a JavaScript statement in which backslashes are doubled.
@@ -130,7 +164,11 @@ fn embedded(test: &Arg) -> Arg {
     const BEFORE: &str = "TEST_FILE_NAME=\"";
     let doubled = |text: &str| text.replace('\\', "\\\\");
     match test {
-        Arg::Path(path) => Arg::Embedded { before: BEFORE.into(), path: doubled(path), after: "\"".into() },
+        Arg::Path(path) => Arg::Embedded {
+            before: BEFORE.into(),
+            path: doubled(path),
+            after: "\"".into(),
+        },
         other => Arg::Text(format!("{BEFORE}{}\"", doubled(&other.relative()))),
     }
 }

@@ -82,12 +82,19 @@ impl V8Suite {
 
     /// Returns the directory in [`Self::test_dirs`] that contains a test's file.
     pub fn dir_of(&self, key: FileKey) -> &Place {
-        self.test_dirs.get(usize::from(key.dir)).unwrap_or(&self.dir)
+        self.test_dirs
+            .get(usize::from(key.dir))
+            .unwrap_or(&self.dir)
     }
 
     /// Returns the path of a test's file relative to its test directory.
     pub fn file_name(&self, name: &str, key: FileKey) -> String {
-        let extension = self.rules.extensions.get(usize::from(key.extension)).copied().unwrap_or_default();
+        let extension = self
+            .rules
+            .extensions
+            .get(usize::from(key.extension))
+            .copied()
+            .unwrap_or_default();
         format!("{name}{extension}")
     }
 

@@ -35,16 +35,28 @@ impl V8Suite {
         for (dir, place) in (0..).zip(&self.test_dirs) {
             let visit = |file: FoundFile<'_>| {
                 let extension = u8::try_from(file.extension).unwrap_or_default();
-                let key = FileKey { dir, extension, utf8: file.utf8 };
+                let key = FileKey {
+                    dir,
+                    extension,
+                    utf8: file.utf8,
+                };
                 match several {
                     true => found.push((file.name.to_owned(), key)),
                     false => visit(file.name, TestKey(key.pack())),
                 }
             };
-            walk(&self.run.root().at(place.path()), &self.walk, enter, visit, warnings)?;
+            walk(
+                &self.run.root().at(place.path()),
+                &self.walk,
+                enter,
+                visit,
+                warnings,
+            )?;
         }
         let use_last_dir = use_last_dir(found, self.local_staging_once);
-        use_last_dir.into_iter().for_each(|(name, key)| visit(&name, TestKey(key.pack())));
+        use_last_dir
+            .into_iter()
+            .for_each(|(name, key)| visit(&name, TestKey(key.pack())));
         Ok(())
     }
 
@@ -64,12 +76,17 @@ impl V8Suite {
 /// runs the last one's file each time (V8 9.2 test262: local-tests go before data). With `staging_once`, tests in
 /// `staging` are listed only once.
 fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(String, FileKey)> {
-    let Some(last_dir) = found.last().map(|(_, key)| key.dir).filter(|dir| *dir > 0) else { return found };
+    let Some(last_dir) = found.last().map(|(_, key)| key.dir).filter(|dir| *dir > 0) else {
+        return found;
+    };
     let earlier = found.partition_point(|(_, key)| key.dir < last_dir);
     let (earlier, last) = found.split_at_mut(earlier);
     let last: HashSet<&str> = last.iter().map(|(name, _)| name.as_str()).collect();
     let mut once: HashSet<String> = HashSet::new();
-    for (name, key) in earlier.iter_mut().filter(|(name, _)| last.contains(name.as_str())) {
+    for (name, key) in earlier
+        .iter_mut()
+        .filter(|(name, _)| last.contains(name.as_str()))
+    {
         key.dir = last_dir;
         if staging_once && name.starts_with("staging") {
             once.insert(name.clone());
@@ -78,7 +95,9 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
     if !once.is_empty() {
         // Each name in `once` also occurs in an earlier directory, so its first occurrence is kept.
         let mut seen: HashSet<String> = HashSet::new();
-        found.retain(|(name, key)| !once.contains(name) || key.dir != last_dir || seen.insert(name.clone()));
+        found.retain(|(name, key)| {
+            !once.contains(name) || key.dir != last_dir || seen.insert(name.clone())
+        });
     }
     found
 }
@@ -93,7 +112,11 @@ impl SuiteKind for Arc<V8Suite> {
         for (number, test) in (0..).zip(&self.listed) {
             visit(&test.name, TestKey(number));
         }
-        if self.rules.listing == Listing::Files { self.files(enter, visit, warnings) } else { Ok(()) }
+        if self.rules.listing == Listing::Files {
+            self.files(enter, visit, warnings)
+        } else {
+            Ok(())
+        }
     }
 
     fn variants(&self) -> &VariantChoice {
@@ -102,7 +125,10 @@ impl SuiteKind for Arc<V8Suite> {
 
     fn programs(&self) -> Vec<&Program> {
         let common = self.needs_its_program().then_some(&self.program);
-        common.into_iter().chain(self.programs.iter().map(|(_, program)| program)).collect()
+        common
+            .into_iter()
+            .chain(self.programs.iter().map(|(_, program)| program))
+            .collect()
     }
 
     fn runs(&self, test: TestKey, program: &Program) -> bool {
@@ -122,11 +148,26 @@ impl SuiteKind for Arc<V8Suite> {
     }
 
     fn unlisted(&self, name: &str) -> Option<Cause> {
-        let mut files = self.rules.extensions.iter().map(|extension| format!("{name}{extension}"));
-        let file = files.find(|file| self.test_dirs.iter().any(|dir| dir.path().join(file).is_file()))?;
-        let mut excluded = self.walk.excluded_dirs.iter().chain(&self.walk.excluded_files);
+        let mut files = self
+            .rules
+            .extensions
+            .iter()
+            .map(|extension| format!("{name}{extension}"));
+        let file = files.find(|file| {
+            self.test_dirs
+                .iter()
+                .any(|dir| dir.path().join(file).is_file())
+        })?;
+        let mut excluded = self
+            .walk
+            .excluded_dirs
+            .iter()
+            .chain(&self.walk.excluded_files);
         let part = excluded.find(|excluded| file.split('/').any(|part| part == *excluded))?;
-        let needs_i18n = self.rules.excluded_dirs_without_i18n.contains(&part.as_str());
+        let needs_i18n = self
+            .rules
+            .excluded_dirs_without_i18n
+            .contains(&part.as_str());
         let because = if needs_i18n && self.run.build.has(Property::NoI18n) {
             ", because the build has no i18n"
         } else {
@@ -145,7 +186,11 @@ impl SuiteKind for Arc<V8Suite> {
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
         let prepared = prepare(self, test)?;
-        Ok(Box::new(V8Test { suite: Arc::clone(self), key: test.key, prepared }))
+        Ok(Box::new(V8Test {
+            suite: Arc::clone(self),
+            key: test.key,
+            prepared,
+        }))
     }
 
     /// Returns the suite's directories and the files that it puts before and after each test. `mjsunit` is always
@@ -160,17 +205,34 @@ impl SuiteKind for Arc<V8Suite> {
         for place in &self.test_dirs {
             paths.push(below(place.path())?);
         }
-        paths.extend(self.before.iter().chain(&self.after).filter_map(|file| match file {
-            Arg::Path(path) => Some(path.into()),
-            _ => None,
-        }));
+        paths.extend(
+            self.before
+                .iter()
+                .chain(&self.after)
+                .filter_map(|file| match file {
+                    Arg::Path(path) => Some(path.into()),
+                    _ => None,
+                }),
+        );
         // Scripts of an interpreter run the suite's program.
         let interpreted = self.programs.iter().any(|(name, _)| name == PYTHON);
         let common = (self.needs_its_program() || interpreted).then_some(&self.program);
-        let others = self.programs.iter().filter(|(name, _)| name != PYTHON).map(|(_, program)| program);
-        let engine = |program: &Program| Engine { program: program.clone(), probe: Some(self.probe()) };
+        let others = self
+            .programs
+            .iter()
+            .filter(|(name, _)| name != PYTHON)
+            .map(|(_, program)| program);
+        let engine = |program: &Program| Engine {
+            program: program.clone(),
+            probe: Some(self.probe()),
+        };
         let engines = common.into_iter().chain(others).map(engine).collect();
-        Ok(Needs { paths, engines, native: false, rest: true })
+        Ok(Needs {
+            paths,
+            engines,
+            native: false,
+            rest: true,
+        })
     }
 }
 
@@ -180,16 +242,34 @@ mod tests {
 
     #[test]
     fn of_tests_in_several_directories_the_last_ones_file_runs() {
-        let test = |name: &str, dir, extension| (name.to_owned(), FileKey { dir, extension, utf8: true });
+        let test = |name: &str, dir, extension| {
+            (
+                name.to_owned(),
+                FileKey {
+                    dir,
+                    extension,
+                    utf8: true,
+                },
+            )
+        };
         let found = vec![test("a", 0, 1), test("staging/s", 0, 0), test("only", 0, 0)];
         let data = [test("a", 1, 0), test("b", 1, 0), test("staging/s", 1, 0)];
         let all = [found.clone(), data.to_vec()].concat();
         let listed = |once| use_last_dir(all.clone(), once);
-        let expected =
-            [test("a", 1, 1), test("staging/s", 1, 0), test("only", 0, 0), data[0].clone(), data[1].clone()];
+        let expected = [
+            test("a", 1, 1),
+            test("staging/s", 1, 0),
+            test("only", 0, 0),
+            data[0].clone(),
+            data[1].clone(),
+        ];
         assert_eq!(listed(true), expected);
         assert_eq!(listed(false), [expected.as_slice(), &data[2..]].concat());
-        assert_eq!(use_last_dir(found.clone(), true), found, "one directory alone");
+        assert_eq!(
+            use_last_dir(found.clone(), true),
+            found,
+            "one directory alone"
+        );
         assert!(use_last_dir(Vec::new(), true).is_empty());
     }
 }

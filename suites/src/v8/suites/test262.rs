@@ -38,7 +38,10 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
     if matter.has_feature("IsHTMLDDA") {
         files.push(suite.dir.arg("harness-ishtmldda.js"));
     }
-    if let Some(file) = rules.module_source_file.filter(|_| matter.has_feature("source-phase-imports")) {
+    if let Some(file) = rules
+        .module_source_file
+        .filter(|_| matter.has_feature("source-phase-imports"))
+    {
         files.push(suite.dir.arg(file));
     }
     let phase_file = test
@@ -72,7 +75,10 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
     if matter.includes.iter().any(|include| include == DETACH) {
         flags.push("--allow-natives-syntax".into());
     }
-    let of_features = suite.feature_flags.iter().filter(|(feature, _)| matter.has_feature(feature));
+    let of_features = suite
+        .feature_flags
+        .iter()
+        .filter(|(feature, _)| matter.has_feature(feature));
     for (_, of_feature) in of_features {
         match rules.splits_feature_flags {
             true => flags.extend(of_feature.split(' ').map(String::from)),
@@ -87,7 +93,11 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
         phase_file,
         suite_flags: flags,
         strictness,
-        left_out: suite.skipped_features.iter().find(|feature| matter.has_feature(feature)).cloned(),
+        left_out: suite
+            .skipped_features
+            .iter()
+            .find(|feature| matter.has_feature(feature))
+            .cloned(),
         exception: matter.negative_type,
         asynchronous,
         ..V8TestData::default()

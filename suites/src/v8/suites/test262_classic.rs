@@ -12,10 +12,15 @@ pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result {
     let matter = V8Frontmatter::read_classic(source)?;
     let word = |word: &str| Arg::Text(word.into());
     let mut files = suite.before.clone();
-    files.extend(matter.includes.iter().map(|include| match include.as_str() {
-        DETACH => suite.dir.arg(include),
-        _ => suite.dir.arg(&format!("data/harness/{include}")),
-    }));
+    files.extend(
+        matter
+            .includes
+            .iter()
+            .map(|include| match include.as_str() {
+                DETACH => suite.dir.arg(include),
+                _ => suite.dir.arg(&format!("data/harness/{include}")),
+            }),
+    );
     files.push(word("--harmony"));
     if matter.has_flag("module") {
         files.push(word("--module"));
@@ -28,5 +33,10 @@ pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result {
         files.push(word("--allow-natives-syntax"));
     }
     let strictness = strictness(&matter);
-    Ok(V8TestData { files, strictness, exception: matter.negative_type, ..V8TestData::default() })
+    Ok(V8TestData {
+        files,
+        strictness,
+        exception: matter.negative_type,
+        ..V8TestData::default()
+    })
 }

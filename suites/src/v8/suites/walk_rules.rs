@@ -7,14 +7,25 @@ use crate::v8::runner_source::SuiteConfig;
 /// Returns the rules of a suite, for a build with or without internationalization. Values from the suite's `testcfg.py`
 /// take precedence over the version's.
 pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) -> WalkRules {
-    let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    let mut excluded_dirs = config.excluded_dirs.clone().unwrap_or_else(|| owned(rules.excluded_dirs));
+    let owned = |names: &[&str]| {
+        names
+            .iter()
+            .map(|name| (*name).to_owned())
+            .collect::<Vec<_>>()
+    };
+    let mut excluded_dirs = config
+        .excluded_dirs
+        .clone()
+        .unwrap_or_else(|| owned(rules.excluded_dirs));
     if without_i18n {
         excluded_dirs.extend(owned(rules.excluded_dirs_without_i18n));
     }
     WalkRules {
         extensions: owned(rules.extensions),
-        excluded_files: config.excluded_files.clone().unwrap_or_else(|| owned(rules.excluded_files)),
+        excluded_files: config
+            .excluded_files
+            .clone()
+            .unwrap_or_else(|| owned(rules.excluded_files)),
         excluded_suffixes: owned(rules.excluded_suffixes),
         excluded_dirs,
         top_dirs: owned(rules.top_dirs),
@@ -34,19 +45,40 @@ mod tests {
     fn names(root: &Path, suite: &str, config: &SuiteConfig) -> Vec<String> {
         let rules = walk_rules(V9_2.suites.find(suite).unwrap(), config, true);
         let mut names = Vec::new();
-        walk(&root.into(), &rules, |_| true, |file| names.push(file.name.to_string()), &mut Vec::new())
-            .unwrap();
+        walk(
+            &root.into(),
+            &rules,
+            |_| true,
+            |file| names.push(file.name.to_string()),
+            &mut Vec::new(),
+        )
+        .unwrap();
         names
     }
 
     #[test]
     fn what_is_excluded_is_so_at_any_depth() {
-        let root =
-            tree(&["mjsunit.js", "a/mjsunit.js", "a/x.js", "resources/y.js", "z_FIXTURE.js", "intl402/i.js"]);
+        let root = tree(&[
+            "mjsunit.js",
+            "a/mjsunit.js",
+            "a/x.js",
+            "resources/y.js",
+            "z_FIXTURE.js",
+            "intl402/i.js",
+        ]);
         let names = |suite| names(root.path(), suite, &SuiteConfig::default());
-        assert_eq!(names("mjsunit"), ["z_FIXTURE", "a/x", "intl402/i", "resources/y"]);
-        assert_eq!(names("webkit"), ["mjsunit", "z_FIXTURE", "a/mjsunit", "a/x", "intl402/i"]);
-        assert_eq!(names("test262"), ["mjsunit", "a/mjsunit", "a/x", "resources/y"]);
+        assert_eq!(
+            names("mjsunit"),
+            ["z_FIXTURE", "a/x", "intl402/i", "resources/y"]
+        );
+        assert_eq!(
+            names("webkit"),
+            ["mjsunit", "z_FIXTURE", "a/mjsunit", "a/x", "intl402/i"]
+        );
+        assert_eq!(
+            names("test262"),
+            ["mjsunit", "a/mjsunit", "a/x", "resources/y"]
+        );
     }
 
     #[test]
@@ -57,6 +89,9 @@ mod tests {
             excluded_dirs: Some(Vec::new()),
             ..SuiteConfig::default()
         };
-        assert_eq!(names(root.path(), "webkit", &config), ["mjsunit", "x", "resources/y"]);
+        assert_eq!(
+            names(root.path(), "webkit", &config),
+            ["mjsunit", "x", "resources/y"]
+        );
     }
 }

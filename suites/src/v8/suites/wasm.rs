@@ -29,13 +29,18 @@ impl FlagTables {
     /// The file cannot be read, or a table has an unexpected shape.
     pub fn read(suite_root: &ReadRoot) -> Result<Self, OpenError> {
         let source = TableFile::open(suite_root, "testcfg.py")?;
-        Ok(Self { proposals: table(&source, "proposal_flags")?, wpt: table(&source, "wpt_flags")? })
+        Ok(Self {
+            proposals: table(&source, "proposal_flags")?,
+            wpt: table(&source, "wpt_flags")?,
+        })
     }
 
     /// Returns the flags for the test called `name`, or `None` if no table matches it. The first matching entry wins.
     pub fn flags(&self, name: &str) -> Option<&[String]> {
         let of = |table: &'_ FlagTable, dir: &str| {
-            table.iter().position(|(entry, _)| name.contains(&format!("{dir}/{entry}")))
+            table
+                .iter()
+                .position(|(entry, _)| name.contains(&format!("{dir}/{entry}")))
         };
         let proposal = of(&self.proposals, "proposals").map(|at| &self.proposals[at]);
         let found = proposal.or_else(|| of(&self.wpt, "wpt").map(|at| &self.wpt[at]));
@@ -48,27 +53,43 @@ impl FlagTables {
         if directory.contains("wpt") {
             return "wpt/".into();
         }
-        let within =
-            self.proposals.iter().rfind(|(proposal, _)| directory.contains(&format!("proposals/{proposal}")));
-        within.map(|(proposal, _)| format!("proposals/{proposal}/")).unwrap_or_default()
+        let within = self
+            .proposals
+            .iter()
+            .rfind(|(proposal, _)| directory.contains(&format!("proposals/{proposal}")));
+        within
+            .map(|(proposal, _)| format!("proposals/{proposal}/"))
+            .unwrap_or_default()
     }
 }
 
 fn table(source: &TableFile, name: &'static str) -> Result<FlagTable, OpenError> {
     const SHAPE: &str = "a list of dictionaries with 'name' and 'flags'";
-    let Some(found) = source.get(name)? else { return Ok(Vec::new()) };
-    let ModuleValue::List(items) = found else { return Err(source.shape(name, SHAPE)) };
+    let Some(found) = source.get(name)? else {
+        return Ok(Vec::new());
+    };
+    let ModuleValue::List(items) = found else {
+        return Err(source.shape(name, SHAPE));
+    };
     let entry = |item: &ModuleValue| {
-        let ModuleValue::Dict(pairs) = item else { return None };
+        let ModuleValue::Dict(pairs) = item else {
+            return None;
+        };
         let of = |key: &str| {
-            pairs.iter().find(|(k, _)| *k == ModuleValue::Str(key.into())).map(|(_, value)| value)
+            pairs
+                .iter()
+                .find(|(k, _)| *k == ModuleValue::Str(key.into()))
+                .map(|(_, value)| value)
         };
         match (of("name")?, of("flags")?.strings()?) {
             (ModuleValue::Str(name), flags) => Some((name.clone(), flags)),
             _ => None,
         }
     };
-    items.iter().map(|item| entry(item).ok_or_else(|| source.shape(name, SHAPE))).collect()
+    items
+        .iter()
+        .map(|item| entry(item).ok_or_else(|| source.shape(name, SHAPE)))
+        .collect()
 }
 
 /// The contents of a test's META directives.
@@ -90,14 +111,18 @@ pub fn meta(source: &[u8], name: &str, tables: &FlagTables) -> Result<Meta, Stri
     let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
     let mut timeouts = 0;
     for line in text.split('\n') {
-        let Some((_, rest)) = line.split_once("META:") else { continue };
+        let Some((_, rest)) = line.split_once("META:") else {
+            continue;
+        };
         let rest = rest.trim_start();
         if let Some(script) = rest.strip_prefix("script=") {
             let script = script.trim_end_matches('\r');
             found.scripts.push(match script.strip_prefix(WPT_ROOT) {
                 Some(below) => format!("{}{below}", tables.scripts(directory)),
                 None if script.starts_with('/') => {
-                    return Err(format!("its script '{script}' is neither relative nor below {WPT_ROOT}"));
+                    return Err(format!(
+                        "its script '{script}' is neither relative nor below {WPT_ROOT}"
+                    ));
                 }
                 None if directory.is_empty() => script.to_owned(),
                 None => format!("{directory}/{script}"),
@@ -116,7 +141,10 @@ mod tests {
 
     fn tables() -> FlagTables {
         let flags = |pairs: &[(&str, &str)]| {
-            pairs.iter().map(|(name, flag)| ((*name).to_owned(), vec![(*flag).to_owned()])).collect()
+            pairs
+                .iter()
+                .map(|(name, flag)| ((*name).to_owned(), vec![(*flag).to_owned()]))
+                .collect()
         };
         FlagTables {
             proposals: flags(&[("simd", "--s"), ("memory64", "--m")]),
@@ -129,13 +157,20 @@ mod tests {
         let source =
             b"// META: global=jsshell\n// META: script=/wasm/jsapi/assertions.js\n// META:script=../b.js\n";
         let found = meta(source, "proposals/simd/limits", &tables()).unwrap();
-        assert_eq!(found.scripts, ["proposals/simd/assertions.js", "proposals/simd/../b.js"]);
+        assert_eq!(
+            found.scripts,
+            ["proposals/simd/assertions.js", "proposals/simd/../b.js"]
+        );
         assert!(!found.long);
         let found = meta(source, "limits", &tables()).unwrap();
         assert_eq!(found.scripts, ["assertions.js", "../b.js"]);
         let found = meta(source, "wpt/memory/limits", &tables()).unwrap();
         assert_eq!(found.scripts, ["wpt/assertions.js", "wpt/memory/../b.js"]);
-        assert!(meta(b"// META: script=/other/a.js", "a", &tables()).unwrap_err().contains("/other/a.js"));
+        assert!(
+            meta(b"// META: script=/other/a.js", "a", &tables())
+                .unwrap_err()
+                .contains("/other/a.js")
+        );
     }
 
     #[test]

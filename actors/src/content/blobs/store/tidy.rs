@@ -41,7 +41,11 @@ impl BlobStore {
     /// Evicts while `goes` holds for the last use of the oldest file and the size of the store.
     fn evict_while(&mut self, goes: impl Fn(i64, u64) -> bool) -> Result<(), BlobError> {
         loop {
-            let next = self.ledger.unpinned().next().filter(|(used, _)| goes(*used, self.ledger.used()));
+            let next = self
+                .ledger
+                .unpinned()
+                .next()
+                .filter(|(used, _)| goes(*used, self.ledger.used()));
             let Some((_, unit)) = next else { return Ok(()) };
             self.ledger.remove(unit);
             self.evict(&[unit])?;
@@ -54,7 +58,10 @@ impl BlobStore {
     /// # Errors
     /// An error of the system. At worst, some blobs are [missing](Self::missing) afterwards.
     pub fn compact(&mut self) -> Result<(), BlobError> {
-        if self.compacted.is_some_and(|last| last.elapsed() < COMPACTION_PAUSE) {
+        if self
+            .compacted
+            .is_some_and(|last| last.elapsed() < COMPACTION_PAUSE)
+        {
             return Ok(());
         }
         let groups: Vec<_> = plan(&self.ledger).take(MAX_REWRITTEN).collect();
@@ -69,7 +76,10 @@ impl BlobStore {
     fn rewrite(&mut self, names: &[Digest]) -> Result<(), BlobError> {
         let mut bodies = Vec::new();
         for name in names {
-            bodies.extend(self.body(PackName(*name))?.map(|body| (Unit::Pack(*name), body)));
+            bodies.extend(
+                self.body(PackName(*name))?
+                    .map(|body| (Unit::Pack(*name), body)),
+            );
         }
         let mut days: BTreeMap<i64, (i64, Vec<PackPart<'_>>)> = BTreeMap::new();
         for (unit, body) in &bodies {
@@ -87,8 +97,9 @@ impl BlobStore {
         // Everything is written before anything is removed, so that a full disk costs no blob.
         let mut written = Vec::new();
         for (used, parts) in days.into_values() {
-            let (name, bytes) =
-                pack_file(&parts).map_err(io::Error::other).map_err(BlobError::io("compact", &self.dir))?;
+            let (name, bytes) = pack_file(&parts)
+                .map_err(io::Error::other)
+                .map_err(BlobError::io("compact", &self.dir))?;
             let mut incoming = Incoming::create(self.incoming_path())?;
             incoming.write(&bytes)?;
             written.push((incoming, Unit::Pack(name), bytes.len() as u64, parts, used));
@@ -100,7 +111,12 @@ impl BlobStore {
         for (incoming, unit, size, parts, used) in written {
             incoming.keep(&path(&self.dir, unit))?;
             set_used(&self.dir, unit, used);
-            self.ledger.insert(unit, size, parts.iter().map(|part| (part.digest, part.total)), used);
+            self.ledger.insert(
+                unit,
+                size,
+                parts.iter().map(|part| (part.digest, part.total)),
+                used,
+            );
         }
         Ok(())
     }

@@ -23,12 +23,24 @@ impl Session {
     }
 
     /// Lets a lease that the pool has given back wait here again.
-    pub(super) fn recalled(&mut self, now: Instant, lease: u64, case: TestCase, effects: &mut Vec<Effect>) {
-        let Some(out) = self.out.get(&lease) else { return };
+    pub(super) fn recalled(
+        &mut self,
+        now: Instant,
+        lease: u64,
+        case: TestCase,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(out) = self.out.get(&lease) else {
+            return;
+        };
         if out.withdrawn {
             return self.answer(now, lease, RemoteEnding::Withdrawn, effects);
         }
-        self.queue.push_front(RemoteLease { lease, case, keep_output: out.keep_output });
+        self.queue.push_front(RemoteLease {
+            lease,
+            case,
+            keep_output: out.keep_output,
+        });
         effects.push(Effect::Demand(Demand::Recalled(lease)));
     }
 

@@ -28,7 +28,10 @@ impl EarlyPacks {
     pub(super) fn want(&mut self) -> bool {
         self.advance(
             matches!(self, Self::Offered),
-            Self::Wanted { packs: Vec::new(), room: EarlyRoom::default() },
+            Self::Wanted {
+                packs: Vec::new(),
+                room: EarlyRoom::default(),
+            },
         )
     }
 
@@ -37,7 +40,9 @@ impl EarlyPacks {
     /// # Errors
     /// The reason to refuse the client.
     pub(super) fn keep(&mut self, pack: Pack) -> Result<(), &'static str> {
-        let Self::Wanted { packs, room } = self else { return Err(UNREQUESTED) };
+        let Self::Wanted { packs, room } = self else {
+            return Err(UNREQUESTED);
+        };
         if !room.take(&pack) {
             return Err("too many blobs before the work packet");
         }

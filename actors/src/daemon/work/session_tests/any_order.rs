@@ -86,9 +86,14 @@ impl Witness {
                     prop_assert!((1..=MAX_NEWS).contains(&news.len()));
                     for news in news {
                         match news {
-                            RemoteNews::Started { lease, .. } => prop_assert!(self.out.contains(lease)),
+                            RemoteNews::Started { lease, .. } => {
+                                prop_assert!(self.out.contains(lease))
+                            }
                             RemoteNews::Finished { lease, .. } => {
-                                prop_assert!(self.out.remove(lease), "a result for what is not leased");
+                                prop_assert!(
+                                    self.out.remove(lease),
+                                    "a result for what is not leased"
+                                );
                                 self.answered += 1;
                             }
                         }
@@ -110,7 +115,9 @@ impl Witness {
 fn ending(how: u8) -> LeaseResult {
     match how {
         0 => judged(Outcome::Fail, NEWS_BYTES / 2),
-        1 => LeaseResult::Unable { reason: "no".into() },
+        1 => LeaseResult::Unable {
+            reason: "no".into(),
+        },
         2 => LeaseResult::Withdrawn,
         _ => judged(Outcome::Pass, 9),
     }

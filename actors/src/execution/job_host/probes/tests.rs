@@ -18,14 +18,24 @@ fn probed(script: &str) -> Result<(), String> {
     let engine = root.join("engine");
     fs::write(&engine, script).unwrap();
     fs::set_permissions(&engine, fs::Permissions::from_mode(0o755)).unwrap();
-    let rewrite = vec![(root.as_os_str().as_encoded_bytes().to_vec(), b"/home/ada/v8".to_vec())];
+    let rewrite = vec![(
+        root.as_os_str().as_encoded_bytes().to_vec(),
+        b"/home/ada/v8".to_vec(),
+    )];
     let (network, read, write, hide, user) = Default::default();
     run(&HostSetup {
         root: root.into(),
         env: vec![("PATH".into(), "/usr/bin:/bin".into())],
         probes: vec![vec!["engine".into(), "/dev/null".into()]],
         client: Some(ClientPaths { rewrite }),
-        ..HostSetup::bare(Confinement { extent: Extent::Off, network, read, write, hide, user })
+        ..HostSetup::bare(Confinement {
+            extent: Extent::Off,
+            network,
+            read,
+            write,
+            hide,
+            user,
+        })
     })
 }
 
@@ -36,14 +46,24 @@ fn a_probe_tells_an_engine_that_runs_from_one_that_does_not() {
     assert_eq!(probed("#!/bin/sh\nexit 1\n"), Ok(()));
     let loader = "error while loading shared libraries: libx.so: cannot open shared object file";
     for (script, words) in [
-        (format!("#!/bin/sh\necho '{loader}' >&2; exit 127\n"), loader),
         (
-            "#!/bin/sh\necho \"$0: version 'GLIBC_9' not found (required by $0)\" >&2; exit 1".into(),
+            format!("#!/bin/sh\necho '{loader}' >&2; exit 127\n"),
+            loader,
+        ),
+        (
+            "#!/bin/sh\necho \"$0: version 'GLIBC_9' not found (required by $0)\" >&2; exit 1"
+                .into(),
             "GLIBC_9",
         ),
         ("#!/bin/sh\nkill -ILL $$\n".into(), "SIGILL"),
-        ("#!/no/such/interpreter\n".into(), "its interpreter or loader does not"),
-        ("\x7fELF, of another machine".into(), "neither a program for this machine"),
+        (
+            "#!/no/such/interpreter\n".into(),
+            "its interpreter or loader does not",
+        ),
+        (
+            "\x7fELF, of another machine".into(),
+            "neither a program for this machine",
+        ),
     ] {
         let refusal = probed(&script).unwrap_err();
         assert!(

@@ -54,7 +54,10 @@ impl rustls::client::danger::ServerCertVerifier for Gullible {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        vec![SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256]
+        vec![
+            SignatureScheme::ED25519,
+            SignatureScheme::ECDSA_NISTP256_SHA256,
+        ]
     }
 }
 
@@ -67,7 +70,10 @@ async fn plaintext_is_refused() {
     let (mut a, mut b) = Peer::pair();
     let listening = b.listen().await;
     let mut stream = connect(&listening).await;
-    stream.write_all(b"GET / HTTP/1.1\r\nHost: peer\r\n\r\n").await.unwrap();
+    stream
+        .write_all(b"GET / HTTP/1.1\r\nHost: peer\r\n\r\n")
+        .await
+        .unwrap();
     until_closed(&mut stream).await;
     let end = refusal(&listening, 1).await.to_string();
     assert!(end.contains("this is not TLS"), "{end}");
@@ -91,7 +97,9 @@ async fn ordinary_tls_is_refused() {
         .with_custom_certificate_verifier(Arc::new(Gullible))
         .with_no_client_auth();
     let name = ServerName::try_from("localhost").unwrap();
-    let connected = TlsConnector::from(Arc::new(config)).connect(name, connect(&listening).await).await;
+    let connected = TlsConnector::from(Arc::new(config))
+        .connect(name, connect(&listening).await)
+        .await;
     assert!(connected.is_err());
     let end = refusal(&listening, 1).await.to_string();
     assert!(end.contains("not with raw public keys"), "{end}");
@@ -103,21 +111,25 @@ async fn a_client_without_a_key_is_refused() {
     let (mut a, mut b) = Peer::pair();
     let listening = b.listen().await;
     let mut config = ClientConfig::clone(&a.tls().client);
-    config.client_auth_cert_resolver = Arc::new(rustls::client::AlwaysResolvesClientRawPublicKeys::new(
-        Arc::new(rustls::sign::CertifiedKey::new(
-            Vec::new(),
-            rustls::crypto::ring::sign::any_eddsa_type(&rustls::pki_types::PrivatePkcs8KeyDer::from(
-                ed25519_dalek::pkcs8::EncodePrivateKey::to_pkcs8_der(&a.identity)
-                    .unwrap()
-                    .as_bytes()
-                    .to_vec(),
-            ))
-            .unwrap(),
-        )),
-    ));
+    config.client_auth_cert_resolver =
+        Arc::new(rustls::client::AlwaysResolvesClientRawPublicKeys::new(
+            Arc::new(rustls::sign::CertifiedKey::new(
+                Vec::new(),
+                rustls::crypto::ring::sign::any_eddsa_type(
+                    &rustls::pki_types::PrivatePkcs8KeyDer::from(
+                        ed25519_dalek::pkcs8::EncodePrivateKey::to_pkcs8_der(&a.identity)
+                            .unwrap()
+                            .as_bytes()
+                            .to_vec(),
+                    ),
+                )
+                .unwrap(),
+            )),
+        ));
     let name = ServerName::try_from("localhost").unwrap();
-    if let Ok(mut stream) =
-        TlsConnector::from(Arc::new(config)).connect(name, connect(&listening).await).await
+    if let Ok(mut stream) = TlsConnector::from(Arc::new(config))
+        .connect(name, connect(&listening).await)
+        .await
     {
         until_closed(&mut stream).await;
     }
@@ -139,7 +151,10 @@ async fn a_frame_that_breaks_the_rules_ends_its_link_alone() {
         let mut stream = raw(&a, &listening).await;
         stream.write_all(bytes).await.unwrap();
         until_closed(&mut stream).await;
-        assert!(matches!(refusal(&listening, number).await, End::Violated(_)), "{bytes:?}");
+        assert!(
+            matches!(refusal(&listening, number).await, End::Violated(_)),
+            "{bytes:?}"
+        );
     }
     let nested = {
         let mut cbor = vec![0x81; 3000];
@@ -185,13 +200,19 @@ async fn a_frame_that_is_cut_short_is_a_cut() {
         let mut stream = raw(&a, &listening).await;
         stream.write_all(&hello[..length]).await.unwrap();
         stream.shutdown().await.unwrap();
-        assert!(matches!(refusal(&listening, number).await, End::Cut(_)), "{length}");
+        assert!(
+            matches!(refusal(&listening, number).await, End::Cut(_)),
+            "{length}"
+        );
     }
     let mut stream = raw(&a, &listening).await;
     greet(&mut stream).await;
     b.established().await;
     let message = says("never whole");
-    stream.write_all(&message[..message.len() - 1]).await.unwrap();
+    stream
+        .write_all(&message[..message.len() - 1])
+        .await
+        .unwrap();
     stream.shutdown().await.unwrap();
     assert!(matches!(b.end().await, End::Cut(_)));
     still_serves(&mut a, &mut b, &listening).await;
@@ -201,7 +222,12 @@ async fn a_frame_that_is_cut_short_is_a_cut() {
 async fn no_flipped_bit_of_hello_or_a_packet_does_harm() {
     tokio::time::pause();
     let (mut a, b) = Peer::pair();
-    let whole = [hello(), says("message"), frame(&Packet::<String>::Heartbeat)].concat();
+    let whole = [
+        hello(),
+        says("message"),
+        frame(&Packet::<String>::Heartbeat),
+    ]
+    .concat();
     for bit in 0..whole.len() * 8 {
         let mut bytes = whole.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);
@@ -271,7 +297,10 @@ async fn half_open_connections_are_few_and_give_way() {
     let (a, b) = Peer::pair();
     let mut a = a;
     let mut b = b.hurried();
-    b.quotas = Quotas { half_open: 8, ..Quotas::default() };
+    b.quotas = Quotas {
+        half_open: 8,
+        ..Quotas::default()
+    };
     let listening = b.listen().await;
     let mut crowd = Vec::new();
     for _ in 0..40 {
@@ -334,7 +363,10 @@ async fn a_slow_message_gives_a_stranger_no_extra_time() {
             }
         }
     });
-    assert_eq!(b.end().await, End::Closed("the time limit for untrusted keys is over".into()));
+    assert_eq!(
+        b.end().await,
+        End::Closed("the time limit for untrusted keys is over".into())
+    );
     until_closed(&mut reader).await;
     drip.abort();
 }
@@ -347,7 +379,10 @@ async fn silent_connections_from_its_own_address_do_not_interrupt_a_handshake() 
     let listening = b.listen().await;
     let name = ServerName::try_from("localhost").unwrap();
     let mut first = Vec::new();
-    rustls::ClientConnection::new(a.tls().client, name).unwrap().write_tls(&mut first).unwrap();
+    rustls::ClientConnection::new(a.tls().client, name)
+        .unwrap()
+        .write_tls(&mut first)
+        .unwrap();
     let mut slow = connect(&listening).await;
     slow.write_all(&first).await.unwrap();
     slow.read_u8().await.unwrap();
@@ -358,5 +393,11 @@ async fn silent_connections_from_its_own_address_do_not_interrupt_a_handshake() 
     for evicted in &mut crowd[..7] {
         until_closed(evicted).await;
     }
-    assert_eq!((listening.occupancy().half_open, listening.occupancy().refused), (4, 7));
+    assert_eq!(
+        (
+            listening.occupancy().half_open,
+            listening.occupancy().refused
+        ),
+        (4, 7)
+    );
 }

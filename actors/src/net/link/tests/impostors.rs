@@ -61,8 +61,17 @@ impl rustls::sign::Signer for Forger {
 
 /// Returns these keys as they are shown in a handshake that `signer` signs.
 fn shows(keys: &[&[u8]], signer: &Peer, scheme: SignatureScheme) -> Arc<CertifiedKey> {
-    let keys = keys.iter().map(|key| CertificateDer::from(key.to_vec())).collect();
-    Arc::new(CertifiedKey::new(keys, Arc::new(Forger { key: signer.identity.clone(), scheme })))
+    let keys = keys
+        .iter()
+        .map(|key| CertificateDer::from(key.to_vec()))
+        .collect();
+    Arc::new(CertifiedKey::new(
+        keys,
+        Arc::new(Forger {
+            key: signer.identity.clone(),
+            scheme,
+        }),
+    ))
 }
 
 /// Returns encoded keys that are invalid, or that may not have a link. The handshake fails before a signature is
@@ -91,7 +100,10 @@ async fn dial_showing(shown: Arc<CertifiedKey>, peer: &Peer, to: &Listening) {
     let socket = TcpStream::connect(to.address()).await.unwrap();
     let name = ServerName::try_from("localhost").unwrap();
     // With TLS 1.3, the client completes the handshake before the server has verified its key.
-    if let Ok(mut stream) = TlsConnector::from(Arc::new(config)).connect(name, socket).await {
+    if let Ok(mut stream) = TlsConnector::from(Arc::new(config))
+        .connect(name, socket)
+        .await
+    {
         until_closed(&mut stream).await;
     }
 }
@@ -117,7 +129,14 @@ fn server_showing(shown: Arc<CertifiedKey>, peer: &Peer) -> ServerConfig {
 
 /// Dials with an admission rule that accepts any key, so that a failure is not due to missing trust.
 fn dial(peer: &Peer, to: SocketAddr) -> Addr<Link<String>> {
-    Link::dial(7, to, None, &peer.open_tls(), Rc::new(peer.settings.clone()), peer.owner.clone())
+    Link::dial(
+        7,
+        to,
+        None,
+        &peer.open_tls(),
+        Rc::new(peer.settings.clone()),
+        peer.owner.clone(),
+    )
 }
 
 #[actix_rt::test]
@@ -126,13 +145,19 @@ async fn a_client_with_a_key_that_is_not_ed25519_is_refused() {
     let listening = b.listen_with(b.open_tls()).await;
     let mut number = 0;
     for key in wrong_keys(&a) {
-        for scheme in [SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256] {
+        for scheme in [
+            SignatureScheme::ED25519,
+            SignatureScheme::ECDSA_NISTP256_SHA256,
+        ] {
             number += 1;
             dial_showing(shows(&[&key], &a, scheme), &a, &listening).await;
             let end = refusal(&listening, number).await;
             assert!(matches!(end, End::Insecure(_)), "{key:?}: {end}");
             if key == P256 {
-                assert_eq!(end, End::Insecure("the peer's key is not an Ed25519 key".into()));
+                assert_eq!(
+                    end,
+                    End::Insecure("the peer's key is not an Ed25519 key".into())
+                );
             }
         }
     }
@@ -144,12 +169,21 @@ async fn a_client_with_a_key_that_is_not_ed25519_is_refused() {
 async fn nothing_is_sent_to_a_server_whose_key_is_not_ed25519() {
     let (mut a, b) = Peer::pair();
     for key in wrong_keys(&b) {
-        for scheme in [SignatureScheme::ED25519, SignatureScheme::ECDSA_NISTP256_SHA256] {
-            dial(&a, serve(server_showing(shows(&[&key], &b, scheme), &b)).await);
+        for scheme in [
+            SignatureScheme::ED25519,
+            SignatureScheme::ECDSA_NISTP256_SHA256,
+        ] {
+            dial(
+                &a,
+                serve(server_showing(shows(&[&key], &b, scheme), &b)).await,
+            );
             let end = a.end().await;
             assert!(matches!(end, End::Insecure(_)), "{key:?}: {end}");
             if key == P256 {
-                assert_eq!(end, End::Insecure("the peer's key is not an Ed25519 key".into()));
+                assert_eq!(
+                    end,
+                    End::Insecure("the peer's key is not an Ed25519 key".into())
+                );
             }
         }
     }
@@ -165,18 +199,38 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
     let of_thief = spki(&thief.identity.verifying_key());
     let attempts: [&[&[u8]]; 3] = [&[&of_a], &[&of_a, &of_thief], &[&of_thief, &of_a]];
     for (number, keys) in (1..).zip(attempts) {
-        dial_showing(shows(keys, &thief, SignatureScheme::ED25519), &a, &listening).await;
+        dial_showing(
+            shows(keys, &thief, SignatureScheme::ED25519),
+            &a,
+            &listening,
+        )
+        .await;
         let end = refusal(&listening, number).await;
         assert!(matches!(end, End::Insecure(_)), "{end}");
-        assert_eq!(listening.refusals().pop().unwrap().peer, None, "nobody's key has been proven");
+        assert_eq!(
+            listening.refusals().pop().unwrap().peer,
+            None,
+            "nobody's key has been proven"
+        );
     }
     assert!(b.has_heard_nothing());
     still_serves(&mut a, &mut b, &listening).await;
 
     let of_b = spki(&b.identity.verifying_key());
     for keys in [&[&of_b[..]][..], &[&of_b, &of_thief]] {
-        let to = serve(server_showing(shows(keys, &thief, SignatureScheme::ED25519), &b)).await;
-        Link::dial(7, to, Some(b.fingerprint), &a.tls(), Rc::new(a.settings.clone()), a.owner.clone());
+        let to = serve(server_showing(
+            shows(keys, &thief, SignatureScheme::ED25519),
+            &b,
+        ))
+        .await;
+        Link::dial(
+            7,
+            to,
+            Some(b.fingerprint),
+            &a.tls(),
+            Rc::new(a.settings.clone()),
+            a.owner.clone(),
+        );
         let end = a.end().await;
         assert!(matches!(end, End::Insecure(_)), "{end}");
     }
@@ -187,12 +241,18 @@ async fn nothing_is_sent_to_an_ordinary_tls_server() {
     let (mut a, b) = Peer::pair();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     // The certificate is the key that the client looks for, but it is not shown as a raw public key.
-    let shown = shows(&[&spki(&b.identity.verifying_key())], &b, SignatureScheme::ED25519);
+    let shown = shows(
+        &[&spki(&b.identity.verifying_key())],
+        &b,
+        SignatureScheme::ED25519,
+    );
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .with_no_client_auth()
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::clone(&shown))));
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::clone(
+            &shown,
+        ))));
     dial(&a, serve(config).await);
     let end = a.end().await;
     assert!(matches!(end, End::Insecure(_)), "{end}");
@@ -212,7 +272,11 @@ fn certificate(directory: &Path) -> bool {
         skipped("openssl");
         return false;
     };
-    assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    assert!(
+        made.status.success(),
+        "{}",
+        String::from_utf8_lossy(&made.stderr)
+    );
     true
 }
 
@@ -223,18 +287,33 @@ async fn openssl_without_raw_keys_is_refused() {
         return;
     }
     let (mut a, mut b) = Peer::pair();
-    let ways = ["-tls1_3", "-tls1_2", "-tls1_3 -cert cert.pem -key key.pem -alpn flotilla"];
+    let ways = [
+        "-tls1_3",
+        "-tls1_2",
+        "-tls1_3 -cert cert.pem -key key.pem -alpn flotilla",
+    ];
     let open = [b.listen().await, b.listen_with(b.open_tls()).await];
     for listening in &open {
         for (number, way) in (1..).zip(ways) {
             let mut client = Command::new("openssl");
-            client.args(["s_client", "-connect", &listening.address().to_string()]).args(way.split(' '));
+            client
+                .args(["s_client", "-connect", &listening.address().to_string()])
+                .args(way.split(' '));
             // Without input, the client exits when the handshake is over.
             client.current_dir(dir.path()).stdin(Stdio::null());
-            let output = actix_rt::task::spawn_blocking(move || client.output().unwrap()).await.unwrap();
-            assert!(!output.status.success(), "{way}: {}", String::from_utf8_lossy(&output.stdout));
+            let output = actix_rt::task::spawn_blocking(move || client.output().unwrap())
+                .await
+                .unwrap();
+            assert!(
+                !output.status.success(),
+                "{way}: {}",
+                String::from_utf8_lossy(&output.stdout)
+            );
             let end = refusal(listening, number).await.to_string();
-            assert!(end.contains("this is TLS, but not with raw public keys"), "{way}: {end}");
+            assert!(
+                end.contains("this is TLS, but not with raw public keys"),
+                "{way}: {end}"
+            );
         }
     }
     assert!(b.has_heard_nothing());
@@ -259,7 +338,10 @@ async fn nothing_is_sent_to_an_openssl_server_without_raw_keys() {
     }
     let mut a = Peer::new(1);
     let server = Command::new("openssl")
-        .args("s_server -accept 127.0.0.1:0 -cert cert.pem -key key.pem -tls1_3 -alpn flotilla".split(' '))
+        .args(
+            "s_server -accept 127.0.0.1:0 -cert cert.pem -key key.pem -tls1_3 -alpn flotilla"
+                .split(' '),
+        )
         .current_dir(dir.path())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -268,10 +350,14 @@ async fn nothing_is_sent_to_an_openssl_server_without_raw_keys() {
     let mut server = Running(server.unwrap());
     let said = BufReader::new(server.0.stdout.take().unwrap());
     let mut addresses = said.lines().map_while(Result::ok).filter_map(|line| {
-        line.strip_prefix("ACCEPT ").and_then(|address| address.parse::<SocketAddr>().ok())
+        line.strip_prefix("ACCEPT ")
+            .and_then(|address| address.parse::<SocketAddr>().ok())
     });
     let address = addresses.next().expect("where it listens");
     dial(&a, address);
     let end = a.end().await.to_string();
-    assert!(end.contains("this is TLS, but not with raw public keys"), "{end}");
+    assert!(
+        end.contains("this is TLS, but not with raw public keys"),
+        "{end}"
+    );
 }

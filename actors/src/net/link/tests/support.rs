@@ -20,8 +20,8 @@ use tokio_rustls::client::TlsStream;
 
 use crate::net::link::connect::Secured;
 use crate::net::link::{
-    Admission, End, Established, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, Settings, Timing, Tls,
-    listen,
+    Admission, End, Established, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, Settings,
+    Timing, Tls, listen,
 };
 use crate::trust::TrustedKeys;
 
@@ -82,7 +82,11 @@ impl Peer {
     /// Sets deadlines of a fraction of a second.
     pub fn hurried(mut self) -> Self {
         let short = Duration::from_millis(250);
-        self.settings.timing = Timing { handshake: short, hello: short, ..Timing::default() };
+        self.settings.timing = Timing {
+            handshake: short,
+            hello: short,
+            ..Timing::default()
+        };
         self
     }
 
@@ -101,14 +105,21 @@ impl Peer {
     pub async fn listen_with(&self, tls: Tls) -> Listening {
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let settings = Rc::new(self.settings.clone());
-        listen(address, tls, settings, self.quotas, self.owner.clone()).await.unwrap()
+        listen(address, tls, settings, self.quotas, self.owner.clone())
+            .await
+            .unwrap()
     }
 
     pub fn dial(&self, to: &Listening) -> Addr<Link<String>> {
         self.dial_with(to, None, &self.tls())
     }
 
-    pub fn dial_with(&self, to: &Listening, expected: Option<Fingerprint>, tls: &Tls) -> Addr<Link<String>> {
+    pub fn dial_with(
+        &self,
+        to: &Listening,
+        expected: Option<Fingerprint>,
+        tls: &Tls,
+    ) -> Addr<Link<String>> {
         let settings = Rc::new(self.settings.clone());
         Link::dial(7, to.address(), expected, tls, settings, self.owner.clone())
     }
@@ -116,18 +127,32 @@ impl Peer {
     /// Starts a link over a pipe in memory, as if its handshake were complete.
     pub fn link_over(&self, stream: DuplexStream, with: &Self) -> Addr<Link<String>> {
         let key = with.identity.verifying_key();
-        let secured = Secured { stream: Box::new(stream), key, exporter: [0; 32] };
+        let secured = Secured {
+            stream: Box::new(stream),
+            key,
+            exporter: [0; 32],
+        };
         let admission = Admission::TrustedKeys(self.trusted.clone());
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let securing = Box::pin(async { Ok(secured) });
         let settings = Rc::new(self.settings.clone());
-        Link::new(LinkId::Dialled(1), address.into(), securing, admission, settings, None, self.owner.clone())
-            .start()
+        Link::new(
+            LinkId::Dialled(1),
+            address.into(),
+            securing,
+            admission,
+            settings,
+            None,
+            self.owner.clone(),
+        )
+        .start()
     }
 
     pub async fn event(&mut self) -> LinkEvent<String> {
         let news = tokio::time::timeout(PATIENCE, self.news.recv()).await;
-        news.expect("news within the time").expect("the owner lives").what
+        news.expect("news within the time")
+            .expect("the owner lives")
+            .what
     }
 
     pub async fn established(&mut self) -> Established<String> {
@@ -167,7 +192,9 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, polls).await.unwrap_or_else(|_| panic!("{what}: not in time"));
+    tokio::time::timeout(PATIENCE, polls)
+        .await
+        .unwrap_or_else(|_| panic!("{what}: not in time"));
 }
 
 /// Waits until a listener has refused this many connections, and returns the end of the latest one.
@@ -197,7 +224,9 @@ pub async fn still_serves(a: &mut Peer, b: &mut Peer, listening: &Listening) {
 
 pub fn frame<T: Serialize>(message: &T) -> BytesMut {
     let mut out = BytesMut::new();
-    Codec::new(Limits::ESTABLISHED).encode(message, &mut out).unwrap();
+    Codec::new(Limits::ESTABLISHED)
+        .encode(message, &mut out)
+        .unwrap();
     out
 }
 
@@ -222,7 +251,9 @@ pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncReadExt + Unpin))
             buffer.extend_from_slice(&[stream.read_u8().await.unwrap()]);
         }
     };
-    tokio::time::timeout(PATIENCE, reading).await.expect("a frame within the time")
+    tokio::time::timeout(PATIENCE, reading)
+        .await
+        .expect("a frame within the time")
 }
 
 /// Sends Hello and reads the other end's.

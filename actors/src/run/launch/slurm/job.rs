@@ -82,7 +82,10 @@ impl SlurmJob {
         for name in ["bin", "slurm"] {
             let dir = options.directory.join(name);
             make_private(&dir).map_err(|error| {
-                format!("cannot use {}: {error}; or set launch.slurm.directory", dir.display())
+                format!(
+                    "cannot use {}: {error}; or set launch.slurm.directory",
+                    dir.display()
+                )
             })?;
         }
         let mut copies = Vec::new();
@@ -90,30 +93,44 @@ impl SlurmJob {
             let binary = binaries.of(&platform).await?;
             let dir = options.directory.join("bin");
             let shown = dir.display().to_string();
-            let copy =
-                tokio::task::spawn_blocking(move || copy(&binary, &dir)).await.map_err(io::Error::from);
+            let copy = tokio::task::spawn_blocking(move || copy(&binary, &dir))
+                .await
+                .map_err(io::Error::from);
             copies.push((
                 platform,
-                copy.flatten().map_err(|error| format!("cannot copy runner to {shown}: {error}"))?,
+                copy.flatten()
+                    .map_err(|error| format!("cannot copy runner to {shown}: {error}"))?,
             ));
         }
-        let dir = options.directory.join("slurm").join(RunId::random().to_string());
+        let dir = options
+            .directory
+            .join("slurm")
+            .join(RunId::random().to_string());
         if let Err(error) = lay_out(&dir, &copies, file) {
             let _ = fs::remove_dir_all(&dir);
             return Err(format!("cannot write to {}: {error}", dir.display()));
         }
         let mut argv = with_plain_environment(&["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"]);
         argv.extend([dir.clone().into()].into_iter().chain(arguments(options)));
-        let logs = format!("--output={}/%a.log", dir.display().to_string().replace('%', "%%"));
+        let logs = format!(
+            "--output={}/%a.log",
+            dir.display().to_string().replace('%', "%%")
+        );
         argv.extend([
             logs.into(),
             "--open-mode=append".into(),
             dir.join("pilot.sh").into(),
             dir.clone().into(),
         ]);
-        argv.extend(options.store.iter().map(|store| format!("--store={store}").into()));
-        let (mut reaper, mut watch) =
-            process::start(program, argv).await.map_err(|error| error.to_string())?;
+        argv.extend(
+            options
+                .store
+                .iter()
+                .map(|store| format!("--store={store}").into()),
+        );
+        let (mut reaper, mut watch) = process::start(program, argv)
+            .await
+            .map_err(|error| error.to_string())?;
         match find_line(&mut reaper, &["flotilla-job"]).await {
             Ok((_, id)) => Ok(Self { id, dir, reaper }),
             Err(stdout) => Err(watch.failure(&stdout).await),
@@ -128,13 +145,18 @@ impl SlurmJob {
 }
 
 /// Asks Slurm whether it would accept the job, and when it would start.
-pub(in crate::run::launch) async fn check(options: &SlurmOptions, program: &Path) -> Result<String, String> {
+pub(in crate::run::launch) async fn check(
+    options: &SlurmOptions,
+    program: &Path,
+) -> Result<String, String> {
     let argv = ["sbatch".into()]
         .into_iter()
         .chain(arguments(options))
         .chain(["--test-only".into(), "--wrap=true".into()]);
     let [_, words] = process::output(program, argv.collect(), COMMAND_TIMEOUT).await?;
-    let start = words.split_once(" to start at ").and_then(|(_, rest)| rest.split(' ').next());
+    let start = words
+        .split_once(" to start at ")
+        .and_then(|(_, rest)| rest.split(' ').next());
     Ok(start.map_or_else(
         || "Slurm accepts the job".into(),
         |time| format!("Slurm expects the first to start at {time}"),
@@ -159,7 +181,12 @@ pub(super) fn with_plain_environment(words: &[&str]) -> Vec<OsString> {
 /// The user's arguments may replace the first of ours, but not the last.
 fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
     let array = format!("--array=1-{}", options.pilots);
-    let last = ["--parsable".into(), "--no-requeue".into(), "--chdir=/".into(), array];
+    let last = [
+        "--parsable".into(),
+        "--no-requeue".into(),
+        "--chdir=/".into(),
+        array,
+    ];
     ["--job-name=flotilla".to_owned()]
         .into_iter()
         .chain(options.args.iter().cloned())
@@ -169,7 +196,9 @@ fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
 
 fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)?;
-    copies.iter().try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
+    copies
+        .iter()
+        .try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
     flotilla_roots::replace(&dir.join("pilot.sh"), PILOT.as_bytes())?;
     file.write(&dir.join("token"))
 }
@@ -178,14 +207,17 @@ fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Re
 fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(&binary.name);
     // Another user could change a file of theirs after its digest was checked.
-    let is_ours = path.symlink_metadata().is_ok_and(|found| other_owner(&found).is_none());
+    let is_ours = path
+        .symlink_metadata()
+        .is_ok_and(|found| other_owner(&found).is_none());
     let content = || flotilla_roots::open(&path).and_then(|mut file| digest_of(&mut file));
     if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
         let _ = flotilla_roots::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
         return Ok(path);
     }
-    for entry in
-        fs::read_dir(dir)?.flatten().filter(|it| it.file_name().as_encoded_bytes().starts_with(b"runner-"))
+    for entry in fs::read_dir(dir)?
+        .flatten()
+        .filter(|it| it.file_name().as_encoded_bytes().starts_with(b"runner-"))
     {
         if entry
             .metadata()
@@ -198,7 +230,9 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let programs = WriteRoot::open(dir)?;
     let mut draft = programs.draft(binary.name.as_ref(), 0o700)?;
     io::copy(&mut flotilla_roots::open(&binary.path)?, &mut draft.file)?;
-    draft.file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    draft
+        .file
+        .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     draft.replace()?;
     Ok(path)
 }

@@ -56,7 +56,8 @@ impl Pilots {
         tell: &dyn Fn(String),
     ) {
         let mut changed = self.changed.subscribe();
-        let closed = async { while !self.state.borrow().is_closed && changed.changed().await.is_ok() {} };
+        let closed =
+            async { while !self.state.borrow().is_closed && changed.changed().await.is_ok() {} };
         tokio::select! {
             () = closed => {}
             Err(reason) = self.serve(options, program, binaries, tell) => {
@@ -66,7 +67,10 @@ impl Pilots {
     }
 
     /// Waits for a pilot. Returns its connection, or why it will not come.
-    pub(in crate::run::launch) async fn take(&self, number: u32) -> Result<Box<dyn ByteStream>, String> {
+    pub(in crate::run::launch) async fn take(
+        &self,
+        number: u32,
+    ) -> Result<Box<dyn ByteStream>, String> {
         let mut changed = self.changed.subscribe();
         self.state.borrow_mut().awaited.insert(number);
         self.wanted.notify_one();
@@ -80,7 +84,12 @@ impl Pilots {
 
     /// Closes the port, and cancels the job.
     pub(in crate::run::launch) async fn close(&self) {
-        self.change(|state| *state = PilotsState { is_closed: true, ..PilotsState::default() });
+        self.change(|state| {
+            *state = PilotsState {
+                is_closed: true,
+                ..PilotsState::default()
+            }
+        });
         let job = self.job.take();
         if let Some(job) = job {
             job.cancel().await;
@@ -108,8 +117,14 @@ impl Pilots {
         let id = job.id.clone();
         let dir = job.dir.clone();
         self.job.replace(Some(job));
-        tell(format!("submitted Slurm job {id}; its pilots connect to {}", file.addresses.join(" or ")));
-        tokio::join!(self.accept(&listener, options.pilots), self.watch_queue(program, &id, &dir, tell));
+        tell(format!(
+            "submitted Slurm job {id}; its pilots connect to {}",
+            file.addresses.join(" or ")
+        ));
+        tokio::join!(
+            self.accept(&listener, options.pilots),
+            self.watch_queue(program, &id, &dir, tell)
+        );
         Ok(())
     }
 
@@ -120,8 +135,11 @@ impl Pilots {
                 continue;
             };
             let greeted = async {
-                let mut stream = BufReader::new(securing.await.map_err(|end| end.to_string())?.stream);
-                let (_, number) = find_line(&mut stream, &[WORKER]).await.map_err(|_| "it did not greet")?;
+                let mut stream =
+                    BufReader::new(securing.await.map_err(|end| end.to_string())?.stream);
+                let (_, number) = find_line(&mut stream, &[WORKER])
+                    .await
+                    .map_err(|_| "it did not greet")?;
                 Ok::<_, String>((number.parse().unwrap_or(0), stream))
             };
             let this = Rc::clone(self);
@@ -164,8 +182,10 @@ impl Pilots {
                 tell(format!("Slurm job {id}: {news}"));
             }
             self.change(|state| {
-                let ended =
-                    state.awaited.iter().filter_map(|&it| Some((it, explained(states.end_of(it)?, it, dir))));
+                let ended = state
+                    .awaited
+                    .iter()
+                    .filter_map(|&it| Some((it, explained(states.end_of(it)?, it, dir))));
                 state.ended.extend(ended);
             });
         }
@@ -174,8 +194,13 @@ impl Pilots {
 
 impl PilotsState {
     fn settle(&mut self, number: u32) -> Option<Result<Box<dyn ByteStream>, String>> {
-        let failure = self.failure.clone().or_else(|| self.ended.get(&number).cloned());
-        let result = failure.map(Err).or_else(|| self.arrived.remove(&number).map(Ok))?;
+        let failure = self
+            .failure
+            .clone()
+            .or_else(|| self.ended.get(&number).cloned());
+        let result = failure
+            .map(Err)
+            .or_else(|| self.arrived.remove(&number).map(Ok))?;
         self.awaited.remove(&number);
         Some(result)
     }
@@ -187,7 +212,9 @@ fn explained(end: &str, number: u32, dir: &Path) -> String {
         Ok(Some(words)) => format!("its job {end}: {words}"),
         Err(_) if end == "has failed" => {
             let dir = dir.ancestors().nth(2).unwrap_or(dir).display();
-            format!("its job {end} without a log: do the nodes share {dir}? (launch.slurm.directory)")
+            format!(
+                "its job {end} without a log: do the nodes share {dir}? (launch.slurm.directory)"
+            )
         }
         _ => format!("its job {end}"),
     }

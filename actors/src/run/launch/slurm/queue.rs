@@ -29,8 +29,18 @@ pub(super) struct TaskStates {
 impl TaskStates {
     /// Asks about a job, given as `ID` or `ID;CLUSTER`. `program` is this program.
     pub(super) async fn ask(&mut self, program: &Path, job: &str) -> Result<(), String> {
-        let (id, cluster) = job.split_once(';').map_or((job, None), |(id, cluster)| (id, Some(cluster)));
-        let words = ["squeue", "--noheader", "--array", "--states=all", "--format=%K %T %r", "--jobs", id];
+        let (id, cluster) = job
+            .split_once(';')
+            .map_or((job, None), |(id, cluster)| (id, Some(cluster)));
+        let words = [
+            "squeue",
+            "--noheader",
+            "--array",
+            "--states=all",
+            "--format=%K %T %r",
+            "--jobs",
+            id,
+        ];
         let mut argv = with_plain_environment(&words);
         argv.extend(cluster.map(|cluster| format!("--clusters={cluster}").into()));
         self.note(process::output(program, argv, COMMAND_TIMEOUT).await)
@@ -48,7 +58,8 @@ impl TaskStates {
             return Err(words);
         }
         self.answers += 1;
-        self.last_seen.extend(listed.keys().map(|task| (*task, self.answers)));
+        self.last_seen
+            .extend(listed.keys().map(|task| (*task, self.answers)));
         self.listed = listed;
         Ok(())
     }
@@ -63,7 +74,9 @@ impl TaskStates {
             return is_gone.then_some("has left the queue");
         };
         Some(match (state.as_str(), reason.as_str()) {
-            ("TIMEOUT" | "DEADLINE", _) | ("COMPLETING", "TimeLimit") => "has reached its time limit",
+            ("TIMEOUT" | "DEADLINE", _) | ("COMPLETING", "TimeLimit") => {
+                "has reached its time limit"
+            }
             ("CANCELLED", _) => "was cancelled",
             ("PREEMPTED", _) => "was preempted",
             ("OUT_OF_MEMORY", _) => "ran out of memory",
@@ -89,7 +102,10 @@ fn task(line: &str) -> Option<(u32, (String, String))> {
     if state.contains(char::is_lowercase) {
         return None;
     }
-    Some((number.parse().ok()?, (state.into(), untrusted_text(reason, NAME))))
+    Some((
+        number.parse().ok()?,
+        (state.into(), untrusted_text(reason, NAME)),
+    ))
 }
 
 #[cfg(test)]
@@ -105,7 +121,9 @@ mod tests {
         let mut states = TaskStates::default();
         let lines = "CLUSTER: a\n1 RUNNING None\n2 COMPLETING TimeLimit\n3 PENDING Nodes are DOWN\n\
                      4 PENDING Priority\n5 NEW x\n2 days until maintenance\n";
-        states.note(said(lines, "error: cannot log this call")).unwrap();
+        states
+            .note(said(lines, "error: cannot log this call"))
+            .unwrap();
         let ends = [1, 2, 3, 5].map(|task| states.end_of(task));
         assert_eq!(ends, [None, Some("has reached its time limit"), None, None]);
         assert_eq!(states.pending(), Some((2, "Nodes are DOWN")));
@@ -113,7 +131,11 @@ mod tests {
 
     #[test]
     fn a_task_has_left_the_queue_only_if_several_answers_in_a_row_lack_it() {
-        for lacking in [said("", ""), said("2 RUNNING None", ""), Err("error: Invalid job id".into())] {
+        for lacking in [
+            said("", ""),
+            said("2 RUNNING None", ""),
+            Err("error: Invalid job id".into()),
+        ] {
             let mut states = TaskStates::default();
             for _ in 1..MAX_FIRST_ABSENCES {
                 states.note(lacking.clone()).unwrap();
@@ -132,7 +154,11 @@ mod tests {
     fn an_error_says_nothing_about_a_task_whatever_the_exit_code() {
         let mut states = TaskStates::default();
         for _ in 0..MAX_FIRST_ABSENCES {
-            assert!(states.note(said("CLUSTER: a", "slurm_load_jobs error: timed out")).is_err());
+            assert!(
+                states
+                    .note(said("CLUSTER: a", "slurm_load_jobs error: timed out"))
+                    .is_err()
+            );
             assert!(states.note(Err("no answer in 60 s".into())).is_err());
         }
         assert_eq!(states.end_of(1), None);

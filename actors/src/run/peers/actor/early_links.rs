@@ -17,11 +17,17 @@ impl EarlyLinks {
     /// Passes files to all links. The first call dials those of the peers that the run uses however little work it has.
     pub(super) fn offer(&mut self, files: &FilesRead, peers: &[Target], dialler: &PortDialler) {
         if !std::mem::replace(&mut self.are_dialled, true) {
-            let first = peers.iter().filter(|peer| !peer.reach.is_awaited()).take(MIN_PEERS);
-            self.links =
-                first.filter_map(|peer| Some((peer.clone(), EarlyLink::dial(dialler, peer)?))).collect();
+            let first = peers
+                .iter()
+                .filter(|peer| !peer.reach.is_awaited())
+                .take(MIN_PEERS);
+            self.links = first
+                .filter_map(|peer| Some((peer.clone(), EarlyLink::dial(dialler, peer)?)))
+                .collect();
         }
-        self.links.iter().for_each(|(_, link)| link.do_send(files.clone()));
+        self.links
+            .iter()
+            .for_each(|(_, link)| link.do_send(files.clone()));
     }
 
     /// Takes the link to this peer away, if there is one.
@@ -33,6 +39,8 @@ impl EarlyLinks {
     /// Closes all links, and dials no others.
     pub(super) fn close(&mut self) {
         self.are_dialled = true;
-        self.links.drain(..).for_each(|(_, link)| link.do_send(CloseEarlyLink));
+        self.links
+            .drain(..)
+            .for_each(|(_, link)| link.do_send(CloseEarlyLink));
     }
 }

@@ -15,8 +15,16 @@ use crate::run::proxy::JobTerms;
 impl Peers {
     /// Offers this peer a later scan than its last one.
     pub(super) fn rescan(&mut self, peer: usize, context: &mut Context<Self>) {
-        let Rescans { latest, offered, waiting } = &mut self.rescans;
-        let is_new = |latest: &Rc<JobTerms>| offered.get(&peer).is_none_or(|had| !Rc::ptr_eq(had, latest));
+        let Rescans {
+            latest,
+            offered,
+            waiting,
+        } = &mut self.rescans;
+        let is_new = |latest: &Rc<JobTerms>| {
+            offered
+                .get(&peer)
+                .is_none_or(|had| !Rc::ptr_eq(had, latest))
+        };
         if latest.as_ref().is_some_and(is_new) {
             return self.offer_latest(peer, context);
         }
@@ -27,12 +35,19 @@ impl Peers {
     }
 
     /// Dials the peers that waited for this scan. If it has failed, they soon ask for another.
-    pub(super) fn rescanned(&mut self, scanned: Result<ScannedInputs, String>, context: &mut Context<Self>) {
+    pub(super) fn rescanned(
+        &mut self,
+        scanned: Result<ScannedInputs, String>,
+        context: &mut Context<Self>,
+    ) {
         match scanned {
             Ok(ScannedInputs { tree, changed }) => {
                 self.rescans.latest = self.job.as_deref().map(|first| {
                     Rc::new(JobTerms {
-                        packet: WorkPacket { root: tree.root, ..first.packet.clone() },
+                        packet: WorkPacket {
+                            root: tree.root,
+                            ..first.packet.clone()
+                        },
                         tree: Arc::new(tree),
                         changed,
                         exchange: RefCell::default(),
@@ -56,7 +71,9 @@ impl Peers {
     }
 
     fn offer_latest(&mut self, peer: usize, context: &mut Context<Self>) {
-        self.rescans.offered.extend(self.rescans.latest.clone().map(|job| (peer, job)));
+        self.rescans
+            .offered
+            .extend(self.rescans.latest.clone().map(|job| (peer, job)));
         self.handle(Input::PauseOver(peer), context);
     }
 }

@@ -17,15 +17,20 @@ impl PeersCore {
         if peers == 0 && self.has_reserve() && !std::mem::replace(&mut self.reserve_told, true) {
             let left = self.in_state(PeerState::Reserve).count();
             let all = self.peers.len();
-            let text =
-                format!("leaving out {left} of {all} peers for now: there is too little work for them");
+            let text = format!(
+                "leaving out {left} of {all} peers for now: there is too little work for them"
+            );
             effects.push(Effect::Notice(text));
         }
     }
 
     /// Dials peers until `wanted` are about to join. One that is busy or drains is not.
     pub(super) fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
-        let is_awaited = |peer: &usize| self.peers.get(*peer).is_some_and(|it| it.target.reach.is_awaited());
+        let is_awaited = |peer: &usize| {
+            self.peers
+                .get(*peer)
+                .is_some_and(|it| it.target.reach.is_awaited())
+        };
         let is_coming = |peer: &usize| !self.answering.contains(peer) && !is_awaited(peer);
         let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
         let fewest = match self.here {
@@ -34,11 +39,19 @@ impl PeersCore {
             here => MIN_PEERS.saturating_sub(here),
         };
         let more = wanted.max(fewest).saturating_sub(coming).min(MAX_AT_ONCE);
-        let (awaited, others): (Vec<_>, Vec<_>) = self.in_state(PeerState::Reserve).partition(is_awaited);
-        awaited.into_iter().chain(others.into_iter().take(more)).for_each(|peer| self.dial(peer, effects));
+        let (awaited, others): (Vec<_>, Vec<_>) =
+            self.in_state(PeerState::Reserve).partition(is_awaited);
+        awaited
+            .into_iter()
+            .chain(others.into_iter().take(more))
+            .for_each(|peer| self.dial(peer, effects));
     }
 
     fn in_state(&self, state: PeerState) -> impl Iterator<Item = usize> {
-        self.peers.iter().enumerate().filter(move |(_, peer)| peer.state == state).map(|(number, _)| number)
+        self.peers
+            .iter()
+            .enumerate()
+            .filter(move |(_, peer)| peer.state == state)
+            .map(|(number, _)| number)
     }
 }

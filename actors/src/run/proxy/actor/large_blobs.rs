@@ -23,15 +23,30 @@ impl PeerProxy {
     pub(super) fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
         let Some((key, job)) = self.peer else { return };
         let own = context.address().recipient();
-        if self.job.askers.borrow_mut().insert(self.executor, own).is_none() {
+        if self
+            .job
+            .askers
+            .borrow_mut()
+            .insert(self.executor, own)
+            .is_none()
+        {
             run_later(context, LISTEN_EVERY, Self::listen);
         }
         let holder = Holder { key, job };
-        let grants = self.job.exchange.borrow_mut().asks(self.executor, holder, digests);
+        let grants = self
+            .job
+            .exchange
+            .borrow_mut()
+            .asks(self.executor, holder, digests);
         self.grant(grants);
         context.run_later(EXCHANGE_TIMEOUT, |this, _| {
             let grant = this.job.exchange.borrow_mut().impatient(this.executor);
-            this.grant(grant.map(|grant| (this.executor, grant)).into_iter().collect());
+            this.grant(
+                grant
+                    .map(|grant| (this.executor, grant))
+                    .into_iter()
+                    .collect(),
+            );
         });
     }
 
@@ -49,12 +64,16 @@ impl PeerProxy {
     /// does not wait until the link suspects the peer.
     fn listen(&mut self, context: &mut Context<Self>) {
         let Some(link) = &self.link else { return };
-        context.spawn(link.send(IsOverdue).into_actor(self).map(|overdue, this, context| {
-            if this.job.exchange.borrow().is_receiving(this.executor) {
-                this.set_silent(overdue.unwrap_or(true));
-                run_later(context, LISTEN_EVERY, Self::listen);
-            }
-        }));
+        context.spawn(
+            link.send(IsOverdue)
+                .into_actor(self)
+                .map(|overdue, this, context| {
+                    if this.job.exchange.borrow().is_receiving(this.executor) {
+                        this.set_silent(overdue.unwrap_or(true));
+                        run_later(context, LISTEN_EVERY, Self::listen);
+                    }
+                }),
+        );
     }
 
     pub(super) fn set_silent(&self, silent: bool) {
@@ -73,11 +92,18 @@ impl Handler<Granted> for PeerProxy {
             Grant::Elsewhere(digests, Holder { key, job }) => {
                 let Some(fetcher) = self.key() else { return };
                 let ticket = Ticket::issue(self.job.dialler.identity.signing_key(), &job, fetcher);
-                let bytes = digests.iter().map(|digest| self.job.tree.size(digest)).sum();
+                let bytes = digests
+                    .iter()
+                    .map(|digest| self.job.tree.size(digest))
+                    .sum();
                 self.input(Input::Fetches(bytes), context);
                 for blobs in digests.chunks(MAX_FETCHED) {
                     let blobs = blobs.to_vec();
-                    self.send(WorkMessage::Elsewhere { blobs, holder: key, ticket: ticket.clone() });
+                    self.send(WorkMessage::Elsewhere {
+                        blobs,
+                        holder: key,
+                        ticket: ticket.clone(),
+                    });
                 }
             }
         }

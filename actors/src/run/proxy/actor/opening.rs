@@ -40,28 +40,57 @@ impl PeerProxy {
     pub(super) fn name_node(&self, name: &str) {
         if matches!(self.target.reach, Reach::Worker(WorkerStart::Pilot(_))) {
             let text = format!("runs on {}", untrusted_text(name, NAME));
-            self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
+            self.job.owner.do_send(ProxyEvent::Notice {
+                executor: self.executor,
+                text,
+            });
         }
     }
 
     fn dial(&mut self, address: SocketAddr, context: &mut Context<Self>) {
         let owner = context.address().recipient();
-        match self.job.dialler.dial(self.executor.0.into(), address, self.target.key, owner) {
+        match self
+            .job
+            .dialler
+            .dial(self.executor.0.into(), address, self.target.key, owner)
+        {
             Ok(link) => self.link = Some(link),
             Err(error) => context.notify(Troubled(error.to_string())),
         }
     }
 
     /// Goes on where an early link is, or dials if that has ended. Other messages wait meanwhile.
-    fn take_over(&mut self, early: &Addr<EarlyLink>, address: SocketAddr, context: &mut Context<Self>) {
-        let taken = early.send(TakeOver(context.address().recipient())).into_actor(self);
+    fn take_over(
+        &mut self,
+        early: &Addr<EarlyLink>,
+        address: SocketAddr,
+        context: &mut Context<Self>,
+    ) {
+        let taken = early
+            .send(TakeOver(context.address().recipient()))
+            .into_actor(self);
         context.wait(taken.map(move |taken, this, context| {
-            let Ok(Some(progress)) = taken else { return this.dial(address, context) };
-            let EarlyProgress { link, begun, news, packing, blobs, bytes } = *progress;
+            let Ok(Some(progress)) = taken else {
+                return this.dial(address, context);
+            };
+            let EarlyProgress {
+                link,
+                begun,
+                news,
+                packing,
+                blobs,
+                bytes,
+            } = *progress;
             this.link = Some(link);
             this.begun = begun;
             this.sent_early = blobs;
-            this.transfer(transfer::Input::PackSent { packed: bytes, unpacked: 0 }, context);
+            this.transfer(
+                transfer::Input::PackSent {
+                    packed: bytes,
+                    unpacked: 0,
+                },
+                context,
+            );
             news.into_iter().for_each(|news| this.handle(news, context));
             this.packing = packing;
         }));
@@ -71,23 +100,30 @@ impl PeerProxy {
         let job = Rc::clone(&self.job);
         let executor = self.executor;
         let opened = async move {
-            job.launchers.open(&start, &|text| job.owner.do_send(ProxyEvent::Notice { executor, text })).await
+            job.launchers
+                .open(&start, &|text| {
+                    job.owner.do_send(ProxyEvent::Notice { executor, text })
+                })
+                .await
         };
-        self.launch = Some(context.spawn(opened.into_actor(self).map(|opened, this, context| {
-            this.launch = None;
-            match opened {
-                Ok(stream) => {
-                    // The time in a queue is not that of a transfer.
-                    this.begun = tokio::time::Instant::now();
-                    let settings = Rc::clone(&this.job.dialler.settings);
-                    let owner = context.address().recipient();
-                    this.link = Some(Link::over(this.executor.0.into(), stream, settings, owner));
+        self.launch = Some(
+            context.spawn(opened.into_actor(self).map(|opened, this, context| {
+                this.launch = None;
+                match opened {
+                    Ok(stream) => {
+                        // The time in a queue is not that of a transfer.
+                        this.begun = tokio::time::Instant::now();
+                        let settings = Rc::clone(&this.job.dialler.settings);
+                        let owner = context.address().recipient();
+                        this.link =
+                            Some(Link::over(this.executor.0.into(), stream, settings, owner));
+                    }
+                    Err(LaunchError { reason, again }) => {
+                        this.input(Input::Unreachable { reason, again }, context);
+                    }
                 }
-                Err(LaunchError { reason, again }) => {
-                    this.input(Input::Unreachable { reason, again }, context);
-                }
-            }
-        })));
+            })),
+        );
     }
 
     fn start_gateway(&mut self, context: &mut Context<Self>) {
@@ -98,7 +134,12 @@ impl PeerProxy {
         let (events, mut incoming) = unbounded_channel();
         let tree = Arc::clone(&self.job.tree);
         let packet = self.packet((Fingerprint([0; 32]), [0; 32]));
-        Arc::clone(gateway).serve(GatewayJob { tree, packet, orders, events });
+        Arc::clone(gateway).serve(GatewayJob {
+            tree,
+            packet,
+            orders,
+            events,
+        });
         self.orders = Some(to_gateway);
         // The end of the run waits for it, as for a link.
         let proxy = context.address();
@@ -126,17 +167,28 @@ impl Handler<FromGateway> for PeerProxy {
             GatewayEvent::Said(message) => self.input(Input::Said(message), context),
             GatewayEvent::Lacks(bytes) => {
                 self.transfer(transfer::Input::Asked, context);
-                self.transfer(transfer::Input::Queue { digests: Vec::new(), bytes }, context);
+                self.transfer(
+                    transfer::Input::Queue {
+                        digests: Vec::new(),
+                        bytes,
+                    },
+                    context,
+                );
             }
             GatewayEvent::Sent { packed, unpacked } => {
                 self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
                 self.input(Input::Took(unpacked), context);
             }
             GatewayEvent::Notice(text) => {
-                self.job.owner.do_send(ProxyEvent::Notice { executor: self.executor, text });
+                self.job.owner.do_send(ProxyEvent::Notice {
+                    executor: self.executor,
+                    text,
+                });
             }
             GatewayEvent::Outdated(reason) => {
-                self.job.owner.do_send(ProxyEvent::Outdated { executor: self.executor });
+                self.job.owner.do_send(ProxyEvent::Outdated {
+                    executor: self.executor,
+                });
                 self.input(Input::Trouble(reason), context);
             }
             GatewayEvent::Failed { reason, again } => {

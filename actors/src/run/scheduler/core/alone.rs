@@ -17,7 +17,8 @@ impl SchedulerCore {
     pub(super) fn note_company(&mut self, leased: &Leased) {
         if self.table.constraint(leased.index).serial {
             let executor = self.executors.get(leased.executor);
-            let disturbed = executor.is_some_and(|it| it.isolates_serial || it.had_company(leased.company));
+            let disturbed =
+                executor.is_some_and(|it| it.isolates_serial || it.had_company(leased.company));
             self.reruns.set_disturbed(leased.index, disturbed);
         }
     }
@@ -34,14 +35,24 @@ impl SchedulerCore {
     pub(super) fn is_being_emptied(&self, id: ExecutorId) -> bool {
         self.reruns_are_urgent()
             && self.reruns.waits_for_solitude()
-            && self.executors.get(id).is_some_and(|executor| executor.leased > 0)
+            && self
+                .executors
+                .get(id)
+                .is_some_and(|executor| executor.leased > 0)
     }
 }
 
 /// Tells the user how an attempt alone ended.
 pub(super) fn notice(attempt: &Attempt) -> Option<Effect> {
-    let how = if attempt.as_expected() { "but not alone; that verdict counts" } else { "and again alone" };
-    Some(Effect::notice(format!("{} failed beside other tests, {how}", attempt.ending.case()?.name)))
+    let how = if attempt.as_expected() {
+        "but not alone; that verdict counts"
+    } else {
+        "and again alone"
+    };
+    Some(Effect::notice(format!(
+        "{} failed beside other tests, {how}",
+        attempt.ending.case()?.name
+    )))
 }
 
 #[cfg(test)]

@@ -34,15 +34,34 @@ struct World {
 
 impl World {
     fn new(credits: &[usize], isolates: bool, tests: &[u64]) -> Self {
-        let limit = FailureLimit { failures: NonZeroU64::new(2), ..FailureLimit::default() };
+        let limit = FailureLimit {
+            failures: NonZeroU64::new(2),
+            ..FailureLimit::default()
+        };
         let core = SchedulerCore::new(ConfirmFailures::Off, Box::new(ByNumber)).with_limit(limit);
-        let mut world = Self { core, running: Vec::new(), verdicts: Vec::new() };
+        let mut world = Self {
+            core,
+            running: Vec::new(),
+            verdicts: Vec::new(),
+        };
         for (executor, &credit) in (0..).map(ExecutorId).zip(credits) {
-            let place = if executor == HERE { Place::Local } else { Place::Peer(executor.0.to_string()) };
-            world.handle(Input::Joined { executor, place, credit, max_heavy: 1 });
+            let place = if executor == HERE {
+                Place::Local
+            } else {
+                Place::Peer(executor.0.to_string())
+            };
+            world.handle(Input::Joined {
+                executor,
+                place,
+                credit,
+                max_heavy: 1,
+            });
         }
         if isolates {
-            world.handle(Input::from_executor(HERE, ExecutorEventKind::IsolatesSerial));
+            world.handle(Input::from_executor(
+                HERE,
+                ExecutorEventKind::IsolatesSerial,
+            ));
         }
         let entry = |&id| Entry {
             id: CaseId(id),
@@ -66,13 +85,22 @@ impl World {
                     for lease in leases {
                         self.running.push((executor, lease));
                         let name = fake::case(lease.test, &["true"]).name;
-                        let started =
-                            ExecutorEventKind::Started { lease: lease.id, name, timeout: Duration::MAX };
+                        let started = ExecutorEventKind::Started {
+                            lease: lease.id,
+                            name,
+                            timeout: Duration::MAX,
+                        };
                         self.handle(Input::from_executor(executor, started));
                     }
                 }
-                Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, .. }) => {
-                    self.verdicts.push((test.0, attempt.as_expected(), earlier.len()));
+                Effect::Tell(AggregatorMsg::Verdict {
+                    test,
+                    attempt,
+                    earlier,
+                    ..
+                }) => {
+                    self.verdicts
+                        .push((test.0, attempt.as_expected(), earlier.len()));
                 }
                 _ => {}
             }
@@ -84,7 +112,11 @@ impl World {
     }
 
     fn ends(&mut self, test: u64, outcome: Outcome) {
-        let at = self.running.iter().position(|(_, lease)| lease.test.0 == test).unwrap();
+        let at = self
+            .running
+            .iter()
+            .position(|(_, lease)| lease.test.0 == test)
+            .unwrap();
         let (executor, lease) = self.running.remove(at);
         let output = Output {
             exit: Exit::Code(0),
@@ -98,9 +130,19 @@ impl World {
             cached: false,
             warmth: None,
         };
-        let judged = Judged::of(fake::case(lease.test, &["true"]), output, Judgement { outcome, why: None });
+        let judged = Judged::of(
+            fake::case(lease.test, &["true"]),
+            output,
+            Judgement { outcome, why: None },
+        );
         let ending = LeaseResult::Judged(Box::new(judged));
-        self.handle(Input::from_executor(executor, ExecutorEventKind::Finished { lease: lease.id, ending }));
+        self.handle(Input::from_executor(
+            executor,
+            ExecutorEventKind::Finished {
+                lease: lease.id,
+                ending,
+            },
+        ));
     }
 }
 
@@ -110,8 +152,14 @@ fn each_executor_runs_one_serial_test_at_a_time_and_the_longest_first() {
     assert_eq!(world.running(), [108, 1]);
     world.ends(108, Outcome::Pass);
     assert_eq!(world.running(), [1, 103]);
-    assert_eq!(World::new(&[3, 3], false, &[101, 108, 103]).running(), [108, 103]);
-    assert_eq!(World::new(&[3], true, &[101, 108, 103]).running(), [108, 103, 101]);
+    assert_eq!(
+        World::new(&[3, 3], false, &[101, 108, 103]).running(),
+        [108, 103]
+    );
+    assert_eq!(
+        World::new(&[3], true, &[101, 108, 103]).running(),
+        [108, 103, 101]
+    );
 }
 
 #[test]

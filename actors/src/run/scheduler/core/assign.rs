@@ -33,7 +33,9 @@ impl SchedulerCore {
     /// Towards the end it gets its share, by its rate, of all tests that are left, so that all executors finish at the
     /// same time.
     pub(super) fn assign(&mut self, now: Instant) {
-        let Some(supply) = self.supply(now) else { return };
+        let Some(supply) = self.supply(now) else {
+            return;
+        };
         let offer = |(id, executor)| self.offer(now, supply, id, executor);
         let mut offers: Vec<Offer> = self.executors.iter().filter_map(offer).collect();
         offers.sort_by(|a, b| b.rate.total_cmp(&a.rate));
@@ -54,38 +56,59 @@ impl SchedulerCore {
 
     /// Returns `None` if no test waits.
     fn supply(&mut self, now: Instant) -> Option<Supply> {
-        let waiting = self.table.ready(|group| self.leases.is_free(group)) + self.refusals.waiting();
+        let waiting =
+            self.table.ready(|group| self.leases.is_free(group)) + self.refusals.waiting();
         if waiting == 0 && !self.confirmations.any_to_lease() && self.reruns.waiting() == 0 {
             return None;
         }
         let all = || self.executors.iter().map(|(_, executor)| executor);
-        let credit = *self.sweeps.credit.get_or_insert_with(|| all().map(|executor| executor.credit).sum());
+        let credit = *self
+            .sweeps
+            .credit
+            .get_or_insert_with(|| all().map(|executor| executor.credit).sum());
         let plenty = waiting >= 2 * credit || (!self.all_found && waiting >= credit);
         self.explanations.set_near_the_end(!plenty);
         if plenty {
             return Some(Supply::Plenty);
         }
-        let rates = all().filter(|one| one.is_usable()).map(|one| one.rate(now, self.typical.seconds()));
+        let rates = all()
+            .filter(|one| one.is_usable())
+            .map(|one| one.rate(now, self.typical.seconds()));
         let total_rate = *self.sweeps.rate.get_or_insert_with(|| rates.sum());
         let left = (waiting + self.reruns.waiting() + self.leases.live()) as f64;
         Some(Supply::Short { left, total_rate })
     }
 
     /// Returns how many leases an executor may have; `None` if it gets no more for now.
-    fn offer(&self, now: Instant, supply: Supply, id: ExecutorId, executor: &Executor) -> Option<Offer> {
+    fn offer(
+        &self,
+        now: Instant,
+        supply: Supply,
+        id: ExecutorId,
+        executor: &Executor,
+    ) -> Option<Offer> {
         let (rate, limit) = match supply {
             _ if !executor.has_credit() => return None,
-            Supply::Plenty => self.wants_batch(executor).then_some((0.0, executor.credit))?,
+            Supply::Plenty => self
+                .wants_batch(executor)
+                .then_some((0.0, executor.credit))?,
             Supply::Short { left, total_rate } => {
                 let rate = executor.rate(now, self.typical.seconds());
                 // The total may be from before this executor was usable.
                 let share = (left * rate / total_rate.max(rate)).ceil() as usize;
                 // Withdrawn leases take up credit, but no time.
-                (rate, (share.max(executor.slots()) + executor.withdrawn).min(executor.credit))
+                (
+                    rate,
+                    (share.max(executor.slots()) + executor.withdrawn).min(executor.credit),
+                )
             }
         };
         let before_last_failure = self.failures.local_leases().filter(|_| executor.is_local());
-        Some(Offer { id, rate, limit: limit.min(before_last_failure.unwrap_or(limit)) })
+        Some(Offer {
+            id,
+            rate,
+            limit: limit.min(before_last_failure.unwrap_or(limit)),
+        })
     }
 
     /// Whether an executor with credit is ready for a batch: several leases at once are fewer messages.
@@ -136,7 +159,11 @@ impl SchedulerCore {
         let executors = &self.executors;
         let leases = &self.leases;
         let executor = executors.get(id)?;
-        let others_idle = || executors.iter().any(|(other, executor)| other != id && executor.is_idle());
+        let others_idle = || {
+            executors
+                .iter()
+                .any(|(other, executor)| other != id && executor.is_idle())
+        };
         self.table.next(|constraint| {
             // No other executor could take over a test of a group that waits here.
             let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
@@ -147,7 +174,9 @@ impl SchedulerCore {
     /// Whether this executor may run this test beside the tests that are leased.
     pub(super) fn is_allowed(&self, id: ExecutorId, index: Index) -> bool {
         let constraint = self.table.constraint(index);
-        self.executors.get(id).is_some_and(|executor| executor.may_have(constraint, &self.leases))
+        self.executors
+            .get(id)
+            .is_some_and(|executor| executor.may_have(constraint, &self.leases))
     }
 
     /// Leases the next test whose result waits for confirmation to this local executor. Returns whether there was one.
@@ -156,9 +185,13 @@ impl SchedulerCore {
         let executors = &self.executors;
         let leases = &self.leases;
         let may = |&index: &Index| {
-            executors.get(id).is_some_and(|executor| executor.may_have(table.constraint(index), leases))
+            executors
+                .get(id)
+                .is_some_and(|executor| executor.may_have(table.constraint(index), leases))
         };
-        let Some(index) = self.confirmations.next(may) else { return false };
+        let Some(index) = self.confirmations.next(may) else {
+            return false;
+        };
         let lease = self.lease(now, id, index);
         let peer = self.confirmations.leased(index, lease);
         self.placed(lease, Why::Confirmation { peer });
@@ -188,12 +221,23 @@ impl SchedulerCore {
             executor.leases(now, constraint);
         }
         let urgent = !constraint.is_none() && !self.table.keeps_order();
-        self.orders.assign(id, Lease { id: lease, test: self.table.id(index), attempt, urgent, alone });
+        self.orders.assign(
+            id,
+            Lease {
+                id: lease,
+                test: self.table.id(index),
+                attempt,
+                urgent,
+                alone,
+            },
+        );
         lease
     }
 
     /// Whether this test must not go to this executor: it was late on a peer, and this machine can run it.
     pub(super) fn is_kept_from(&self, executor: ExecutorId, index: Index) -> bool {
-        self.strikes.is_kept_local(index) && !self.executors.is_local(executor) && self.executors.has_local()
+        self.strikes.is_kept_local(index)
+            && !self.executors.is_local(executor)
+            && self.executors.has_local()
     }
 }

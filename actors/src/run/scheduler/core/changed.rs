@@ -25,15 +25,22 @@ impl SchedulerCore {
 
     /// Whether this rerun says nothing about the failure before it, because files have changed.
     pub(super) fn ran_something_else(&self, index: Index, attempt: &Attempt) -> bool {
-        let is_other = |last: &Attempt| self.reruns.wants_scanned(index) || !last.ran_with_changes();
+        let is_other =
+            |last: &Attempt| self.reruns.wants_scanned(index) || !last.ran_with_changes();
         attempt.ran_with_changes() && self.reruns.last_attempt(index).is_some_and(is_other)
     }
 
     /// Drops the failure with changed inputs. The verdict still names it, since the test may have changed them itself.
     pub(super) fn replace_failure(&mut self, index: Index, attempt: &mut Attempt) {
-        let failure = self.reruns.take(index).and_then(|mut failing| failing.attempts.pop());
+        let failure = self
+            .reruns
+            .take(index)
+            .and_then(|mut failing| failing.attempts.pop());
         let mut changed = attempt.ending.changed().cloned().unwrap_or_default();
-        if let Some(before) = failure.as_ref().and_then(|failure| failure.ending.changed()) {
+        if let Some(before) = failure
+            .as_ref()
+            .and_then(|failure| failure.ending.changed())
+        {
             changed.failed_with.clone_from(&before.files);
         }
         attempt.ending.set_changed(changed);
@@ -41,8 +48,11 @@ impl SchedulerCore {
 
     /// Lets the failures count that no peer is left to repeat.
     pub(super) fn give_up_scanned(&mut self, effects: &mut Vec<Effect>) {
-        let hopeless: Vec<Index> =
-            self.reruns.waiting_for_scanned().filter(|&index| !self.peer_may_run(index)).collect();
+        let hopeless: Vec<Index> = self
+            .reruns
+            .waiting_for_scanned()
+            .filter(|&index| !self.peer_may_run(index))
+            .collect();
         for index in hopeless {
             self.end_reruns_of(index, effects);
         }
@@ -55,6 +65,9 @@ impl SchedulerCore {
 
     fn peer_may_run(&self, index: Index) -> bool {
         !self.strikes.is_suspect(index)
-            && self.executors.iter().any(|(id, executor)| self.has_scanned(id) && executor.credit > 0)
+            && self
+                .executors
+                .iter()
+                .any(|(id, executor)| self.has_scanned(id) && executor.credit > 0)
     }
 }

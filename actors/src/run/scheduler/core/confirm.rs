@@ -24,7 +24,12 @@ impl SchedulerCore {
     ) {
         let index = leased.index;
         let place = self.executors.place(leased.executor);
-        let attempt = Attempt { ending, place, number: leased.attempt, times };
+        let attempt = Attempt {
+            ending,
+            place,
+            number: leased.attempt,
+            times,
+        };
         if let Some(held) = self.confirmations.take(index) {
             if attempt.ending.changed().is_some() || held.attempt.ending.changed().is_some() {
                 // They ran different things, which says nothing about the peer. The scanned content counts.
@@ -50,20 +55,34 @@ impl SchedulerCore {
         }
         // The peer may lack what the test needs, and this machine may have it.
         let in_question = !attempt.as_expected() || attempt.is_skipped();
-        let denial = (in_question && attempt.place != Place::Local).then(|| attempt.denial()).flatten();
+        let denial = (in_question && attempt.place != Place::Local)
+            .then(|| attempt.denial())
+            .flatten();
         match &attempt.place {
             Place::Peer(peer)
-                if in_question && !self.reruns.has(index) && self.may_confirm(peer, denial.is_some()) =>
+                if in_question
+                    && !self.reruns.has(index)
+                    && self.may_confirm(peer, denial.is_some()) =>
             {
                 let peer = peer.clone();
-                self.hold(leased, Held { attempt, peer, denial, here: None });
+                self.hold(
+                    leased,
+                    Held {
+                        attempt,
+                        peer,
+                        denial,
+                        here: None,
+                    },
+                );
             }
             _ => self.count_attempt(index, attempt, None, effects),
         }
     }
 
     fn may_confirm(&self, peer: &str, denied: bool) -> bool {
-        self.confirmations.wants(peer, denied) && !self.ending.has_begun() && self.executors.has_local()
+        self.confirmations.wants(peer, denied)
+            && !self.ending.has_begun()
+            && self.executors.has_local()
     }
 
     /// Holds a peer's unexpected result until this machine has run the test, too.
@@ -88,7 +107,15 @@ impl SchedulerCore {
 
     /// Lets a result that cannot be confirmed count as it is. Does nothing if no result of this test is held.
     pub(super) fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Held { attempt, peer, here, .. }) = self.confirmations.take(index) else { return };
+        let Some(Held {
+            attempt,
+            peer,
+            here,
+            ..
+        }) = self.confirmations.take(index)
+        else {
+            return;
+        };
         self.confirmations.give_up(&peer);
         self.update_doubt(&peer);
         if let Some(lease) = here {
@@ -122,7 +149,9 @@ impl SchedulerCore {
         self.update_doubt(&peer);
         if differs {
             if let Some(differences) = self.confirmations.too_many_differences(&peer) {
-                let why = format!("{differences} tests that failed or were skipped there did neither here");
+                let why = format!(
+                    "{differences} tests that failed or were skipped there did neither here"
+                );
                 self.quarantine(peer, &why, effects);
             }
             return;
@@ -142,13 +171,16 @@ impl SchedulerCore {
     /// Handles a test that failed only on a peer, with an error that confinement causes. The peer stays in the run.
     fn excuse(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
         if self.confirmations.excuse(peer) {
-            effects.push(Effect::notice(format!("a test got {error} on {peer} only: {PEERS_CONFINE}")));
+            effects.push(Effect::notice(format!(
+                "a test got {error} on {peer} only: {PEERS_CONFINE}"
+            )));
         }
         self.update_doubt(peer);
     }
 
     fn update_doubt(&mut self, peer: &str) {
-        self.executors.set_in_doubt(peer, self.confirmations.is_in_doubt(peer));
+        self.executors
+            .set_in_doubt(peer, self.confirmations.is_in_doubt(peer));
     }
 
     /// Excludes a peer from further tests in this run, and gives the tests that it has to others.
@@ -157,10 +189,18 @@ impl SchedulerCore {
             return;
         }
         effects.push(Effect::notice(format!("{peer} gets no more tests: {why}")));
-        let part = PeerPart::Out { reason: why.to_owned() };
-        effects.push(Effect::event(EventKind::Peer(PeerNews { peer: peer.clone(), part })));
+        let part = PeerPart::Out {
+            reason: why.to_owned(),
+        };
+        effects.push(Effect::event(EventKind::Peer(PeerNews {
+            peer: peer.clone(),
+            part,
+        })));
         for executor in self.executors.of_peer(&peer) {
-            effects.push(Effect::StopExecutor { executor, kill: true });
+            effects.push(Effect::StopExecutor {
+                executor,
+                kill: true,
+            });
             let (_, had) = self.remove(executor);
             for (leased, alone) in had.into_iter().rev() {
                 if self.reruns.has(leased.index) {

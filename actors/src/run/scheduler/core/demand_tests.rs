@@ -29,10 +29,17 @@ fn peers_are_wanted_until_each_test_has_a_slot() {
     let mut core = with_tests(0..64);
     assert_eq!(core.peers_wanted(now), Some(4), "of 16 slots");
     peer(&mut core, PEER, 3 * 8);
-    assert_eq!(core.peers_wanted(now), Some(7), "of 8 slots, like the first");
+    assert_eq!(
+        core.peers_wanted(now),
+        Some(7),
+        "of 8 slots, like the first"
+    );
     join(&mut core, HERE, 3 * 56);
     assert_eq!(core.peers_wanted(now), Some(0));
-    handled(&mut core, Input::from_executor(PEER, ExecutorEventKind::Ready { credit: 0 }));
+    handled(
+        &mut core,
+        Input::from_executor(PEER, ExecutorEventKind::Ready { credit: 0 }),
+    );
     assert_eq!(core.peers_wanted(now), Some(1), "for the one that drains");
 }
 
@@ -44,7 +51,10 @@ fn short_tests_are_worth_no_peer_until_they_turn_out_to_be_long() {
     peer(&mut core, PEER, 3);
     handled(&mut core, started(PEER, 1));
     assert_eq!(core.peers_wanted(now), Some(0));
-    assert_eq!(core.peers_wanted(Instant::now() + Duration::from_secs(2)), Some(49));
+    assert_eq!(
+        core.peers_wanted(Instant::now() + Duration::from_secs(2)),
+        Some(49)
+    );
 }
 
 #[test]

@@ -11,7 +11,9 @@ use crate::run::scheduler::table::Index;
 impl SchedulerCore {
     /// Records the placement of a new lease.
     pub(super) fn placed(&mut self, lease: LeaseId, why: Why) {
-        let Some(leased) = self.leases.get(lease) else { return };
+        let Some(leased) = self.leases.get(lease) else {
+            return;
+        };
         self.explanations.placed(Placement {
             test: self.table.id(leased.index),
             position: leased.index,
@@ -36,8 +38,16 @@ impl SchedulerCore {
         if constraint.heavy {
             return Why::Heavy;
         }
-        let expected = self.table.length(index).known().map(Duration::from_secs_f64);
-        if self.explanations.is_near_the_end() { Why::Share { expected } } else { Why::Next { expected } }
+        let expected = self
+            .table
+            .length(index)
+            .known()
+            .map(Duration::from_secs_f64);
+        if self.explanations.is_near_the_end() {
+            Why::Share { expected }
+        } else {
+            Why::Next { expected }
+        }
     }
 }
 

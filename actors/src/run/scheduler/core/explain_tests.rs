@@ -8,7 +8,9 @@ use flotilla_messages::{
 use proptest::prelude::*;
 
 use super::*;
-use crate::execution::executor::{ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseResult};
+use crate::execution::executor::{
+    ExecutorEventKind, ExecutorId, Failed, Judged, Lease, LeaseResult,
+};
 use crate::run::aggregator::AggregatorMsg;
 use crate::run::fake;
 use crate::run::scheduler::{ConfirmFailures, Effect, History, Input};
@@ -40,7 +42,13 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         let core = SchedulerCore::new(ConfirmFailures::Auto, Box::new(Numbers));
-        Self { core, now: Instant::now(), leases: Vec::new(), placed: Vec::new(), effects: Vec::new() }
+        Self {
+            core,
+            now: Instant::now(),
+            leases: Vec::new(),
+            placed: Vec::new(),
+            effects: Vec::new(),
+        }
     }
 
     /// Handles an input. Returns the placements that it caused.
@@ -51,7 +59,8 @@ impl Bench {
         for effect in &effects {
             match effect {
                 Effect::Assign { executor, leases } => {
-                    self.leases.extend(leases.iter().map(|&lease| (*executor, lease)));
+                    self.leases
+                        .extend(leases.iter().map(|&lease| (*executor, lease)));
                 }
                 Effect::Tell(AggregatorMsg::Event(EventKind::Placed(placement))) => {
                     placed.push((**placement).clone());
@@ -65,7 +74,12 @@ impl Bench {
     }
 
     fn join(&mut self, executor: ExecutorId, place: Place, credit: usize) -> Vec<Placement> {
-        self.input(Input::Joined { executor, place, credit, max_heavy: 1 })
+        self.input(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy: 1,
+        })
     }
 
     fn found(&mut self, tests: &[u64]) -> Vec<Placement> {
@@ -84,14 +98,20 @@ impl Bench {
         let (executor, lease) = self.leases[at];
         self.input(Input::from_executor(
             executor,
-            ExecutorEventKind::Finished { lease: lease.id, ending: judged(outcome) },
+            ExecutorEventKind::Finished {
+                lease: lease.id,
+                ending: judged(outcome),
+            },
         ))
     }
 
     fn start(&mut self, at: usize) {
         let (executor, lease) = self.leases[at];
         let name = Failed::nameless(lease.test, String::new()).name;
-        self.input(Input::from_executor(executor, fake::started(lease.id, name)));
+        self.input(Input::from_executor(
+            executor,
+            fake::started(lease.id, name),
+        ));
     }
 
     fn times(&self) -> Times {
@@ -121,7 +141,11 @@ fn judged(outcome: Outcome) -> LeaseResult {
         warmth: None,
     };
     let judgement = Judgement { outcome, why: None };
-    LeaseResult::Judged(Box::new(Judged::of(fake::case(CaseId(0), &["true"]), output, judgement)))
+    LeaseResult::Judged(Box::new(Judged::of(
+        fake::case(CaseId(0), &["true"]),
+        output,
+        judgement,
+    )))
 }
 
 fn tests(placed: &[Placement]) -> Vec<u64> {
@@ -136,14 +160,27 @@ fn the_longest_come_first_and_are_said_to_be() {
     let placed = bench.found(&[20, 3000, 40, 900, 0, 10, 11, 12, 13]);
     assert_eq!(tests(&placed), [3000, 900]);
     assert_eq!((placed[0].position, placed[1].position), (1, 3));
-    let Why::Next { expected: Some(expected) } = placed[0].why else { panic!("{placed:?}") };
+    let Why::Next {
+        expected: Some(expected),
+    } = placed[0].why
+    else {
+        panic!("{placed:?}")
+    };
     assert!((2.5..3.5).contains(&expected.as_secs_f64()), "{expected:?}");
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 1));
     let unknown = bench.finish(0, Outcome::Pass);
-    assert_eq!((tests(&unknown), &unknown[0].why), (vec![0], &Why::Next { expected: None }));
+    assert_eq!(
+        (tests(&unknown), &unknown[0].why),
+        (vec![0], &Why::Next { expected: None })
+    );
     bench.input(Input::AllFound);
-    let all: Vec<_> = (1..8).flat_map(|at| bench.finish(at, Outcome::Pass)).collect();
-    assert!(matches!(all.last().unwrap().why, Why::Share { .. }), "{all:?}");
+    let all: Vec<_> = (1..8)
+        .flat_map(|at| bench.finish(at, Outcome::Pass))
+        .collect();
+    assert!(
+        matches!(all.last().unwrap().why, Why::Share { .. }),
+        "{all:?}"
+    );
 }
 
 #[test]
@@ -152,19 +189,46 @@ fn lost_unable_and_unconfirmed_leases_are_explained() {
     bench.join(HERE, Place::Local, 0);
     bench.join(BOB, bob(), 1);
     bench.found(&[1]);
-    bench.input(Input::from_executor(BOB, ExecutorEventKind::Lost { reason: "its link is cut".into() }));
-    let placed = bench.input(Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 1 }));
-    assert_eq!(placed[0].why, Why::Lost { at: bob(), reason: "its link is cut".into() });
+    bench.input(Input::from_executor(
+        BOB,
+        ExecutorEventKind::Lost {
+            reason: "its link is cut".into(),
+        },
+    ));
+    let placed = bench.input(Input::from_executor(
+        HERE,
+        ExecutorEventKind::Ready { credit: 1 },
+    ));
+    assert_eq!(
+        placed[0].why,
+        Why::Lost {
+            at: bob(),
+            reason: "its link is cut".into()
+        }
+    );
     assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
 
     let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
     bench.found(&[1]);
     let (executor, lease) = bench.leases[0];
-    let ending = LeaseResult::Unable { reason: "its disk is full".into() };
-    bench.input(Input::from_executor(executor, ExecutorEventKind::Finished { lease: lease.id, ending }));
+    let ending = LeaseResult::Unable {
+        reason: "its disk is full".into(),
+    };
+    bench.input(Input::from_executor(
+        executor,
+        ExecutorEventKind::Finished {
+            lease: lease.id,
+            ending,
+        },
+    ));
     let placed = bench.join(HERE, Place::Local, 1);
-    assert_eq!(placed[0].why, Why::Unable { reasons: vec!["bob: its disk is full".into()] });
+    assert_eq!(
+        placed[0].why,
+        Why::Unable {
+            reasons: vec!["bob: its disk is full".into()]
+        }
+    );
 
     let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
@@ -185,13 +249,28 @@ fn taken_back_and_duplicated_leases_are_explained() {
     bench.input(Input::from_executor(BOB, ExecutorEventKind::Suspected));
     let placed = bench.join(HERE, Place::Local, 4);
     let reason = "it is not responding".into();
-    let back = placed.iter().find(|placement| placement.test.0 == 1).unwrap();
-    assert_eq!(back.why, Why::TakenBack { from: bob(), reason });
+    let back = placed
+        .iter()
+        .find(|placement| placement.test.0 == 1)
+        .unwrap();
+    assert_eq!(
+        back.why,
+        Why::TakenBack {
+            from: bob(),
+            reason
+        }
+    );
     bench.finish(2, Outcome::Pass);
     // The other test runs at the peer, and this machine is idle.
     bench.pass(60_000);
     let late = bench.input(Input::Tick);
-    assert_eq!(late[0].why, Why::Late { at: bob(), since: Duration::from_secs(60) });
+    assert_eq!(
+        late[0].why,
+        Why::Late {
+            at: bob(),
+            since: Duration::from_secs(60)
+        }
+    );
 
     let mut bench = Bench::new();
     bench.join(BOB, bob(), 9);
@@ -200,7 +279,10 @@ fn taken_back_and_duplicated_leases_are_explained() {
     bench.join(HERE, Place::Local, 3);
     let over = bench.input(Input::Tick);
     let all = bench.placed.iter().chain(&over);
-    assert!(all.into_iter().any(|placement| placement.why == Why::TakenOver { from: bob() }));
+    assert!(
+        all.into_iter()
+            .any(|placement| placement.why == Why::TakenOver { from: bob() })
+    );
 }
 
 #[test]
@@ -213,7 +295,13 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
     bench.pass(60);
     bench.finish(0, Outcome::Pass);
     let ms = Duration::from_millis;
-    assert_eq!(bench.times(), Times { queued: ms(30), transfer: ms(0) });
+    assert_eq!(
+        bench.times(),
+        Times {
+            queued: ms(30),
+            transfer: ms(0)
+        }
+    );
 
     let mut bench = Bench::new();
     bench.join(BOB, bob(), 1);
@@ -224,13 +312,28 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
         let (executor, lease) = bench.leases[at];
         bench.input(Input::from_executor(
             executor,
-            ExecutorEventKind::Queued { lease: lease.id, queued: said },
+            ExecutorEventKind::Queued {
+                lease: lease.id,
+                queued: said,
+            },
         ));
         // A report from another executor does not count.
-        bench.input(Input::from_executor(HERE, ExecutorEventKind::Queued { lease: lease.id, queued: ms(1) }));
+        bench.input(Input::from_executor(
+            HERE,
+            ExecutorEventKind::Queued {
+                lease: lease.id,
+                queued: ms(1),
+            },
+        ));
         bench.finish(at, Outcome::Pass);
         let queued = said.min(ms(50));
-        assert_eq!(bench.times(), Times { queued, transfer: ms(50) - queued });
+        assert_eq!(
+            bench.times(),
+            Times {
+                queued,
+                transfer: ms(50) - queued
+            }
+        );
     }
 }
 

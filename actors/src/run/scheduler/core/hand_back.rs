@@ -15,7 +15,11 @@ const HAND_BACK: Duration = Duration::from_secs(15);
 
 impl SchedulerCore {
     /// Withdraws the lease of a test, which the caller has to queue. Returns `None` if the lease was not live.
-    pub(super) fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
+    pub(super) fn hand_back(
+        &mut self,
+        lease: LeaseId,
+        why: impl FnOnce(Place) -> Why,
+    ) -> Option<Index> {
         let leased = self.leases.get(lease)?;
         let index = leased.index;
         let executor = leased.executor;
@@ -23,7 +27,8 @@ impl SchedulerCore {
         if !self.withdraw(lease) {
             return None;
         }
-        self.explanations.set_reason(index, why(self.executors.place(executor)));
+        self.explanations
+            .set_reason(index, why(self.executors.place(executor)));
         if let Some(attempt) = begun {
             self.leases.count_attempt(index, attempt);
         }

@@ -18,7 +18,13 @@ struct Room {
 impl Room {
     fn new(tests: &[u64]) -> Self {
         let (core, running, effects) = Default::default();
-        let mut room = Self { core, now: Instant::now(), last: 0, running, effects };
+        let mut room = Self {
+            core,
+            now: Instant::now(),
+            last: 0,
+            running,
+            effects,
+        };
         join(&mut room.core, HERE, 0);
         room.handle(found(tests));
         room.handle(Input::AllFound);
@@ -32,7 +38,9 @@ impl Room {
         for effect in effects {
             if let Effect::Assign { executor, leases } = effect {
                 self.running.entry(executor).or_default().extend(&leases);
-                leases.iter().for_each(|lease| self.handle(started(executor, lease.id.0)));
+                leases
+                    .iter()
+                    .for_each(|lease| self.handle(started(executor, lease.id.0)));
             }
         }
     }
@@ -45,16 +53,29 @@ impl Room {
     fn join(&mut self, name: &str, credit: usize) -> ExecutorId {
         self.last += 1;
         let executor = ExecutorId(self.last);
-        self.handle(Input::Joined { executor, place: Place::Peer(name.into()), credit, max_heavy: 1 });
+        self.handle(Input::Joined {
+            executor,
+            place: Place::Peer(name.into()),
+            credit,
+            max_heavy: 1,
+        });
         executor
     }
 
     fn tests(&self, executor: ExecutorId) -> Vec<u64> {
-        self.running.get(&executor).into_iter().flatten().map(|lease| lease.test.0).collect()
+        self.running
+            .get(&executor)
+            .into_iter()
+            .flatten()
+            .map(|lease| lease.test.0)
+            .collect()
     }
 
     fn lose(&mut self, executor: ExecutorId, death: Option<Death>) {
-        self.handle(Input::from_executor(executor, ExecutorEventKind::end(death, "gone".into())));
+        self.handle(Input::from_executor(
+            executor,
+            ExecutorEventKind::end(death, "gone".into()),
+        ));
     }
 
     fn pass(&mut self, executor: ExecutorId) {
@@ -112,9 +133,15 @@ fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass
             }
         }
         let reason = "its executor died 3 times while it ran alone, last on bob: gone".to_owned();
-        assert_eq!((deaths, errors(&room.effects)), (expected, vec![(2, reason)]));
+        assert_eq!(
+            (deaths, errors(&room.effects)),
+            (expected, vec![(2, reason)])
+        );
         assert_eq!(verdicts(&room.effects).len(), 2);
-        let over = AggregatorMsg::Over { not_run: vec![CaseId(2)], all_found: true };
+        let over = AggregatorMsg::Over {
+            not_run: vec![CaseId(2)],
+            all_found: true,
+        };
         assert_eq!(room.effects.last(), Some(&Effect::Tell(over)));
     }
 }
@@ -137,7 +164,10 @@ fn the_next_isolated_attempt_comes_later_and_on_another_peer() {
 fn suspects_run_side_by_side_here_and_alone_on_peers() {
     let mut room = Room::new(&[1, 2, 3, 4, 5, 6]);
     room.make_suspects();
-    room.handle(Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 2 }));
+    room.handle(Input::from_executor(
+        HERE,
+        ExecutorEventKind::Ready { credit: 2 },
+    ));
     let all = [HERE, room.join("ada", 8), room.join("bob", 8)];
     assert_eq!(all.map(|executor| room.tests(executor).len()), [2, 1, 1]);
 }
@@ -149,15 +179,26 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
     let peers = [room.join("ada", 1), room.join("bob", 1)];
     room.handle(unable(peers[0], 1));
     room.handle(unable(peers[1], 2));
-    assert_eq!(errors(&room.effects), [(1, "no peer can run it: ada: no memory; bob: no memory".into())]);
+    assert_eq!(
+        errors(&room.effects),
+        [(
+            1,
+            "no peer can run it: ada: no memory; bob: no memory".into()
+        )]
+    );
     assert!(room.core.over);
 }
 
 /// Regression: the test was given up at once, although the peer that can run it was only restarting.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
-    let candidates =
-        |peers| Input::Candidates(Candidates { peers, reserve: false, wait: Duration::from_secs(60) });
+    let candidates = |peers| {
+        Input::Candidates(Candidates {
+            peers,
+            reserve: false,
+            wait: Duration::from_secs(60),
+        })
+    };
     let waiting = || {
         let mut room = Room::new(&[1]);
         room.handle(candidates(2));
@@ -184,8 +225,13 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
 /// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was dialled.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
-    let candidates =
-        |reserve| Input::Candidates(Candidates { peers: 2, reserve, wait: Duration::from_secs(60) });
+    let candidates = |reserve| {
+        Input::Candidates(Candidates {
+            peers: 2,
+            reserve,
+            wait: Duration::from_secs(60),
+        })
+    };
     let mut room = Room::new(&[1]);
     room.handle(candidates(true));
     room.wait(100);
@@ -202,7 +248,11 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
 #[test]
 fn the_rerun_of_a_suspect_runs_alone() {
     let mut room = Room::new(&[1, 2]);
-    room.core = room.core.with_reruns(Reruns { count: Some(1), most_tests: 9, ..Reruns::default() });
+    room.core = room.core.with_reruns(Reruns {
+        count: Some(1),
+        most_tests: 9,
+        ..Reruns::default()
+    });
     let bob = room.join("bob", 8);
     room.handle(ended(bob, 1, Outcome::Fail));
     room.lose(bob, None);

@@ -71,31 +71,48 @@ impl SchedulerCore {
         let before = self.leases.last().0;
         for &(length, thief) in idle {
             while self.executors.get(thief).is_some_and(Executor::is_idle) {
-                let Some((wait, victim)) = victims.pop() else { return };
-                let leases = movable.entry(victim).or_insert_with(|| self.movable(victim, last_sent));
-                let (Some(lease), Some(busy)) = (leases.pop(), self.executors.get(victim)) else { continue };
-                let ends_there = f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
+                let Some((wait, victim)) = victims.pop() else {
+                    return;
+                };
+                let leases = movable
+                    .entry(victim)
+                    .or_insert_with(|| self.movable(victim, last_sent));
+                let (Some(lease), Some(busy)) = (leases.pop(), self.executors.get(victim)) else {
+                    continue;
+                };
+                let ends_there =
+                    f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
                 // The remaining thieves are slower still.
                 if length > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
                     return;
                 }
                 self.move_to(now, thief, lease);
-                victims.extend(self.executors.get(victim).and_then(|busy| by_wait((victim, busy))));
+                victims.extend(
+                    self.executors
+                        .get(victim)
+                        .and_then(|busy| by_wait((victim, busy))),
+                );
             }
         }
     }
 
     /// Returns the leases that others may take over from an executor, oldest first.
     pub(super) fn movable(&self, executor: ExecutorId, last_sent: LeaseId) -> Vec<LeaseId> {
-        let waits =
-            |leased: &Leased| leased.live && leased.started.is_none() && !self.is_checked(leased.index);
-        let movable = self.leases.of(executor).filter(|&(lease, leased)| lease <= last_sent && waits(leased));
+        let waits = |leased: &Leased| {
+            leased.live && leased.started.is_none() && !self.is_checked(leased.index)
+        };
+        let movable = self
+            .leases
+            .of(executor)
+            .filter(|&(lease, leased)| lease <= last_sent && waits(leased));
         movable.map(|(lease, _)| lease).collect()
     }
 
     /// Moves the test of a lease to another executor, if that one may run it.
     fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) {
-        let Some(leased) = self.leases.get(lease) else { return };
+        let Some(leased) = self.leases.get(lease) else {
+            return;
+        };
         let index = leased.index;
         let victim = leased.executor;
         if self.table.constraint(index).group.is_some() {
@@ -104,7 +121,12 @@ impl SchedulerCore {
             }
         } else if self.may_run(thief, index) && self.withdraw(lease) {
             let lease = self.lease(now, thief, index);
-            self.placed(lease, Why::TakenOver { from: self.executors.place(victim) });
+            self.placed(
+                lease,
+                Why::TakenOver {
+                    from: self.executors.place(victim),
+                },
+            );
         }
     }
 
@@ -129,7 +151,9 @@ impl SchedulerCore {
             if self.leases.last().0 - before >= MAX_PER_SWEEP {
                 return;
             }
-            let Some(leased) = self.leases.get(lease) else { continue };
+            let Some(leased) = self.leases.get(lease) else {
+                continue;
+            };
             let index = leased.index;
             let attempt = leased.attempt;
             let begun = leased.started.is_some();
@@ -139,7 +163,9 @@ impl SchedulerCore {
                 self.bring_home(lease, idle);
                 continue;
             }
-            let Some(id) = self.executor_for_copy(now, lease, index, still_idle) else { continue };
+            let Some(id) = self.executor_for_copy(now, lease, index, still_idle) else {
+                continue;
+            };
             if !begun {
                 self.withdraw(lease);
             }
@@ -147,7 +173,10 @@ impl SchedulerCore {
             let copy = self.lease(now, id, index);
             let at = self.executors.place(at);
             let why = if begun {
-                Why::Late { at, since: now.saturating_duration_since(since) }
+                Why::Late {
+                    at,
+                    since: now.saturating_duration_since(since),
+                }
             } else {
                 taken_back(at, "it did not start the test in time")
             };
@@ -160,7 +189,10 @@ impl SchedulerCore {
     /// here, so that it is not moved again and again.
     fn bring_home(&mut self, lease: LeaseId, idle: &[Idle]) {
         let is_local = |id| self.executors.get(id).is_some_and(Executor::is_local);
-        let at_peer = self.leases.get(lease).is_some_and(|leased| !is_local(leased.executor));
+        let at_peer = self
+            .leases
+            .get(lease)
+            .is_some_and(|leased| !is_local(leased.executor));
         if at_peer
             && idle.iter().any(|&(_, id)| is_local(id))
             && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
@@ -180,14 +212,28 @@ impl SchedulerCore {
         idle: &[Idle],
     ) -> Option<ExecutorId> {
         let copies = self.leases.copies_of(index, lease);
-        let is_late = |copy| self.leases.get(copy).is_some_and(|leased| self.lateness(now, leased).is_some());
-        if copies.iter().any(|&copy| copy != lease && (copy > lease || !is_late(copy))) {
+        let is_late = |copy| {
+            self.leases
+                .get(copy)
+                .is_some_and(|leased| self.lateness(now, leased).is_some())
+        };
+        if copies
+            .iter()
+            .any(|&copy| copy != lease && (copy > lease || !is_late(copy)))
+        {
             return None;
         }
-        let has_it =
-            |id| copies.iter().any(|&copy| self.leases.get(copy).is_some_and(|leased| leased.executor == id));
+        let has_it = |id| {
+            copies.iter().any(|&copy| {
+                self.leases
+                    .get(copy)
+                    .is_some_and(|leased| leased.executor == id)
+            })
+        };
         let may = |&id: &ExecutorId| {
-            let Some(executor) = self.executors.get(id) else { return false };
+            let Some(executor) = self.executors.get(id) else {
+                return false;
+            };
             let few = copies.len() < MAX_COPIES || executor.is_local();
             few && !has_it(id) && executor.is_idle() && self.may_run(id, index)
         };
@@ -197,7 +243,9 @@ impl SchedulerCore {
     /// Returns by how many seconds this lease is late; `None` if it is not late.
     fn lateness(&self, now: Instant, leased: &Leased) -> Option<f64> {
         let executor = self.executors.get(leased.executor)?;
-        let elapsed = now.saturating_duration_since(leased.started.unwrap_or(leased.since)).as_secs_f64();
+        let elapsed = now
+            .saturating_duration_since(leased.started.unwrap_or(leased.since))
+            .as_secs_f64();
         if elapsed <= LATE_AT_LEAST && !executor.suspected {
             return None;
         }
@@ -207,7 +255,11 @@ impl SchedulerCore {
         } else {
             LATE_UNMEASURED
         };
-        let ahead = if leased.started.is_some() { 0.0 } else { executor.wait(executor.rate(now, typical)) };
+        let ahead = if leased.started.is_some() {
+            0.0
+        } else {
+            executor.wait(executor.rate(now, typical))
+        };
         // The time that a test of a group has already run would be lost.
         let is_moved = self.table.constraint(leased.index).group.is_some();
         let others = self.leases.live_of(leased.index) - 1 + usize::from(is_moved);
@@ -217,6 +269,8 @@ impl SchedulerCore {
     }
 
     fn may_run(&self, id: ExecutorId, index: Index) -> bool {
-        self.is_allowed(id, index) && !self.was_unable_to(id, index) && !self.needs_isolation(id, index)
+        self.is_allowed(id, index)
+            && !self.was_unable_to(id, index)
+            && !self.needs_isolation(id, index)
     }
 }

@@ -32,7 +32,9 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        if (attempt.is_skipped() && self.reruns.has(index)) || self.ran_something_else(index, &attempt) {
+        if (attempt.is_skipped() && self.reruns.has(index))
+            || self.ran_something_else(index, &attempt)
+        {
             // It tested nothing this time, or other content, and so does not disprove the failure.
             return self.end_reruns_of(index, effects);
         }
@@ -51,7 +53,10 @@ impl SchedulerCore {
             self.withdraw_copies(index);
             self.leases.count_attempt(index, attempt.number);
             let test = self.table.id(index);
-            effects.push(Effect::Tell(AggregatorMsg::Rerun { test, attempt: attempt.clone() }));
+            effects.push(Effect::Tell(AggregatorMsg::Rerun {
+                test,
+                attempt: attempt.clone(),
+            }));
             self.reruns.push(index, attempt);
             if needs_scanned {
                 self.reruns.want_scanned(index);
@@ -60,7 +65,11 @@ impl SchedulerCore {
             }
             return;
         }
-        let earlier = self.reruns.take(index).map(|failing| failing.attempts).unwrap_or_default();
+        let earlier = self
+            .reruns
+            .take(index)
+            .map(|failing| failing.attempts)
+            .unwrap_or_default();
         self.verdict(index, attempt, earlier, refuted, effects);
     }
 
@@ -75,7 +84,8 @@ impl SchedulerCore {
             NextAttempt::No => false,
             NextAttempt::TooMany(unexpected) => {
                 if !self.reruns.is_empty() {
-                    let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
+                    let text =
+                        format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
                     effects.push(Effect::notice(text));
                 }
                 self.end_reruns(effects);
@@ -86,7 +96,13 @@ impl SchedulerCore {
 
     /// Ends the reruns of a test: its last attempt becomes its verdict. Does nothing if the test does not run again.
     pub(super) fn end_reruns_of(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Failing { attempts: mut earlier, lease }) = self.reruns.take(index) else { return };
+        let Some(Failing {
+            attempts: mut earlier,
+            lease,
+        }) = self.reruns.take(index)
+        else {
+            return;
+        };
         if let Some(lease) = lease {
             self.withdraw(lease);
         }
@@ -109,11 +125,20 @@ impl SchedulerCore {
 
     /// Leases the longest test that runs again to this executor. Returns whether there was one for it.
     pub(super) fn run_again(&mut self, now: Instant, id: ExecutorId) -> bool {
-        let next = self.reruns.longest(|index| self.may_run_again(now, id, index));
+        let next = self
+            .reruns
+            .longest(|index| self.may_run_again(now, id, index));
         let Some(index) = next else { return false };
         let lease = self.lease(now, id, index);
         self.reruns.leased(index, lease);
-        self.placed(lease, if self.reruns.wants_solitude(index) { Why::Alone } else { Why::Rerun });
+        self.placed(
+            lease,
+            if self.reruns.wants_solitude(index) {
+                Why::Alone
+            } else {
+                Why::Rerun
+            },
+        );
         true
     }
 
@@ -121,7 +146,9 @@ impl SchedulerCore {
         if !self.is_allowed(id, index) {
             return false;
         }
-        let Some(executor) = self.executors.get(id) else { return false };
+        let Some(executor) = self.executors.get(id) else {
+            return false;
+        };
         if self.reruns.wants_solitude(index) && executor.leased > 0 {
             return false;
         }
@@ -137,7 +164,10 @@ impl SchedulerCore {
         let last = self.reruns.last_attempt(index);
         let same = |place: &Place| last.is_some_and(|last| last.place == *place);
         !same(&executor.place)
-            || !self.executors.iter().any(|(_, other)| other.is_usable() && !same(&other.place))
+            || !self
+                .executors
+                .iter()
+                .any(|(_, other)| other.is_usable() && !same(&other.place))
     }
 }
 

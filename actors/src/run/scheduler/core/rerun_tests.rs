@@ -26,7 +26,11 @@ struct World {
 impl World {
     fn new(reruns: Reruns, confirm: ConfirmFailures) -> Self {
         let core = SchedulerCore::new(confirm, Box::new(NoHistory)).with_reruns(reruns);
-        Self { core, retries: None, effects: Vec::new() }
+        Self {
+            core,
+            retries: None,
+            effects: Vec::new(),
+        }
     }
 
     /// Creates a run of these tests with one job on this machine.
@@ -41,7 +45,11 @@ impl World {
     fn limited(limit: u64, flaky_counts: bool, tests: std::ops::RangeInclusive<u64>) -> Self {
         let mut world = Self::new(times(1), ConfirmFailures::Off);
         let failures = NonZeroU64::new(limit);
-        world.core = world.core.with_limit(FailureLimit { failures, flaky_counts, local_jobs: None });
+        world.core = world.core.with_limit(FailureLimit {
+            failures,
+            flaky_counts,
+            local_jobs: None,
+        });
         world.join(HERE, 1);
         world.find(tests);
         world
@@ -49,7 +57,8 @@ impl World {
 
     fn is_stopping(&self) -> bool {
         let stops = |effect: &Effect| {
-            let stopping = EventKind::Stopping(StopReason::TooManyFailures(self.core.failures.count()));
+            let stopping =
+                EventKind::Stopping(StopReason::TooManyFailures(self.core.failures.count()));
             *effect == Effect::event(stopping)
         };
         self.effects.iter().any(stops)
@@ -61,8 +70,17 @@ impl World {
     }
 
     fn join(&mut self, executor: ExecutorId, credit: usize) {
-        let place = if executor == HERE { Place::Local } else { Place::Peer(format!("peer{}", executor.0)) };
-        self.handle(Input::Joined { executor, place, credit, max_heavy: 1 });
+        let place = if executor == HERE {
+            Place::Local
+        } else {
+            Place::Peer(format!("peer{}", executor.0))
+        };
+        self.handle(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy: 1,
+        });
     }
 
     fn find(&mut self, tests: std::ops::RangeInclusive<u64>) {
@@ -83,9 +101,10 @@ impl World {
     /// Returns the executor, test and attempt of each lease that was assigned.
     fn given(&self) -> Vec<(u32, u64, u32)> {
         let of = |effect: &Effect| match effect {
-            Effect::Assign { executor, leases } => {
-                leases.iter().map(|&Lease { test, attempt, .. }| (executor.0, test.0, attempt)).collect()
-            }
+            Effect::Assign { executor, leases } => leases
+                .iter()
+                .map(|&Lease { test, attempt, .. }| (executor.0, test.0, attempt))
+                .collect(),
             _ => Vec::new(),
         };
         self.effects.iter().flat_map(of).collect()
@@ -93,7 +112,12 @@ impl World {
 
     /// Reports this outcome for the live lease of this executor.
     fn ends(&mut self, executor: ExecutorId, outcome: Outcome, millis: u64) {
-        let (lease, _) = self.core.leases.of(executor).find(|(_, leased)| leased.live).unwrap();
+        let (lease, _) = self
+            .core
+            .leases
+            .of(executor)
+            .find(|(_, leased)| leased.live)
+            .unwrap();
         let output = Output {
             exit: Exit::Code(0),
             timed_out: false,
@@ -110,7 +134,10 @@ impl World {
         case.retries = self.retries;
         let judgement = Judgement { outcome, why: None };
         let ending = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
-        self.handle(Input::from_executor(executor, ExecutorEventKind::Finished { lease, ending }));
+        self.handle(Input::from_executor(
+            executor,
+            ExecutorEventKind::Finished { lease, ending },
+        ));
     }
 
     fn fails(&mut self, executor: ExecutorId) {
@@ -124,9 +151,22 @@ impl World {
     /// Returns the test of each verdict, whether it is as expected, and the number of earlier attempts.
     fn verdicts(&self) -> Vec<(u64, bool, usize)> {
         let of = |effect: &Effect| match effect {
-            Effect::Tell(AggregatorMsg::Verdict { test, attempt, earlier, .. }) => {
-                assert!(earlier.iter().all(|attempt| attempt.ending.as_expected() == Some(false)));
-                Some((test.0, attempt.ending.as_expected() == Some(true), earlier.len()))
+            Effect::Tell(AggregatorMsg::Verdict {
+                test,
+                attempt,
+                earlier,
+                ..
+            }) => {
+                assert!(
+                    earlier
+                        .iter()
+                        .all(|attempt| attempt.ending.as_expected() == Some(false))
+                );
+                Some((
+                    test.0,
+                    attempt.ending.as_expected() == Some(true),
+                    earlier.len(),
+                ))
             }
             _ => None,
         };
@@ -143,12 +183,19 @@ impl World {
     }
 
     fn is_over(&self) -> bool {
-        matches!(self.effects.last(), Some(Effect::Tell(AggregatorMsg::Over { .. })))
+        matches!(
+            self.effects.last(),
+            Some(Effect::Tell(AggregatorMsg::Over { .. }))
+        )
     }
 }
 
 fn times(count: u32) -> Reruns {
-    Reruns { count: Some(count), most_tests: 100, ..Reruns::default() }
+    Reruns {
+        count: Some(count),
+        most_tests: 100,
+        ..Reruns::default()
+    }
 }
 
 #[test]
@@ -156,9 +203,15 @@ fn a_failure_is_rerun_once_all_other_tests_have_run() {
     let mut world = World::here(times(1), 1..=2);
     assert_eq!(world.given(), [(0, 1, 1)]);
     world.fails(HERE);
-    assert_eq!((world.again(), world.verdicts(), world.given()), (vec![1], vec![], vec![(0, 2, 1)]));
+    assert_eq!(
+        (world.again(), world.verdicts(), world.given()),
+        (vec![1], vec![], vec![(0, 2, 1)])
+    );
     world.passes(HERE);
-    assert_eq!((world.verdicts(), world.given()), (vec![(2, true, 0)], vec![(0, 1, 2)]));
+    assert_eq!(
+        (world.verdicts(), world.given()),
+        (vec![(2, true, 0)], vec![(0, 1, 2)])
+    );
     world.passes(HERE);
     assert_eq!(world.verdicts(), [(1, true, 1)]);
     assert!(world.is_over());
@@ -167,7 +220,14 @@ fn a_failure_is_rerun_once_all_other_tests_have_run() {
 #[test]
 fn a_test_may_have_its_own_number_of_reruns_which_the_runs_overrides() {
     for (count, again) in [(None, vec![1]), (Some(0), vec![])] {
-        let mut world = World::here(Reruns { count, most_tests: 100, ..Reruns::default() }, 1..=1);
+        let mut world = World::here(
+            Reruns {
+                count,
+                most_tests: 100,
+                ..Reruns::default()
+            },
+            1..=1,
+        );
         world.retries = Some(1);
         world.fails(HERE);
         assert_eq!(world.again(), again);
@@ -192,7 +252,10 @@ fn a_test_that_never_passes_has_failed_with_all_its_attempts() {
     let mut world = World::here(times(2), 1..=1);
     for attempt in [2, 3] {
         world.fails(HERE);
-        assert_eq!((world.verdicts(), world.given()), (vec![], vec![(0, 1, attempt)]));
+        assert_eq!(
+            (world.verdicts(), world.given()),
+            (vec![], vec![(0, 1, attempt)])
+        );
     }
     world.fails(HERE);
     assert_eq!(world.verdicts(), [(1, false, 2)]);
@@ -202,9 +265,12 @@ fn a_test_that_never_passes_has_failed_with_all_its_attempts() {
 #[test]
 fn the_longest_run_again_first() {
     let mut world = World::here(times(1), 1..=4);
-    for (outcome, millis) in
-        [(Outcome::Fail, 5), (Outcome::Timeout, 60_000), (Outcome::Crash, 700), (Outcome::Fail, 5)]
-    {
+    for (outcome, millis) in [
+        (Outcome::Fail, 5),
+        (Outcome::Timeout, 60_000),
+        (Outcome::Crash, 700),
+        (Outcome::Fail, 5),
+    ] {
         world.ends(HERE, outcome, millis);
     }
     let mut order = Vec::new();
@@ -217,19 +283,25 @@ fn the_longest_run_again_first() {
 
 #[test]
 fn too_many_failures_are_not_run_again_not_even_those_that_waited() {
-    let mut world = World::here(Reruns { most_tests: 2, ..times(3) }, 1..=4);
+    let mut world = World::here(
+        Reruns {
+            most_tests: 2,
+            ..times(3)
+        },
+        1..=4,
+    );
     world.fails(HERE);
     world.fails(HERE);
     assert_eq!(world.verdicts(), []);
     world.fails(HERE);
-    assert_eq!(world.verdicts(), [(1, false, 0), (2, false, 0), (3, false, 0)]);
-    assert!(
-        world
-            .effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Tell(AggregatorMsg::Event(EventKind::Notice(text)))
-        if text == "no more reruns: 3 tests failed (--rerun-failures-max)"))
+    assert_eq!(
+        world.verdicts(),
+        [(1, false, 0), (2, false, 0), (3, false, 0)]
     );
+    assert!(world.effects.iter().any(
+        |effect| matches!(effect, Effect::Tell(AggregatorMsg::Event(EventKind::Notice(text)))
+        if text == "no more reruns: 3 tests failed (--rerun-failures-max)")
+    ));
     world.fails(HERE);
     assert_eq!(world.verdicts(), [(4, false, 0)]);
     assert!(world.is_over());
@@ -245,15 +317,24 @@ fn those_come_first_that_decide_whether_the_run_goes_on() {
     assert_eq!(world.given(), [(0, 1, 2)]);
     world.passes(HERE);
     // One possible failure does not reach the limit of two.
-    assert_eq!((world.verdicts(), world.given()), (vec![(1, true, 1)], vec![(0, 3, 1)]));
+    assert_eq!(
+        (world.verdicts(), world.given()),
+        (vec![(1, true, 1)], vec![(0, 3, 1)])
+    );
     world.fails(HERE);
     assert_eq!(world.given(), [(0, 2, 2)]);
     world.fails(HERE);
     // One test has failed, and another may have.
-    assert_eq!((world.verdicts(), world.given()), (vec![(2, false, 1)], vec![(0, 3, 2)]));
+    assert_eq!(
+        (world.verdicts(), world.given()),
+        (vec![(2, false, 1)], vec![(0, 3, 2)])
+    );
     assert!(!world.is_stopping());
     world.fails(HERE);
-    assert_eq!((world.verdicts(), world.given()), (vec![(3, false, 1)], vec![]));
+    assert_eq!(
+        (world.verdicts(), world.given()),
+        (vec![(3, false, 1)], vec![])
+    );
     assert!(world.is_stopping());
 }
 
@@ -264,7 +345,10 @@ fn a_flaky_test_that_counts_as_a_failure_may_end_the_run() {
         world.fails(HERE);
         assert_eq!(world.given(), [(0, 1, 2)]);
         world.passes(HERE);
-        assert_eq!((world.verdicts(), world.is_stopping()), (vec![(1, true, 1)], flaky_counts));
+        assert_eq!(
+            (world.verdicts(), world.is_stopping()),
+            (vec![(1, true, 1)], flaky_counts)
+        );
         assert_eq!(world.given().is_empty(), flaky_counts);
     }
 }
@@ -274,7 +358,10 @@ fn the_last_test_ends_a_run_and_not_the_limit_that_it_reaches() {
     let mut world = World::limited(1, false, 1..=1);
     world.fails(HERE);
     world.fails(HERE);
-    assert_eq!((world.verdicts(), world.is_stopping()), (vec![(1, false, 1)], false));
+    assert_eq!(
+        (world.verdicts(), world.is_stopping()),
+        (vec![(1, false, 1)], false)
+    );
     assert!(world.is_over());
 }
 
@@ -285,7 +372,10 @@ fn a_stop_leaves_what_waits_with_what_it_came_to() {
     world.fails(HERE);
     world.passes(HERE);
     assert_eq!(world.given(), [(0, 1, 2)]);
-    world.handle(Input::Stop { reason: Some(StopReason::Interrupted), kill: false });
+    world.handle(Input::Stop {
+        reason: Some(StopReason::Interrupted),
+        kill: false,
+    });
     assert_eq!(world.verdicts(), [(1, false, 0), (2, false, 0)]);
 }
 
@@ -326,9 +416,22 @@ fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
     world.find(1..=1);
     world.fails(ALICE);
     world.join(BOB, 0);
-    world.handle(Input::from_executor(ALICE, ExecutorEventKind::Lost { reason: "gone".into() }));
-    assert_eq!((world.verdicts().len(), world.core.reruns.waiting()), (0, 1));
-    world.handle(Input::from_executor(BOB, ExecutorEventKind::Lost { reason: "gone".into() }));
+    world.handle(Input::from_executor(
+        ALICE,
+        ExecutorEventKind::Lost {
+            reason: "gone".into(),
+        },
+    ));
+    assert_eq!(
+        (world.verdicts().len(), world.core.reruns.waiting()),
+        (0, 1)
+    );
+    world.handle(Input::from_executor(
+        BOB,
+        ExecutorEventKind::Lost {
+            reason: "gone".into(),
+        },
+    ));
     assert_eq!(world.verdicts(), [(1, false, 0)]);
 }
 
@@ -341,16 +444,28 @@ fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
     assert_eq!(world.given(), [(2, 2, 1), (2, 3, 1), (2, 4, 1)]);
     for lease in 2..=4 {
         let name = fake::name(CaseId(lease));
-        world.handle(Input::from_executor(BOB, fake::started(LeaseId(lease), name)));
+        world.handle(Input::from_executor(
+            BOB,
+            fake::started(LeaseId(lease), name),
+        ));
     }
     world.fails(ALICE);
     assert_eq!(world.given(), [(2, 1, 2)]);
-    let firsts = world.core.leases.of(BOB).filter(|(_, leased)| leased.attempt == 1);
+    let firsts = world
+        .core
+        .leases
+        .of(BOB)
+        .filter(|(_, leased)| leased.attempt == 1);
     let others: Vec<LeaseId> = firsts.map(|(lease, _)| lease).collect();
     let mut verdicts = Vec::new();
     for lease in others {
-        let ending = LeaseResult::Unable { reason: "no memory".into() };
-        world.handle(Input::from_executor(BOB, ExecutorEventKind::Finished { lease, ending }));
+        let ending = LeaseResult::Unable {
+            reason: "no memory".into(),
+        };
+        world.handle(Input::from_executor(
+            BOB,
+            ExecutorEventKind::Finished { lease, ending },
+        ));
         verdicts.extend(world.verdicts());
     }
     assert_eq!(verdicts, [(1, false, 0)]);
@@ -359,8 +474,14 @@ fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
 /// Regression: a lost executor's rerun that had just got its verdict was put back, and so leased again.
 #[test]
 fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
-    let mut world =
-        World::new(Reruns { count: Some(1), most_tests: 1, ..Reruns::default() }, ConfirmFailures::All);
+    let mut world = World::new(
+        Reruns {
+            count: Some(1),
+            most_tests: 1,
+            ..Reruns::default()
+        },
+        ConfirmFailures::All,
+    );
     world.join(HERE, 1);
     world.find(1..=1);
     world.fails(HERE);
@@ -375,10 +496,18 @@ fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
         history_key: 0,
     }]));
     assert_eq!(world.given(), [(2, 2, 1)], "test 2 runs at the peer");
-    world.handle(Input::from_executor(HERE, ExecutorEventKind::Ready { credit: 2 }));
+    world.handle(Input::from_executor(
+        HERE,
+        ExecutorEventKind::Ready { credit: 2 },
+    ));
     world.fails(BOB);
     assert_eq!(world.given(), [(0, 2, 2)], "and is confirmed here");
-    world.handle(Input::from_executor(HERE, ExecutorEventKind::Lost { reason: "broken".into() }));
+    world.handle(Input::from_executor(
+        HERE,
+        ExecutorEventKind::Lost {
+            reason: "broken".into(),
+        },
+    ));
     assert_eq!(world.verdicts(), [(1, false, 0), (2, false, 0)]);
     assert_eq!(world.given(), []);
     assert!(world.is_over());

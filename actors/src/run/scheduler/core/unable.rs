@@ -34,11 +34,16 @@ impl SchedulerCore {
                 self.leases.count_attempt(leased.index, leased.attempt);
                 return;
             }
-            let unrun = Unrun { reason: format!("cannot run the test: {reason}"), attempt: leased.attempt };
+            let unrun = Unrun {
+                reason: format!("cannot run the test: {reason}"),
+                attempt: leased.attempt,
+            };
             self.fails_unrun(leased.index, unrun, effects);
             return;
         };
-        let Some(executor) = self.executors.get_mut(leased.executor) else { return };
+        let Some(executor) = self.executors.get_mut(leased.executor) else {
+            return;
+        };
         executor.unable += 1;
         let worn_out = executor.unable >= MAX_UNABLE;
         self.leave_to_others(leased, alone, &peer, &reason);
@@ -70,10 +75,16 @@ impl SchedulerCore {
 
     fn leave_to_others(&mut self, leased: &Leased, alone: bool, peer: &str, reason: &str) {
         self.leases.count_attempt(leased.index, leased.attempt);
-        self.refusals.add(leased.index, leased.executor, format!("{peer}: {reason}"));
+        self.refusals
+            .add(leased.index, leased.executor, format!("{peer}: {reason}"));
         if alone {
-            let reasons = self.refusals.reasons(leased.index).map(|(_, reason)| reason.to_owned()).collect();
-            self.explanations.set_reason(leased.index, Why::Unable { reasons });
+            let reasons = self
+                .refusals
+                .reasons(leased.index)
+                .map(|(_, reason)| reason.to_owned())
+                .collect();
+            self.explanations
+                .set_reason(leased.index, Why::Unable { reasons });
             self.refusals.wait(leased.index);
         }
     }
@@ -85,7 +96,11 @@ impl SchedulerCore {
 
     /// Whether only peers run tests, and all that have joined were unable to run this one.
     pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
-        let mut peers = self.executors.iter().filter(|(_, executor)| !executor.is_local()).peekable();
+        let mut peers = self
+            .executors
+            .iter()
+            .filter(|(_, executor)| !executor.is_local())
+            .peekable();
         !self.executors.has_local()
             && peers.peek().is_some()
             && peers.all(|(peer, _)| self.refusals.has(index, peer))
@@ -93,20 +108,29 @@ impl SchedulerCore {
 
     /// Gives up the tests that all peers were unable to run, once nothing else is left and no other peer is awaited.
     pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        let busy =
-            !self.all_found || self.table.waiting() > 0 || self.leases.live() > 0 || self.any_is_checked();
+        let busy = !self.all_found
+            || self.table.waiting() > 0
+            || self.leases.live() > 0
+            || self.any_is_checked();
         if busy || self.executors.is_empty() {
             return;
         }
-        let is_awaited =
-            self.absences.is_any_awaited(now, self.executors.len() - self.executors.local().count());
+        let is_awaited = self
+            .absences
+            .is_any_awaited(now, self.executors.len() - self.executors.local().count());
         for index in self.refusals.take_waiting() {
             if self.give_up_suspect(index, effects) {
                 continue;
             }
             if !is_awaited && self.is_refused_by_all(index) {
-                let reasons: Vec<&str> = self.refusals.reasons(index).map(|(_, reason)| reason).collect();
-                effects.push(self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))));
+                let reasons: Vec<&str> = self
+                    .refusals
+                    .reasons(index)
+                    .map(|(_, reason)| reason)
+                    .collect();
+                effects.push(
+                    self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))),
+                );
             } else {
                 self.refusals.wait(index);
             }

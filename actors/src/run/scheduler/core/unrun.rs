@@ -26,19 +26,37 @@ impl SchedulerCore {
     }
 
     /// Gives the verdict after the test case was read, or could not be read.
-    pub(super) fn case_read(&mut self, CaseRead { test, case }: CaseRead, effects: &mut Vec<Effect>) {
-        let Some(Unrun { reason, attempt }) = self.unrun.take(test) else { return };
+    pub(super) fn case_read(
+        &mut self,
+        CaseRead { test, case }: CaseRead,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(Unrun { reason, attempt }) = self.unrun.take(test) else {
+            return;
+        };
         let failed = match case {
             Ok(case) => Failed::of(*case, reason),
             Err(Some(unrunnable)) => {
                 let name = unrunnable.name;
                 let id = unrunnable.id;
-                Failed { name, id, case: None, outcome: Outcome::Fail, reason, changed: Default::default() }
+                Failed {
+                    name,
+                    id,
+                    case: None,
+                    outcome: Outcome::Fail,
+                    reason,
+                    changed: Default::default(),
+                }
             }
             Err(None) => Failed::nameless(test, reason),
         };
         let ending = LeaseResult::Failed(Box::new(failed));
-        let attempt = Attempt { ending, place: Place::Local, number: attempt, times: Times::default() };
+        let attempt = Attempt {
+            ending,
+            place: Place::Local,
+            number: attempt,
+            times: Times::default(),
+        };
         self.give_verdict(test, attempt, Vec::new(), None, effects);
     }
 
@@ -48,7 +66,13 @@ impl SchedulerCore {
             return;
         }
         while let Some(test) = self.unrun.first() {
-            self.case_read(CaseRead { test, case: Err(None) }, effects);
+            self.case_read(
+                CaseRead {
+                    test,
+                    case: Err(None),
+                },
+                effects,
+            );
         }
     }
 }

@@ -25,7 +25,9 @@ impl Budget {
 
     /// A budget of at most `steps`, limited by what remains.
     pub(in crate::judge::filecheck) fn part(&self, steps: u64) -> Self {
-        Self { left: self.left.min(steps) }
+        Self {
+            left: self.left.min(steps),
+        }
     }
 
     pub(in crate::judge::filecheck) fn spend(&mut self, steps: usize) -> Result<(), Exhausted> {

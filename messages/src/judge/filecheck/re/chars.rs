@@ -59,7 +59,13 @@ pub(super) struct Set {
 
 impl Set {
     pub(super) fn new(items: Vec<Item>, negated: bool, fold: Fold) -> Self {
-        let mut set = Self { ranges: Vec::new(), classes: Vec::new(), negated, fold, ascii: 0 };
+        let mut set = Self {
+            ranges: Vec::new(),
+            classes: Vec::new(),
+            negated,
+            fold,
+            ascii: 0,
+        };
         for item in items {
             match item {
                 Item::Range(low, high) => set.ranges.push((low, high)),
@@ -84,7 +90,11 @@ impl Set {
     }
 
     fn contains(&self, c: char) -> bool {
-        if c.is_ascii() { self.ascii >> (c as u32) & 1 == 1 } else { self.takes(c) }
+        if c.is_ascii() {
+            self.ascii >> (c as u32) & 1 == 1
+        } else {
+            self.takes(c)
+        }
     }
 
     fn takes(&self, c: char) -> bool {
@@ -99,7 +109,9 @@ impl Set {
     fn lists(&self, c: char) -> bool {
         let code = c as u32;
         let after = self.ranges.partition_point(|range| range.0 <= code);
-        after.checked_sub(1).is_some_and(|at| code <= self.ranges[at].1)
+        after
+            .checked_sub(1)
+            .is_some_and(|at| code <= self.ranges[at].1)
             || self.classes.iter().any(|class| class.contains(c))
     }
 }
@@ -165,15 +177,24 @@ pub(super) fn is_word(c: char) -> bool {
 
 /// Python's `str.isdecimal()`.
 pub(in crate::judge::filecheck) fn is_digit(c: char) -> bool {
-    #[expect(clippy::expect_used, reason = "a constant pattern, compiled by a test of this file")]
+    #[expect(
+        clippy::expect_used,
+        reason = "a constant pattern, compiled by a test of this file"
+    )]
     static DIGIT: LazyLock<regex::Regex> =
         LazyLock::new(|| regex::Regex::new(r"\d").expect("a constant pattern"));
-    if c.is_ascii() { c.is_ascii_digit() } else { DIGIT.is_match(c.encode_utf8(&mut [0; 4])) }
+    if c.is_ascii() {
+        c.is_ascii_digit()
+    } else {
+        DIGIT.is_match(c.encode_utf8(&mut [0; 4]))
+    }
 }
 
 /// The value of a decimal digit. In Unicode the ten digits of a script are consecutive.
 pub(in crate::judge::filecheck) fn digit_value(c: char) -> u8 {
-    let before = (0..c as u32).rev().take_while(|&before| char::from_u32(before).is_some_and(is_digit));
+    let before = (0..c as u32)
+        .rev()
+        .take_while(|&before| char::from_u32(before).is_some_and(is_digit));
     (before.count() % 10) as u8
 }
 
@@ -183,13 +204,20 @@ mod tests {
 
     #[test]
     fn digits_of_all_scripts_have_values() {
-        assert_eq!(['0', '9', '\u{660}', '\u{669}', '\u{1d7ff}'].map(digit_value), [0, 9, 0, 9, 9]);
+        assert_eq!(
+            ['0', '9', '\u{660}', '\u{669}', '\u{1d7ff}'].map(digit_value),
+            [0, 9, 0, 9, 9]
+        );
         assert!(is_digit('\u{663}') && !is_digit('\u{b2}') && !is_digit('a'));
     }
 
     #[test]
     fn the_separators_of_ascii_are_space() {
-        assert!(['\x1c', '\x1f', '\x0b', '\u{85}', '\u{2028}'].into_iter().all(is_space));
+        assert!(
+            ['\x1c', '\x1f', '\x0b', '\u{85}', '\u{2028}']
+                .into_iter()
+                .all(is_space)
+        );
         assert!(!is_space('\u{200b}') && !is_space('_'));
     }
 
@@ -197,7 +225,11 @@ mod tests {
     fn cases_fold_where_one_character_becomes_one() {
         assert!(alike('s', '\u{17f}', Fold::Unicode) && alike('K', '\u{212a}', Fold::Unicode));
         assert!(!alike('s', '\u{17f}', Fold::Ascii) && !alike('a', 'A', Fold::Exact));
-        let set = Set::new(vec![Item::Range('a' as u32, 'c' as u32)], true, Fold::Unicode);
+        let set = Set::new(
+            vec![Item::Range('a' as u32, 'c' as u32)],
+            true,
+            Fold::Unicode,
+        );
         assert!(!set.contains('B') && set.contains('d'));
     }
 }

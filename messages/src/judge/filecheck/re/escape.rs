@@ -26,23 +26,32 @@ pub(super) fn escape(parser: &mut Parser, c: char, flags: Flags) -> Result<Node,
     Ok(match c {
         'A' => Node::At(At::Start),
         'Z' => Node::At(At::End),
-        'b' | 'B' => Node::At(At::Boundary { ascii: flags.ascii, negated: c == 'B' }),
+        'b' | 'B' => Node::At(At::Boundary {
+            ascii: flags.ascii,
+            negated: c == 'B',
+        }),
         '1'..='9' => return number(parser, c, flags),
         '0' => {
             let digits = parser.take_while(2, is_octal);
             flags.literal(code(&digits, 8).unwrap_or(0))
         }
         c => match class(c, flags) {
-            Some(class) => {
-                Node::One(One::Set(Box::new(Set::new(vec![Item::Class(class)], false, Fold::Exact))))
-            }
+            Some(class) => Node::One(One::Set(Box::new(Set::new(
+                vec![Item::Class(class)],
+                false,
+                Fold::Exact,
+            )))),
             None => flags.literal(character(parser, c)?),
         },
     })
 }
 
 /// The meaning of `\` and this character, inside a set.
-pub(super) fn class_escape(parser: &mut Parser, c: char, flags: Flags) -> Result<ClassEscape, PatternError> {
+pub(super) fn class_escape(
+    parser: &mut Parser,
+    c: char,
+    flags: Flags,
+) -> Result<ClassEscape, PatternError> {
     if let Some(class) = class(c, flags) {
         return Ok(ClassEscape::Class(class));
     }
@@ -61,7 +70,11 @@ fn class(c: char, flags: Flags) -> Option<Class> {
         'w' | 'W' => Kind::Word,
         _ => return None,
     };
-    Some(Class { kind, negated: c.is_ascii_uppercase(), ascii: flags.ascii })
+    Some(Class {
+        kind,
+        negated: c.is_ascii_uppercase(),
+        ascii: flags.ascii,
+    })
 }
 
 /// Escapes of one character with the same meaning everywhere.
@@ -83,7 +96,9 @@ fn character(parser: &mut Parser, c: char) -> Result<u32, PatternError> {
         'x' => hex(2),
         'u' => hex(4),
         'U' => hex(8),
-        'N' => Err(PatternError::Unsupported("\\N{...}, a character by its name,")),
+        'N' => Err(PatternError::Unsupported(
+            "\\N{...}, a character by its name,",
+        )),
         c if c.is_ascii_alphabetic() => malformed(format!("bad escape \\{c}")),
         c => Ok(c.into()),
     }
@@ -102,14 +117,22 @@ fn number(parser: &mut Parser, first: char, flags: Flags) -> Result<Node, Patter
             return Ok(flags.literal(octal(digits)?));
         }
     }
-    let Ok(group) = digits.parse() else { return malformed("invalid group reference") };
-    Ok(Node::Back { group, fold: flags.fold(), width: parser.closed(group)? })
+    let Ok(group) = digits.parse() else {
+        return malformed("invalid group reference");
+    };
+    Ok(Node::Back {
+        group,
+        fold: flags.fold(),
+        width: parser.closed(group)?,
+    })
 }
 
 fn octal(digits: String) -> Result<u32, PatternError> {
     match code(&digits, 8) {
         Some(code) if code <= 0o377 => Ok(code),
-        _ => malformed(format!("octal escape value \\{digits} outside of range 0-0o377")),
+        _ => malformed(format!(
+            "octal escape value \\{digits} outside of range 0-0o377"
+        )),
     }
 }
 

@@ -35,7 +35,9 @@ pub(super) fn parse(pattern: &str) -> Result<Parsed, PatternError> {
         });
     }
     if tokens.len() > MAX_CHARS {
-        return Err(PatternError::Unsupported("a pattern of more than 262,144 characters"));
+        return Err(PatternError::Unsupported(
+            "a pattern of more than 262,144 characters",
+        ));
     }
     let mut parser = Parser::new(tokens);
     let node = parser.alternatives(Flags::default(), 0)?;
@@ -45,7 +47,10 @@ pub(super) fn parse(pattern: &str) -> Result<Parsed, PatternError> {
     let groups = parser.widths.len();
     match parser.tested.into_iter().find(|&group| group >= groups) {
         Some(group) => malformed(format!("invalid group reference {group}")),
-        None => Ok(Parsed { node, groups: groups - 1 }),
+        None => Ok(Parsed {
+            node,
+            groups: groups - 1,
+        }),
     }
 }
 
@@ -64,12 +69,18 @@ impl Parser {
     }
 
     fn close(&mut self) -> Result<(), PatternError> {
-        if self.eat(')') { Ok(()) } else { malformed("missing ), unterminated subpattern") }
+        if self.eat(')') {
+            Ok(())
+        } else {
+            malformed("missing ), unterminated subpattern")
+        }
     }
 
     fn alternatives(&mut self, mut flags: Flags, nested: usize) -> Result<Node, PatternError> {
         if nested > MAX_NESTED {
-            return Err(PatternError::Unsupported("a pattern with groups nested deeper than 200"));
+            return Err(PatternError::Unsupported(
+                "a pattern with groups nested deeper than 200",
+            ));
         }
         let mut items = Vec::new();
         loop {
@@ -88,7 +99,12 @@ impl Parser {
     }
 
     /// `first`: whether flags of the whole pattern are allowed here.
-    fn sequence(&mut self, mut flags: Flags, nested: usize, first: bool) -> Result<Node, PatternError> {
+    fn sequence(
+        &mut self,
+        mut flags: Flags,
+        nested: usize,
+        first: bool,
+    ) -> Result<Node, PatternError> {
         let mut nodes: Vec<Node> = Vec::new();
         while let Some(token) = self.peek() {
             if matches!(token, Token::Char('|' | ')')) {
@@ -104,7 +120,9 @@ impl Parser {
             };
             match c {
                 ' ' | '\t'..='\r' if flags.verbose => {}
-                '#' if flags.verbose => while self.next().is_some_and(|token| token != Token::Char('\n')) {},
+                '#' if flags.verbose => {
+                    while self.next().is_some_and(|token| token != Token::Char('\n')) {}
+                }
                 '[' => nodes.push(self.set(flags)?),
                 '*' => self.repeat(&mut nodes, 0, None)?,
                 '+' => self.repeat(&mut nodes, 1, None)?,
@@ -113,14 +131,28 @@ impl Parser {
                     Some((min, max)) => self.repeat(&mut nodes, min, max)?,
                     None => nodes.push(flags.literal('{'.into())),
                 },
-                '.' => nodes.push(Node::One(if flags.dot_all { One::Any } else { One::AnyButNewline })),
-                '^' => nodes.push(Node::At(if flags.single_line { At::Start } else { At::LineStart })),
-                '$' => nodes.push(Node::At(if flags.single_line { At::LastEnd } else { At::LineEnd })),
+                '.' => nodes.push(Node::One(if flags.dot_all {
+                    One::Any
+                } else {
+                    One::AnyButNewline
+                })),
+                '^' => nodes.push(Node::At(if flags.single_line {
+                    At::Start
+                } else {
+                    At::LineStart
+                })),
+                '$' => nodes.push(Node::At(if flags.single_line {
+                    At::LastEnd
+                } else {
+                    At::LineEnd
+                })),
                 '(' => match self.group(flags, nested)? {
                     Group::Node(node) => nodes.push(node),
                     Group::Comment => {}
                     Group::Flags if first && nodes.is_empty() => flags = self.global,
-                    Group::Flags => return malformed("global flags not at the start of the expression"),
+                    Group::Flags => {
+                        return malformed("global flags not at the start of the expression");
+                    }
                 },
                 c => nodes.push(flags.literal(c.into())),
             }
@@ -135,8 +167,11 @@ impl Parser {
             return Ok(None);
         }
         let low = self.take_while(usize::MAX, |c| c.is_ascii_digit());
-        let high =
-            if self.eat(',') { self.take_while(usize::MAX, |c| c.is_ascii_digit()) } else { low.clone() };
+        let high = if self.eat(',') {
+            self.take_while(usize::MAX, |c| c.is_ascii_digit())
+        } else {
+            low.clone()
+        };
         if !self.eat('}') {
             self.at = start;
             return Ok(None);
@@ -154,7 +189,12 @@ impl Parser {
         Ok(Some((min, max)))
     }
 
-    fn repeat(&mut self, nodes: &mut Vec<Node>, min: u32, max: Option<u32>) -> Result<(), PatternError> {
+    fn repeat(
+        &mut self,
+        nodes: &mut Vec<Node>,
+        min: u32,
+        max: Option<u32>,
+    ) -> Result<(), PatternError> {
         let node = match nodes.pop() {
             None | Some(Node::At(_)) => return malformed("nothing to repeat"),
             Some(Node::Repeat { .. }) => return malformed("multiple repeat"),
@@ -167,7 +207,12 @@ impl Parser {
         } else {
             Manner::Greedy
         };
-        nodes.push(Node::Repeat { min, max, manner, node });
+        nodes.push(Node::Repeat {
+            min,
+            max,
+            manner,
+            node,
+        });
         Ok(())
     }
 
@@ -199,7 +244,9 @@ impl Parser {
             }
         }
         Ok(Node::One(match items[..] {
-            [Item::Range(low, high)] if low == high && !negated && !flags.ignore_case => One::Char(low),
+            [Item::Range(low, high)] if low == high && !negated && !flags.ignore_case => {
+                One::Char(low)
+            }
             _ => One::Set(Box::new(Set::new(items, negated, flags.fold()))),
         }))
     }
@@ -237,7 +284,11 @@ impl Parser {
             'P' if self.eat('=') => {
                 let name = self.until(')')?;
                 let group = self.named(&name)?;
-                Node::Back { group, fold: flags.fold(), width: self.closed(group)? }
+                Node::Back {
+                    group,
+                    fold: flags.fold(),
+                    width: self.closed(group)?,
+                }
             }
             ':' => self.inner(flags, nested)?,
             '>' => Node::Atomic(Box::new(self.inner(flags, nested)?)),
@@ -250,7 +301,11 @@ impl Parser {
             },
             '=' | '!' => {
                 let node = Box::new(self.inner(flags, nested)?);
-                Node::Look { behind: None, negative: c == '!', node }
+                Node::Look {
+                    behind: None,
+                    negative: c == '!',
+                    node,
+                }
             }
             '<' => self.look_behind(flags, nested)?,
             '(' => self.condition(flags, nested)?,
@@ -268,7 +323,12 @@ impl Parser {
         Ok(node)
     }
 
-    fn capture(&mut self, name: Option<String>, flags: Flags, nested: usize) -> Result<Group, PatternError> {
+    fn capture(
+        &mut self,
+        name: Option<String>,
+        flags: Flags,
+        nested: usize,
+    ) -> Result<Group, PatternError> {
         let group = self.widths.len();
         self.widths.push(None);
         if let Some(name) = name {
@@ -305,12 +365,18 @@ impl Parser {
         if low != high || low > MAX_REPEAT {
             return malformed("look-behind requires fixed-width pattern");
         }
-        Ok(Node::Look { behind: Some(usize::try_from(low).unwrap_or(usize::MAX)), negative, node })
+        Ok(Node::Look {
+            behind: Some(usize::try_from(low).unwrap_or(usize::MAX)),
+            negative,
+            node,
+        })
     }
 
     fn condition(&mut self, flags: Flags, nested: usize) -> Result<Node, PatternError> {
         if nested >= MAX_NESTED {
-            return Err(PatternError::Unsupported("a pattern with groups nested deeper than 200"));
+            return Err(PatternError::Unsupported(
+                "a pattern with groups nested deeper than 200",
+            ));
         }
         let name = self.until(')')?;
         let group = if name.starts_with(is_digit) {
@@ -328,7 +394,11 @@ impl Parser {
             self.closed(group)?;
         }
         let yes = Box::new(self.sequence(flags, nested + 1, false)?);
-        let no = if self.eat('|') { Some(Box::new(self.sequence(flags, nested + 1, false)?)) } else { None };
+        let no = if self.eat('|') {
+            Some(Box::new(self.sequence(flags, nested + 1, false)?))
+        } else {
+            None
+        };
         if self.peek() == Some(Token::Char('|')) {
             return malformed("conditional backref with more than two branches");
         }

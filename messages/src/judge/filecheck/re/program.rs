@@ -66,7 +66,11 @@ pub(super) struct Automaton {
 
 /// Compiles a tree. Group N has the slots 2N and 2N + 1; group 0 is the whole match.
 pub(super) fn program(node: &Node, groups: usize) -> Automaton {
-    let mut made = Automaton { steps: Vec::new(), counters: 0, groups };
+    let mut made = Automaton {
+        steps: Vec::new(),
+        counters: 0,
+        groups,
+    };
     made.emit(node);
     made.steps.push(Step::Accept);
     made
@@ -84,20 +88,39 @@ impl Automaton {
                 self.emit(node);
                 self.steps.push(Step::Save(2 * group + 1));
             }
-            Node::Repeat { min, max, manner, node } => self.emit_repeat(*min, *max, *manner, node),
+            Node::Repeat {
+                min,
+                max,
+                manner,
+                node,
+            } => self.emit_repeat(*min, *max, *manner, node),
             Node::Atomic(node) => self.emit_atomic(node),
-            Node::Look { behind, negative, node } => {
+            Node::Look {
+                behind,
+                negative,
+                node,
+            } => {
                 let at = self.hole();
                 self.emit(node);
                 self.steps.push(Step::Accept);
-                self.steps[at] = Step::Look { behind: *behind, negative: *negative, next: self.steps.len() };
+                self.steps[at] = Step::Look {
+                    behind: *behind,
+                    negative: *negative,
+                    next: self.steps.len(),
+                };
             }
-            Node::Back { group, fold, .. } => self.steps.push(Step::Back { group: *group, fold: *fold }),
+            Node::Back { group, fold, .. } => self.steps.push(Step::Back {
+                group: *group,
+                fold: *fold,
+            }),
             Node::If { group, yes, no } => {
                 let at = self.hole();
                 self.emit(yes);
                 let end = self.hole();
-                self.steps[at] = Step::If { group: *group, no: self.steps.len() };
+                self.steps[at] = Step::If {
+                    group: *group,
+                    no: self.steps.len(),
+                };
                 if let Some(no) = no {
                     self.emit(no);
                 }
@@ -116,7 +139,9 @@ impl Automaton {
         let at = self.hole();
         self.emit(node);
         self.steps.push(Step::Accept);
-        self.steps[at] = Step::Atomic { next: self.steps.len() };
+        self.steps[at] = Step::Atomic {
+            next: self.steps.len(),
+        };
     }
 
     fn emit_all(&mut self, nodes: &[Node]) {
@@ -136,12 +161,15 @@ impl Automaton {
 
     fn emit_literal(&mut self, literal: &mut String) {
         if !literal.is_empty() {
-            self.steps.push(Step::Literal(std::mem::take(literal).into_boxed_str()));
+            self.steps
+                .push(Step::Literal(std::mem::take(literal).into_boxed_str()));
         }
     }
 
     fn emit_any(&mut self, nodes: &[Node]) {
-        let Some((last, others)) = nodes.split_last() else { return };
+        let Some((last, others)) = nodes.split_last() else {
+            return;
+        };
         let mut ends = Vec::new();
         for node in others {
             let at = self.hole();
@@ -157,7 +185,12 @@ impl Automaton {
 
     fn emit_repeat(&mut self, min: u32, max: Option<u32>, manner: Manner, node: &Node) {
         if let Some(one) = node.as_one() {
-            self.steps.push(Step::Many { one: one.clone(), min, max, manner });
+            self.steps.push(Step::Many {
+                one: one.clone(),
+                min,
+                max,
+                manner,
+            });
             return;
         }
         // Python's possessive repeats never backtrack into a round.
@@ -169,18 +202,33 @@ impl Automaton {
             Some(_) => self.emit_atomic(node),
             None => self.emit(node),
         }
-        self.steps[enter] = Step::Enter { counter, end: self.steps.len() };
-        self.steps.push(Step::Loop { counter, min, max, lazy: manner == Manner::Lazy, body: enter + 1 });
+        self.steps[enter] = Step::Enter {
+            counter,
+            end: self.steps.len(),
+        };
+        self.steps.push(Step::Loop {
+            counter,
+            min,
+            max,
+            lazy: manner == Manner::Lazy,
+            body: enter + 1,
+        });
         if let Some(at) = atomic {
             self.steps.push(Step::Accept);
-            self.steps[at] = Step::Atomic { next: self.steps.len() };
+            self.steps[at] = Step::Atomic {
+                next: self.steps.len(),
+            };
         }
     }
 
     /// The item that every match begins with, repeated any number of times, if the pattern is that simple.
     pub(super) fn run_of(&self) -> Option<&One> {
         // A group that is referred to later can hold more or less of the run.
-        if self.steps.iter().any(|step| matches!(step, Step::Back { .. })) {
+        if self
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Back { .. }))
+        {
             return None;
         }
         match self.behind_saves(0) {
@@ -198,6 +246,9 @@ impl Automaton {
     }
 
     fn behind_saves(&self, step: usize) -> Option<&Step> {
-        self.steps.get(step..)?.iter().find(|step| !matches!(step, Step::Save(_)))
+        self.steps
+            .get(step..)?
+            .iter()
+            .find(|step| !matches!(step, Step::Save(_)))
     }
 }

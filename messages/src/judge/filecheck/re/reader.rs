@@ -35,7 +35,9 @@ pub(super) struct Flags {
 impl Flags {
     pub(super) fn fold(self) -> Fold {
         match self {
-            Self { ignore_case: false, .. } => Fold::Exact,
+            Self {
+                ignore_case: false, ..
+            } => Fold::Exact,
             Self { ascii: true, .. } => Fold::Ascii,
             _ => Fold::Unicode,
         }
@@ -57,7 +59,11 @@ impl Flags {
     pub(super) fn literal(self, code: u32) -> Node {
         Node::One(match self.fold() {
             Fold::Exact => One::Char(code),
-            fold => One::Set(Box::new(Set::new(vec![Item::Range(code, code)], false, fold))),
+            fold => One::Set(Box::new(Set::new(
+                vec![Item::Range(code, code)],
+                false,
+                fold,
+            ))),
         })
     }
 }
@@ -127,7 +133,9 @@ impl Parser {
     }
 
     pub(super) fn take_while(&mut self, most: usize, wanted: impl Fn(char) -> bool) -> String {
-        std::iter::from_fn(|| self.next_if(&wanted)).take(most).collect()
+        std::iter::from_fn(|| self.next_if(&wanted))
+            .take(most)
+            .collect()
     }
 
     /// The width of the group, if it can be referred to from here.

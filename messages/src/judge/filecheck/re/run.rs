@@ -43,7 +43,9 @@ impl Found {
 impl Regex {
     pub(in crate::judge::filecheck) fn new(pattern: &str) -> Result<Self, PatternError> {
         let parsed = parse(pattern)?;
-        Ok(Self { program: program(&parsed.node, parsed.groups) })
+        Ok(Self {
+            program: program(&parsed.node, parsed.groups),
+        })
     }
 
     /// Python's `pattern.search(text, start, end)`, where `text` already ends at `end`. What precedes `start` still
@@ -61,7 +63,8 @@ impl Regex {
         while let Some(rest) = text.get(at..) {
             if !prefix.is_empty() {
                 let skipped = rest.find(prefix);
-                run.budget.spend(cost(skipped.unwrap_or(rest.len()), prefix))?;
+                run.budget
+                    .spend(cost(skipped.unwrap_or(rest.len()), prefix))?;
                 match skipped {
                     Some(skipped) => at += skipped,
                     None => return Ok(None),
@@ -132,8 +135,21 @@ struct Run<'a> {
 impl<'a> Run<'a> {
     fn new(program: &'a Automaton, text: &'a str, budget: &'a mut Budget) -> Self {
         let slots = vec![UNSET; 2 * (program.groups + 1)];
-        let counters = vec![Counter { rounds: 0, at: UNSET }; program.counters];
-        Self { program, text, budget, slots, counters, notes: Vec::new() }
+        let counters = vec![
+            Counter {
+                rounds: 0,
+                at: UNSET
+            };
+            program.counters
+        ];
+        Self {
+            program,
+            text,
+            budget,
+            slots,
+            counters,
+            notes: Vec::new(),
+        }
     }
 
     fn match_at(&mut self, start: usize) -> Result<Option<Found>, Exhausted> {
@@ -141,7 +157,11 @@ impl<'a> Run<'a> {
             return Ok(None);
         }
         // A failed run has restored all slots.
-        Ok(self.run(0, start)?.map(|end| Found { start, end, slots: std::mem::take(&mut self.slots) }))
+        Ok(self.run(0, start)?.map(|end| Found {
+            start,
+            end,
+            slots: std::mem::take(&mut self.slots),
+        }))
     }
 
     /// Runs from this step up to an `Accept` and returns its position. If it reaches none, the state is unchanged.
@@ -162,41 +182,90 @@ impl<'a> Run<'a> {
                     Some((step + 1, at))
                 }
                 Step::Or(other) => {
-                    self.note(Note::Go { step: *other as u32, at })?;
+                    self.note(Note::Go {
+                        step: *other as u32,
+                        at,
+                    })?;
                     Some((step + 1, at))
                 }
                 Step::Jump(to) => Some((*to, at)),
-                Step::Many { one, min, max, manner } => {
-                    self.many(step, one, (*min, *max), *manner, at)?.map(|at| (step + 1, at))
-                }
+                Step::Many {
+                    one,
+                    min,
+                    max,
+                    manner,
+                } => self
+                    .many(step, one, (*min, *max), *manner, at)?
+                    .map(|at| (step + 1, at)),
                 Step::Enter { counter, end } => {
-                    self.count(*counter, Counter { rounds: 0, at: UNSET })?;
+                    self.count(
+                        *counter,
+                        Counter {
+                            rounds: 0,
+                            at: UNSET,
+                        },
+                    )?;
                     Some((*end, at))
                 }
-                Step::Loop { counter, min, max, lazy, body } => {
+                Step::Loop {
+                    counter,
+                    min,
+                    max,
+                    lazy,
+                    body,
+                } => {
                     let now = self.counters[*counter];
                     if now.rounds < *min {
-                        self.count(*counter, Counter { rounds: now.rounds + 1, ..now })?;
+                        self.count(
+                            *counter,
+                            Counter {
+                                rounds: now.rounds + 1,
+                                ..now
+                            },
+                        )?;
                         Some((*body, at))
                     } else if *lazy {
-                        self.note(Note::Again { step: step as u32, at })?;
+                        self.note(Note::Again {
+                            step: step as u32,
+                            at,
+                        })?;
                         Some((step + 1, at))
                     } else if max.is_none_or(|max| now.rounds < max) && now.at != at {
-                        self.note(Note::Go { step: step as u32 + 1, at })?;
-                        self.count(*counter, Counter { rounds: now.rounds.saturating_add(1), at })?;
+                        self.note(Note::Go {
+                            step: step as u32 + 1,
+                            at,
+                        })?;
+                        self.count(
+                            *counter,
+                            Counter {
+                                rounds: now.rounds.saturating_add(1),
+                                at,
+                            },
+                        )?;
                         Some((*body, at))
                     } else {
                         Some((step + 1, at))
                     }
                 }
-                Step::Back { group, fold } => self.again(*group, *fold, at)?.map(|at| (step + 1, at)),
+                Step::Back { group, fold } => {
+                    self.again(*group, *fold, at)?.map(|at| (step + 1, at))
+                }
                 Step::Atomic { next } => self.run(step + 1, at)?.map(|at| (*next, at)),
-                Step::Look { behind, negative, next } => {
-                    self.look_around(step + 1, *behind, *negative, at)?.then_some((*next, at))
-                }
-                Step::If { group, no } => {
-                    Some((if self.held(*group).is_some() { step + 1 } else { *no }, at))
-                }
+                Step::Look {
+                    behind,
+                    negative,
+                    next,
+                } => self
+                    .look_around(step + 1, *behind, *negative, at)?
+                    .then_some((*next, at)),
+                Step::If { group, no } => Some((
+                    if self.held(*group).is_some() {
+                        step + 1
+                    } else {
+                        *no
+                    },
+                    at,
+                )),
                 Step::Accept => {
                     self.drop_alternatives(base);
                     return Ok(Some(at));
@@ -232,17 +301,30 @@ impl<'a> Run<'a> {
                         && let Some(at) = self.one(one, at)
                     {
                         if left > 1 {
-                            self.notes.push(Note::More { step, left: left - 1, at });
+                            self.notes.push(Note::More {
+                                step,
+                                left: left - 1,
+                                at,
+                            });
                         }
                         return Ok(Some((step as usize + 1, at)));
                     }
                 }
                 Note::Again { step, at } => {
-                    if let Step::Loop { counter, max, body, .. } = &self.program.steps[step as usize] {
+                    if let Step::Loop {
+                        counter, max, body, ..
+                    } = &self.program.steps[step as usize]
+                    {
                         let was = self.counters[*counter];
                         if max.is_none_or(|max| was.rounds < max) && was.at != at {
-                            self.notes.push(Note::Counter { counter: *counter as u32, was });
-                            self.counters[*counter] = Counter { rounds: was.rounds.saturating_add(1), at };
+                            self.notes.push(Note::Counter {
+                                counter: *counter as u32,
+                                was,
+                            });
+                            self.counters[*counter] = Counter {
+                                rounds: was.rounds.saturating_add(1),
+                                at,
+                            };
                             return Ok(Some((*body, at)));
                         }
                     }
@@ -256,11 +338,19 @@ impl<'a> Run<'a> {
 
     /// The last position in this range where what follows the step may match; `at` itself is excluded.
     fn less(&mut self, step: usize, least: usize, at: usize) -> Result<Option<usize>, Exhausted> {
-        let Some(literal) = self.program.literal(step + 1) else { return Ok(self.back(at, 1)) };
+        let Some(literal) = self.program.literal(step + 1) else {
+            return Ok(self.back(at, 1));
+        };
         let most = (at - 1 + literal.len()).min(self.text.len());
-        let end = (least..=most).rev().find(|&end| self.text.is_char_boundary(end)).unwrap_or(least);
-        let found = self.text[least..end].rfind(literal).map(|found| least + found);
-        self.budget.spend(cost(end - found.unwrap_or(least), literal))?;
+        let end = (least..=most)
+            .rev()
+            .find(|&end| self.text.is_char_boundary(end))
+            .unwrap_or(least);
+        let found = self.text[least..end]
+            .rfind(literal)
+            .map(|found| least + found);
+        self.budget
+            .spend(cost(end - found.unwrap_or(least), literal))?;
         Ok(found)
     }
 
@@ -285,13 +375,19 @@ impl<'a> Run<'a> {
     }
 
     fn save(&mut self, slot: usize, at: usize) -> Result<(), Exhausted> {
-        self.note(Note::Slot { slot: slot as u32, was: self.slots[slot] })?;
+        self.note(Note::Slot {
+            slot: slot as u32,
+            was: self.slots[slot],
+        })?;
         self.slots[slot] = at;
         Ok(())
     }
 
     fn count(&mut self, counter: usize, now: Counter) -> Result<(), Exhausted> {
-        self.note(Note::Counter { counter: counter as u32, was: self.counters[counter] })?;
+        self.note(Note::Counter {
+            counter: counter as u32,
+            was: self.counters[counter],
+        })?;
         self.counters[counter] = now;
         Ok(())
     }
@@ -312,7 +408,11 @@ impl<'a> Run<'a> {
     fn back(&self, at: usize, count: usize) -> Option<usize> {
         match count {
             0 => Some(at),
-            count => self.text[..at].char_indices().rev().nth(count - 1).map(|(at, _)| at),
+            count => self.text[..at]
+                .char_indices()
+                .rev()
+                .nth(count - 1)
+                .map(|(at, _)| at),
         }
     }
 
@@ -327,7 +427,11 @@ impl<'a> Run<'a> {
         let mut at = start;
         let mut least = if min == 0 { Some(start) } else { None };
         let mut taken: u32 = 0;
-        let wanted = if manner == Manner::Lazy { min } else { max.unwrap_or(u32::MAX) };
+        let wanted = if manner == Manner::Lazy {
+            min
+        } else {
+            max.unwrap_or(u32::MAX)
+        };
         while taken < wanted {
             let Some(next) = self.one(one, at) else { break };
             at = next;
@@ -340,8 +444,16 @@ impl<'a> Run<'a> {
         let Some(least) = least else { return Ok(None) };
         let left = max.map_or(u32::MAX, |max| max - taken);
         match manner {
-            Manner::Greedy if at > least => self.note(Note::Less { step: step as u32, least, at })?,
-            Manner::Lazy if left > 0 => self.note(Note::More { step: step as u32, left, at })?,
+            Manner::Greedy if at > least => self.note(Note::Less {
+                step: step as u32,
+                least,
+                at,
+            })?,
+            Manner::Lazy if left > 0 => self.note(Note::More {
+                step: step as u32,
+                left,
+                at,
+            })?,
             _ => {}
         }
         Ok(Some(at))
@@ -349,18 +461,23 @@ impl<'a> Run<'a> {
 
     /// The text of a group; `None` also while the group is being matched again.
     fn held(&self, group: usize) -> Option<&'a str> {
-        self.text.get(self.slots[2 * group]..self.slots[2 * group + 1])
+        self.text
+            .get(self.slots[2 * group]..self.slots[2 * group + 1])
     }
 
     /// Matches the text of the group again.
     fn again(&mut self, group: usize, fold: Fold, at: usize) -> Result<Option<usize>, Exhausted> {
-        let (Some(held), Some(rest)) = (self.held(group), self.text.get(at..)) else { return Ok(None) };
+        let (Some(held), Some(rest)) = (self.held(group), self.text.get(at..)) else {
+            return Ok(None);
+        };
         self.budget.spend(held.len())?;
         if fold == Fold::Exact {
             return Ok(rest.starts_with(held).then(|| at + held.len()));
         }
         let mut chars = rest.chars();
-        let found = held.chars().all(|a| chars.next().is_some_and(|b| alike(a, b, fold)));
+        let found = held
+            .chars()
+            .all(|a| chars.next().is_some_and(|b| alike(a, b, fold)));
         Ok(found.then(|| self.text.len() - chars.as_str().len()))
     }
 
@@ -371,7 +488,9 @@ impl<'a> Run<'a> {
         negative: bool,
         at: usize,
     ) -> Result<bool, Exhausted> {
-        let Some(start) = self.back(at, behind.unwrap_or(0)) else { return Ok(negative) };
+        let Some(start) = self.back(at, behind.unwrap_or(0)) else {
+            return Ok(negative);
+        };
         let base = self.notes.len();
         let found = self.run(step, start)?.is_some();
         if found && negative {
@@ -392,7 +511,8 @@ impl<'a> Run<'a> {
             // In Python, an empty text matches neither `\b` nor `\B`.
             At::Boundary { .. } if bytes.is_empty() => false,
             At::Boundary { ascii, negated } => {
-                let word = |c: Option<char>| c.is_some_and(|c| is_word(c) && (c.is_ascii() || !ascii));
+                let word =
+                    |c: Option<char>| c.is_some_and(|c| is_word(c) && (c.is_ascii() || !ascii));
                 let before = word(self.text[..at].chars().next_back());
                 (before != word(self.char_at(at))) != negated
             }

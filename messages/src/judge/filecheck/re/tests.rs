@@ -87,7 +87,9 @@ const FOUND: &[(&str, &str, &str)] = &[
 
 fn search(pattern: &str, text: &str, start: usize) -> String {
     let regex = Regex::new(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
-    let Some(found) = regex.search(text, start, &mut Budget::new()).unwrap() else { return String::new() };
+    let Some(found) = regex.search(text, start, &mut Budget::new()).unwrap() else {
+        return String::new();
+    };
     let at = |part: &str| part.as_ptr() as usize - text.as_ptr() as usize;
     let groups = (0..).map_while(|group| found.group(text, group)).skip(1);
     let mut out = format!("{}-{}", found.start, found.end);
@@ -115,8 +117,20 @@ fn what_lies_before_the_start_is_seen() {
     assert_eq!(search("(?<=a)b", "ab", 1), "1-2");
     assert_eq!(search("x*", "ab", 2), "2-2");
     assert_eq!(search("x*", "ab", 3), "");
-    assert!(Regex::new("b").unwrap().match_at("ab", 0, &mut Budget::new()).unwrap().is_none());
-    assert!(Regex::new("b").unwrap().match_at("ab", 1, &mut Budget::new()).unwrap().is_some());
+    assert!(
+        Regex::new("b")
+            .unwrap()
+            .match_at("ab", 0, &mut Budget::new())
+            .unwrap()
+            .is_none()
+    );
+    assert!(
+        Regex::new("b")
+            .unwrap()
+            .match_at("ab", 1, &mut Budget::new())
+            .unwrap()
+            .is_some()
+    );
 }
 
 #[test]
@@ -179,15 +193,27 @@ fn what_python_refuses_is_malformed() {
     ];
     for pattern in refused {
         let error = Regex::new(pattern).err();
-        assert!(matches!(error, Some(PatternError::Malformed(_))), "{pattern}: {error:?}");
+        assert!(
+            matches!(error, Some(PatternError::Malformed(_))),
+            "{pattern}: {error:?}"
+        );
     }
 }
 
 #[test]
 fn what_is_not_supported_says_so() {
     let why = |pattern: &str| Regex::new(pattern).unwrap_err().to_string();
-    assert_eq!(why(r"\N{BULLET}"), r"\N{...}, a character by its name, is not supported");
-    assert_eq!(why(&"a".repeat(300_000)), "a pattern of more than 262,144 characters is not supported");
+    assert_eq!(
+        why(r"\N{BULLET}"),
+        r"\N{...}, a character by its name, is not supported"
+    );
+    assert_eq!(
+        why(&"a".repeat(300_000)),
+        "a pattern of more than 262,144 characters is not supported"
+    );
     let deep = format!("{}{}", "(?:".repeat(300), ")".repeat(300));
-    assert_eq!(why(&deep), "a pattern with groups nested deeper than 200 is not supported");
+    assert_eq!(
+        why(&deep),
+        "a pattern with groups nested deeper than 200 is not supported"
+    );
 }

@@ -74,10 +74,9 @@ impl Node {
         match self {
             Self::One(_) => (1, 1),
             Self::At(_) | Self::Look { .. } => (0, 0),
-            Self::All(nodes) => nodes
-                .iter()
-                .map(Self::width)
-                .fold((0, 0), |all, one| (all.0.saturating_add(one.0), all.1.saturating_add(one.1))),
+            Self::All(nodes) => nodes.iter().map(Self::width).fold((0, 0), |all, one| {
+                (all.0.saturating_add(one.0), all.1.saturating_add(one.1))
+            }),
             Self::Any(nodes) => nodes
                 .iter()
                 .map(Self::width)
