@@ -100,7 +100,7 @@ impl Unstarted {
             .could_not_start(error),
             // A run that got this far has ended its own log.
             AppError::Run(run::Error::Run(_)) => {
-                drop(self.write(&self.end(StopReason::Broken, cause), None))
+                self.write(&self.end(StopReason::Broken, cause), None);
             }
             _ => self.could_not_start(error),
         }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use flotilla_actors::daemon::Settings;
 use flotilla_actors::net::link::{
-    Admission, Allowance, Core, Effect, End, Input, KEY_NOT_TRUSTED, LinkId, Timing,
+    Admission, Allowance, Effect, End, Input, KEY_NOT_TRUSTED, LinkCore, LinkId, Timing,
 };
 use flotilla_actors::net::membership::{self, Way};
 use flotilla_actors::trust::TrustedKeys;
@@ -35,7 +35,7 @@ pub struct Endpoint {
     pub remote: usize,
     /// The port that was dialled.
     pub port: u16,
-    core: Core,
+    core: LinkCore,
     admission: Admission,
     hello: Hello,
     /// `Some` once it is up.
@@ -149,7 +149,7 @@ impl Room {
         } else {
             *STATUS_TIMING
         };
-        let core = Core::new(self.now, hello.versions, timing);
+        let core = LinkCore::new(self.now, hello.versions, timing);
         let (allowance, timer, arrival) = Default::default();
         self.endpoints[socket] = Some(Endpoint {
             pid,

@@ -396,10 +396,10 @@ pub struct Index {
 /// usually mean it. A pattern with more than 4 of them, more than anybody writes, is left as it is.
 fn spellings(name: &str) -> Vec<String> {
     const DEEP: &str = "**/";
-    const MAX_NAMED: usize = 4;
+    const MAX_DEEP_PARTS: usize = 4;
     let parts: Vec<&str> = name.split(DEEP).collect();
     let deep = parts.len() - 1;
-    if deep == 0 || deep > MAX_NAMED {
+    if deep == 0 || deep > MAX_DEEP_PARTS {
         return vec![name.into()];
     }
     let spelling = |left_out: usize| {

@@ -422,7 +422,7 @@ fn about(nic: &Nic, what: &str) -> String {
 /// Logs a failure once, until its error changes.
 fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error) {
     /// More than any host needs. If a host's addresses keep changing, warnings are repeated.
-    const MAX_SOURCES: usize = 1024;
+    const MAX_WARNINGS: usize = 1024;
     // A new IPv6 address cannot be used until the system knows that no other host has it.
     let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
@@ -435,7 +435,7 @@ fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error)
             },
             "cannot use {about}: {error}"
         );
-        if warned.len() >= MAX_SOURCES {
+        if warned.len() >= MAX_WARNINGS {
             warned.clear();
         }
         warned.insert(about, error);
