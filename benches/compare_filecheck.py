@@ -5,7 +5,7 @@
 
 PYTHON is a Python 3.11 with `pip install filecheck==1.0.1`; TREE is a tree of V8 13.7 or later: its tests, with invented
 outputs, are compared before N cases of random CHECK lines and outputs. Needs the example `filecheck` of
-flotilla-messages (`cargo build --release -p flotilla-messages --example filecheck`). Exits with 1 if a verdict differs.
+flotilla-judge (`cargo build --release -p flotilla-judge --example filecheck`). Exits with 1 if a verdict differs.
 """
 
 import argparse

@@ -14,9 +14,7 @@ use flotilla_actors::execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
 use flotilla_actors::run::scheduler::{Effect, Input, SchedulerCore};
-use flotilla_messages::{
-    Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place, TestCase,
-};
+use flotilla_messages::{CaseId, Entry, Judgement, Outcome, Output, Place, TestCase};
 
 const SLOTS: usize = 16;
 const TESTS_PER_SLOT: u64 = 100;
@@ -61,16 +59,8 @@ fn length(test: CaseId) -> Duration {
 
 fn passed(case: TestCase, duration: Duration) -> LeaseResult {
     let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
         duration,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     LeaseResult::Judged(Box::new(Judged::of(
         case,

@@ -271,17 +271,13 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
     let output = Output {
         exit,
         timed_out: outcome == Outcome::Timeout,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
         duration: Duration::from_millis(millis),
         memory: Memory {
             max_rss: 40 << 20,
             max_vms: 1 << 30,
         },
-        left_behind: Vec::new(),
         started: Some(SystemTime::UNIX_EPOCH + START),
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     TestReport {
         test: CaseId(test),
@@ -289,19 +285,13 @@ pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestRepor
         id: case.id.clone(),
         outcome,
         as_expected: matches!(outcome, Outcome::Pass | Outcome::Skip),
-        why: None,
-        difference: None,
         case: Some(case),
         output: Some(output),
-        place: Place::Local,
-        attempt: 1,
         times: Times {
             queued: Duration::from_millis(2),
             transfer: Duration::ZERO,
         },
-        refuted: None,
-        changed: Default::default(),
-        earlier: Vec::new(),
+        ..TestReport::for_tests("t")
     }
 }
 

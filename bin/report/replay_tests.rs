@@ -278,13 +278,21 @@ prop_compose! {
     ) -> TestReport {
         let name = TestName { suite, name, variant, detail };
         TestReport {
-            test: CaseId(test),
-            case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
-            times: Times { queued, transfer },
-            changed: ChangedInputs { files: Vec::from_iter(file), failed_with: Vec::from_iter(failed_with), source },
-            earlier: Vec::new(),
-            name, id, outcome, as_expected, why, difference, output, place, attempt, refuted: None,
-        }
+test: CaseId(test),
+case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
+times: Times { queued, transfer },
+changed: ChangedInputs { files: Vec::from_iter(file), failed_with: Vec::from_iter(failed_with), source },
+name,
+id,
+outcome,
+as_expected,
+why,
+difference,
+output,
+place,
+attempt,
+..TestReport::for_tests("t")
+}
     }
 }
 

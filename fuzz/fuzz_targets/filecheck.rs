@@ -3,25 +3,13 @@
 
 #![no_main]
 
-use std::time::Duration;
-
-use flotilla_messages::{Captured, Exit, Judge, Memory, Outcome, Output, judge};
+use flotilla_judge::judge;
+use flotilla_messages::{Captured, Judge, Outcome, Output};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: (&[u8], &[u8])| {
     let (test, stdout) = input;
-    let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
-        stdout: Captured::whole(stdout),
-        stderr: Captured::default(),
-        duration: Duration::ZERO,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-warmth: None,
-    };
+    let output = Output { stdout: Captured::whole(stdout), ..Output::default() };
     for test in [test, &[b"CHECK: ", test].concat(), &[b"CHECK: {{", test, b"}}"].concat()] {
         let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test));
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());

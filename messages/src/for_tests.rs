@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::{Arg, Exit, ListCommand, ListOutput, ListRunner, Program, TestCase, TestName};
+use crate::{
+    Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome,
+    Output, Place, Program, TestCase, TestName, TestReport, Times,
+};
 
 /// The environment variable that turns tests that cannot run here into failures. `.ci/full` sets it.
 pub const NO_SKIPS: &str = "FLOTILLA_NO_SKIPS";
@@ -24,6 +27,42 @@ impl TestCase {
         Self {
             args,
             ..Self::new(name, Program::Builtin, Duration::from_secs(60))
+        }
+    }
+}
+
+impl Output {
+    /// The output of a process that printed `stdout` and ended with `exit`. Change the other fields that matter.
+    pub fn for_tests(stdout: &str, exit: Exit) -> Self {
+        Self {
+            exit,
+            stdout: Captured::whole(stdout),
+            ..Self::default()
+        }
+    }
+}
+
+impl TestReport {
+    /// The report that [`TestCase::for_tests`] of this name has passed on this machine at the first attempt. It has
+    /// neither the case nor an output. Change the fields that matter.
+    pub fn for_tests(name: &str) -> Self {
+        let case = TestCase::for_tests(name);
+        Self {
+            test: CaseId(0),
+            name: case.name,
+            id: case.id,
+            outcome: Outcome::Pass,
+            as_expected: true,
+            why: None,
+            difference: None,
+            case: None,
+            output: None,
+            place: Place::Local,
+            attempt: 1,
+            times: Times::default(),
+            refuted: None,
+            changed: ChangedInputs::default(),
+            earlier: Vec::new(),
         }
     }
 }

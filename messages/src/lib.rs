@@ -101,7 +101,7 @@ pub use hash::history_key;
 pub use header::{BuildHeader, Forecast, Rounds, RunHeader};
 pub use judge::{
     Checks, Compare, ExitRule, Judge, Judgement, Negative, NodeJudge, NodeTemplate, Patterns,
-    Phase, SkipRule, Stream, TemplateRules, Uncaught, judge,
+    Phase, SkipRule, Stream, TemplateRules, Uncaught,
 };
 pub use label::{Label, MachineName};
 pub use listing::{ListCommand, ListOutput, ListRunner};

@@ -113,6 +113,12 @@ pub enum Exit {
     Signal(i32),
 }
 
+impl Default for Exit {
+    fn default() -> Self {
+        Self::Code(0)
+    }
+}
+
 impl Exit {
     /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as V8's do.
     pub fn returncode(self) -> i32 {
@@ -183,7 +189,8 @@ impl Captured {
     }
 
     /// The stream that this one and `next` would be together. Of two that were cut, only the first cut is seen.
-    pub(crate) fn followed_by(&self, next: &Self) -> Self {
+    #[must_use]
+    pub fn followed_by(&self, next: &Self) -> Self {
         let total = self.total.saturating_add(next.total);
         if self.cut() > 0 {
             return Self {
@@ -245,7 +252,10 @@ pub fn cut_note(bytes: u64) -> String {
 }
 
 /// The result of running one test's process.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// The default is that of a process that exited at once with code 0 and printed nothing. Write
+/// `Output { exit, ..Output::default() }`, so that a new field concerns only those who fill or read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Output {
     /// How the group's leader terminated.
     pub exit: Exit,
@@ -355,14 +365,7 @@ mod tests {
         Output {
             exit,
             timed_out,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         }
     }
 

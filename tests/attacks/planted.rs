@@ -14,7 +14,7 @@ use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Captured, Exit, Judgement, Memory, Outcome, Output};
+use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output};
 
 use crate::machine::{Machine, failed};
 use crate::support::{Fixture, RUNNER, Ran};
@@ -353,15 +353,9 @@ impl HostilePeer {
     fn failure(&self, lease: u64) -> Option<RemoteNews> {
         let output = Output {
             exit: Exit::Code(1),
-            timed_out: false,
             stdout: Captured::whole(self.prints.clone()?),
             stderr: Captured::whole(self.prints.clone()?),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let judgement = Judgement {
             outcome: Outcome::Fail,

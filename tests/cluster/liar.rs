@@ -17,7 +17,7 @@ use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::judge::Judgement;
 use flotilla_messages::port::work::{JudgedRun, MAX_NEWS, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Captured, Exit, Fingerprint, Memory, Outcome, Output, TestName};
+use flotilla_messages::{Exit, Fingerprint, Outcome, Output, TestName};
 
 use crate::visitor::{name, stranger};
 
@@ -99,15 +99,7 @@ impl Actor for Host {
 fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
     let output = Output {
         exit: Exit::Code(i32::from(outcome != Outcome::Pass)),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
-        duration: Duration::ZERO,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
     RemoteNews::Finished {

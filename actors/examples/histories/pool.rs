@@ -113,20 +113,12 @@ impl Pool {
             Nature::Flaky if room.dice.bool() => Outcome::Fail,
             _ => Outcome::Pass,
         };
-        let (timed_out, stdout, stderr, memory, left_behind, started) = Default::default();
         let exit = Exit::Code((outcome == Outcome::Fail).into());
         let duration = Duration::from_micros(test.length);
         let output = Output {
             exit,
-            timed_out,
-            stdout,
-            stderr,
             duration,
-            memory,
-            left_behind,
-            started,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let judgement = Judgement {
             outcome,

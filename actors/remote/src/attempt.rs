@@ -8,10 +8,10 @@ use flotilla_actors::execution::job_host::probe_failure;
 use flotilla_actors::execution::pool::{
     RunEvidence, expected_output, setup_failure, trial_failure,
 };
-use flotilla_messages::judge::Judging;
+use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{Exit, Judgement, LeftBehind, Memory, Outcome, Output, TestCase};
+use flotilla_messages::{Exit, Judgement, LeftBehind, Outcome, Output, TestCase};
 use flotilla_wrapper::{Ending, STREAM_LIMIT, Step};
 use tokio::sync::OnceCell;
 
@@ -245,15 +245,13 @@ impl Attempts {
             stdout,
             stderr,
             duration: report.duration,
-            memory: Memory::default(),
             left_behind: report
                 .left_behind
                 .into_iter()
                 .map(|(pid, name)| LeftBehind { name, pid })
                 .collect(),
-            started: None,
             cached,
-            warmth: None,
+            ..Output::default()
         };
         paths.rewrite(&mut output);
         Ok((report.step, output))

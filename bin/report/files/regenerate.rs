@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_actors::Reporter;
+use flotilla_judge::{judge, node};
 use flotilla_messages::{
     Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Stream, TestCase,
-    TestReport, judge,
+    TestReport,
 };
 
 use super::delivery::Delivery;
@@ -231,7 +232,7 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
         Judge::Node(NodeJudge {
             template: Some(rules),
             ..
-        }) => match rules.text(output) {
+        }) => match node::compared_text(rules, output) {
             Some(text) => {
                 node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes()
             }
@@ -290,7 +291,7 @@ fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> S
     let root = root.to_string_lossy();
     let patterns: Vec<_> = old
         .lines()
-        .filter_map(|line| Some((line, rules.pattern(line.trim_end()).ok()?)))
+        .filter_map(|line| Some((line, node::line_pattern(rules, line.trim_end()).ok()?)))
         .collect();
     let mut next = 0;
     let mut template = |line: &str| match patterns[next..]
@@ -301,7 +302,7 @@ fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> S
             next += skipped + 1;
             patterns[next - 1].0.to_owned()
         }
-        _ => NodeTemplate::line_for(line, &root),
+        _ => node::template_line(line, &root),
     };
     text.lines().map(|line| template(line) + "\n").collect()
 }
@@ -336,11 +337,9 @@ fn ended(mut text: String) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use flotilla_messages::{
-        Captured, Checks, Compare, Exit, ExitRule, Memory, Patterns, SkipRule, TemplateRules,
-        TestName,
+        Captured, Checks, Compare, Exit, ExitRule, Patterns, SkipRule, TemplateRules, TestName,
     };
     use proptest::prelude::*;
 
@@ -390,15 +389,8 @@ mod tests {
     fn printed(text: &str, code: i32) -> Output {
         Output {
             exit: Exit::Code(code),
-            timed_out: false,
             stdout: Captured::whole(text),
-            stderr: Captured::default(),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         }
     }
 

@@ -77,7 +77,7 @@ fn seconds(since: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::{Captured, CaseId, Exit, Memory, Output, Place, TestName, Times};
+    use flotilla_messages::{Output, TestName};
 
     use super::*;
 
@@ -89,33 +89,17 @@ mod tests {
             detail: Some("strict".into()),
         };
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
             duration: Duration::from_millis(1250),
-            memory: Memory::default(),
-            left_behind: Vec::new(),
             started,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         TestReport {
-            test: CaseId(0),
             name,
             id: String::new(),
             outcome,
             as_expected,
-            why: None,
-            difference: None,
-            case: None,
             output: Some(output),
-            place: Place::Local,
-            attempt: 1,
-            times: Times::default(),
-            refuted: None,
-            changed: Default::default(),
-            earlier: Vec::new(),
+            ..TestReport::for_tests("t")
         }
     }
 

@@ -103,7 +103,7 @@ fn memory(report: &TestReport) -> Memory {
 mod tests {
     use std::time::Duration;
 
-    use flotilla_messages::{Captured, CaseId, Exit, Outcome, Output, Place, TestName, Times};
+    use flotilla_messages::{CaseId, Outcome, Output, TestName};
 
     use super::*;
     use crate::report::files::record::Record;
@@ -120,31 +120,16 @@ mod tests {
             id: String::new(),
             outcome: Outcome::Pass,
             as_expected: true,
-            why: None,
-            difference: None,
-            case: None,
             output: Some(Output {
-                exit: Exit::Code(0),
-                timed_out: false,
-                stdout: Captured::default(),
-                stderr: Captured::default(),
                 duration: Duration::from_millis(millis),
                 // The quicker the run, the larger its memory.
                 memory: Memory {
                     max_rss: 1000 - millis,
                     max_vms: millis % 10,
                 },
-                left_behind: Vec::new(),
-                started: None,
-                cached: false,
-                warmth: None,
+                ..Output::default()
             }),
-            place: Place::Local,
-            attempt: 1,
-            times: Times::default(),
-            refuted: None,
-            changed: Default::default(),
-            earlier: Vec::new(),
+            ..TestReport::for_tests("t")
         }
     }
 

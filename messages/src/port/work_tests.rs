@@ -46,22 +46,17 @@ fn messages() -> Vec<WorkMessage> {
     };
     let output = Output {
         exit: Exit::Signal(11),
-        timed_out: false,
         stdout: Captured {
             bytes: b"out\xff".to_vec(),
             total: 900,
             tail: 0,
         },
-        stderr: Captured::default(),
         duration: Duration::from_millis(1234),
         memory: Memory {
             max_rss: 4096,
             max_vms: 1 << 33,
         },
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement {
         outcome: Outcome::Crash,

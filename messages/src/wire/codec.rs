@@ -219,7 +219,7 @@ mod tests {
     use super::*;
     use crate::{
         Arg, Captured, CaseId, EventKind, Exit, Expectation, Judge, Memory, Outcome, Output, Place,
-        Program, SetupCommand, TestCase, TestName, TestReport, Times,
+        Program, SetupCommand, TestCase, TestName, TestReport,
     };
 
     #[test]
@@ -336,19 +336,12 @@ mod tests {
             }
         );
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
-            duration: Duration::ZERO,
             memory: Memory {
                 max_rss: 1,
                 max_vms: 2,
             },
-            left_behind: Vec::new(),
             started: Some(std::time::SystemTime::UNIX_EPOCH),
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let old = without(serde_cbor::value::to_value(&output).unwrap(), &["memory"]);
         let read: Output = serde_cbor::value::from_value(old).unwrap();
@@ -376,22 +369,17 @@ mod tests {
         assert_eq!(through(&Outcome::Timeout), Outcome::Timeout);
         let output = Output {
             exit: Exit::Signal(11),
-            timed_out: false,
             stdout: Captured {
                 bytes: b"\xff\x00text".to_vec(),
                 total: 99,
                 tail: 0,
             },
-            stderr: Captured::default(),
             duration: Duration::from_micros(1234),
             memory: Memory {
                 max_rss: 40 << 20,
                 max_vms: 5 << 30,
             },
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let event = EventKind::Finished(Box::new(TestReport {
             test: CaseId(7),
@@ -405,10 +393,7 @@ mod tests {
             output: Some(output),
             place: Place::Peer("bob".into()),
             attempt: 2,
-            times: Times::default(),
-            refuted: None,
-            changed: Default::default(),
-            earlier: Vec::new(),
+            ..TestReport::for_tests("t")
         }));
         assert_eq!(through(&event), event);
     }

@@ -235,7 +235,7 @@ impl PreparedTest for CustomPrepared {
             google_test: None,
         };
         if matches!(config.kind, CustomKind::GoogleTest { .. }) {
-            checks = checks.of_google_test(&context.name.name);
+            checks = flotilla_judge::with_google_test(checks, &context.name.name);
         }
         Ok(TestCase {
             recipe: None,

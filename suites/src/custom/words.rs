@@ -1,7 +1,7 @@
 //! Values of a `suite.toml` that are commands or patterns.
 
+use flotilla_judge::{matches_anything, pattern_problem};
 use flotilla_messages::Patterns;
-use flotilla_messages::judge::{matches_anything, pattern_problem};
 
 use crate::expectations::table::{OneOrMany, place_in};
 use crate::syntax::python::Problem;

@@ -1,6 +1,6 @@
 //! The patterns of status files and of the command line (Node 18 `tools/test.py`: `Pattern`, `SplitPath`).
 
-use flotilla_messages::judge::PythonPattern;
+use flotilla_judge::PythonPattern;
 
 /// A pattern for one component of a test's path: a regular expression of Python in which `*` stands for `.*`.
 #[derive(Debug)]

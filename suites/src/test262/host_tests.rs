@@ -1,9 +1,8 @@
 //! Tests of host files, and of what the built-in ones read from the reports of their shells.
 
-use std::time::Duration;
-
+use flotilla_judge::judge;
 use flotilla_messages::judge::HarnessReport;
-use flotilla_messages::{Captured, Exit, Judge, Memory, Negative, Output, judge};
+use flotilla_messages::{Captured, Exit, Judge, Negative, Output};
 
 use super::*;
 
@@ -211,15 +210,8 @@ const PHASES: [Phase; 3] = [Phase::Parse, Phase::Resolution, Phase::Runtime];
 fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
     let output = Output {
         exit: Exit::Code(1),
-        timed_out: false,
-        stdout: Captured::default(),
         stderr: Captured::whole(stderr),
-        duration: Duration::ZERO,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let passes = |phase: &Phase| {
         let by = Judge::Test262 {

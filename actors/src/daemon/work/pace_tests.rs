@@ -5,7 +5,7 @@ use std::time::Instant;
 use flotilla_messages::port::work::{
     MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
 };
-use flotilla_messages::{Captured, Exit, Judgement, Memory, Outcome, Output};
+use flotilla_messages::{Judgement, Outcome, Output};
 
 use super::*;
 use crate::daemon::work::admission::tests::{case, key, packet, policy};
@@ -119,16 +119,8 @@ impl Loop {
     fn ended(&mut self, lease: RemoteLease) {
         self.running -= 1;
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
             duration: self.length,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let judgement = Judgement {
             outcome: Outcome::Pass,

@@ -10,7 +10,7 @@ use flotilla_messages::port::work::{
     RemoteNews, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
-use flotilla_messages::{Arg, Captured, Exit, Judgement, Memory, Outcome, Output};
+use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
 
 use super::admission::tests::{case, key, packet, policy};
 use super::patience::Patience;
@@ -86,19 +86,11 @@ fn assign(numbers: impl IntoIterator<Item = u64>) -> Input {
 
 fn judged(outcome: Outcome, text: usize) -> LeaseResult {
     let stdout = Captured::whole(vec![b'x'; text]);
-    let stderr = Captured::default();
     let duration = Duration::from_millis(1);
     let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
         stdout,
-        stderr,
         duration,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(case("a"), output, judgement)))

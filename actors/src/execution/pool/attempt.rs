@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::judge::Judging;
+use flotilla_judge::Judging;
 use flotilla_messages::{Judgement, Memory, Outcome, Output, SetupCommand, TestCase, Warmth};
 
 use super::client_paths::{Rewriter, is_machines_fault, is_shortage};

@@ -6,7 +6,7 @@ use std::path::Path;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
-    Judgement, Outcome, Output, SetupCommand, TestCase, judge, shell_words, untrusted_lines,
+    Judgement, Outcome, Output, SetupCommand, TestCase, shell_words, untrusted_lines,
 };
 use flotilla_roots::ReadRoot;
 
@@ -44,7 +44,7 @@ impl RunEvidence<'_> {
             client,
             cap,
         } = *self;
-        judge::remove_reports(&case.judge, &mut output);
+        flotilla_judge::remove_reports(&case.judge, &mut output);
         if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
             name_origins(&mut output, recipe, compiled, root, client);
         }
@@ -117,7 +117,7 @@ fn difference(
         return None;
     }
     let file = case.expected_file.as_ref()?.relative();
-    judge::difference(&case.judge, output, expected, &file)
+    flotilla_judge::difference(&case.judge, output, expected, &file)
 }
 
 /// Reads the expected file. With `may_lack_it`, a missing file counts as an empty one.

@@ -99,24 +99,16 @@ pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
-    use std::time::Duration;
 
-    use flotilla_messages::{Captured, Exit, Memory, Recipe};
+    use flotilla_messages::{Captured, Exit, Recipe};
 
     use super::*;
 
     fn ended(exit: Exit, stdout: &str) -> Output {
         Output {
             exit,
-            timed_out: false,
             stdout: Captured::whole(stdout),
-            stderr: Captured::default(),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         }
     }
 

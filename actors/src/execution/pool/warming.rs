@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::judge::Judging;
+use flotilla_judge::Judging;
 use flotilla_messages::{Judgement, Outcome, Output, TestCase, WarmRun};
 
 use super::control::Control;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{Captured, Exit, Memory, Output};
+use flotilla_messages::{Exit, Output};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
 use super::capture::{LongReader, OutputSource, Stream};
@@ -321,7 +321,6 @@ impl Worker {
         let [stdout, stderr] = streams.map(Stream::finish);
         let memory = meter.seen();
         let started = Some(started);
-        let rest = never_started().output;
         let output = Output {
             exit,
             timed_out,
@@ -331,7 +330,7 @@ impl Worker {
             memory,
             left_behind,
             started,
-            ..rest
+            ..Output::default()
         };
         Ok(Supervised::Ended(
             Ended {
@@ -507,15 +506,7 @@ impl Drop for Leader<'_> {
 fn never_started() -> Ended {
     let output = Output {
         exit: Exit::Signal(SIGKILL),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
-        duration: Duration::ZERO,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     Ended {
         output,

@@ -247,9 +247,7 @@ fn report(
 mod tests {
     use std::time::Duration;
 
-    use flotilla_messages::{
-        Counts, Exit, Expectation, Judgement, Memory, Outcome, Output, Place, Times,
-    };
+    use flotilla_messages::{Counts, Expectation, Judgement, Outcome, Output, Place, Times};
 
     use super::*;
     use crate::execution::executor::{Failed, Judged};
@@ -263,16 +261,8 @@ mod tests {
             doubt: None,
         };
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
             stdout: Captured::whole("text"),
-            stderr: Captured::default(),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         LeaseResult::Judged(Box::new(Judged::of(
             case,

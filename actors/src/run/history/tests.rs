@@ -116,27 +116,12 @@ fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
             id: noted.id.clone(),
             outcome: noted.result.outcome,
             as_expected: noted.result.as_expected,
-            why: None,
-            difference: None,
-            case: None,
             output: noted.millis.map(|millis| flotilla_messages::Output {
-                exit: flotilla_messages::Exit::Code(0),
-                timed_out: false,
-                stdout: Default::default(),
-                stderr: Default::default(),
                 duration: Duration::from_millis(millis.into()),
-                memory: flotilla_messages::Memory::default(),
-                left_behind: Vec::new(),
-                started: None,
-                cached: false,
-                warmth: None,
+                ..flotilla_messages::Output::default()
             }),
-            place: flotilla_messages::Place::Local,
-            attempt: 1,
             times: Default::default(),
-            refuted: None,
-            changed: Default::default(),
-            earlier: Vec::new(),
+            ..flotilla_messages::TestReport::for_tests("t")
         },
     )))
 }

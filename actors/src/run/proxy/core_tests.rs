@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
-use flotilla_messages::{Captured, CaseId, Exit, Judgement, Memory, Outcome, Output};
+use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output};
 use proptest::prelude::*;
 
 use super::core::{Effect, Input, PeerLimits, ProxyCore};
@@ -246,15 +246,7 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
     let difference = Some("-a\tb\n+c\u{1b}[2J\n".to_owned());
     let output = Output {
         exit: Exit::Code(1),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
-        duration: Duration::ZERO,
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judged = RemoteEnding::Judged(flotilla_messages::port::work::JudgedRun {
         output,

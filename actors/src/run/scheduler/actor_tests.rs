@@ -66,15 +66,8 @@ impl Peer {
             Manner::Failing => {
                 let output = flotilla_messages::Output {
                     exit: flotilla_messages::Exit::Code(1),
-                    timed_out: false,
-                    stdout: Default::default(),
-                    stderr: Default::default(),
                     duration: Duration::from_millis(1),
-                    memory: flotilla_messages::Memory::default(),
-                    left_behind: Vec::new(),
-                    started: None,
-                    cached: false,
-                    warmth: None,
+                    ..flotilla_messages::Output::default()
                 };
                 let judgement = flotilla_messages::Judgement {
                     outcome: Outcome::Fail,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::port::work::NEWS_WAIT;
-use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place};
+use flotilla_messages::{CaseId, Entry, Judgement, Outcome, Output, Place};
 
 use super::core::SchedulerCore;
 use super::effect::{Effect, Input};
@@ -285,16 +285,8 @@ impl World {
             Report::Withdrawn => LeaseResult::Withdrawn,
             Report::Passed(duration) => {
                 let output = Output {
-                    exit: Exit::Code(0),
-                    timed_out: false,
-                    stdout: Captured::default(),
-                    stderr: Captured::default(),
                     duration,
-                    memory: Memory::default(),
-                    left_behind: Vec::new(),
-                    started: None,
-                    cached: false,
-                    warmth: None,
+                    ..Output::default()
                 };
                 let judgement = Judgement {
                     outcome: Outcome::Pass,

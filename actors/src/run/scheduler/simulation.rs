@@ -6,8 +6,7 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    Captured, CaseId, Entry, EventKind, Exit, Judgement, Memory, Outcome, Output, Place,
-    StopReason, TestGroup,
+    CaseId, Entry, EventKind, Judgement, Outcome, Output, Place, StopReason, TestGroup,
 };
 use proptest::prelude::*;
 
@@ -580,16 +579,8 @@ fn ending(test: CaseId, how: How) -> LeaseResult {
         }
     };
     let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
         duration: Duration::from_millis(100),
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(

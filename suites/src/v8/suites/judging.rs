@@ -21,7 +21,10 @@ impl V8Test {
             Judging::ExitCode
                 if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) =>
             {
-                (Judge::Checks(Checks::default().of_google_test(name)), None)
+                (
+                    Judge::Checks(flotilla_judge::with_google_test(Checks::default(), name)),
+                    None,
+                )
             }
             Judging::ExitCode => (Judge::ExitCode, None),
             // The exit code -1 means that the fuzzer rejects its input.

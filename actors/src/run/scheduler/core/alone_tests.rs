@@ -3,7 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{CaseId, Entry, Exit, Judgement, Outcome, Output, Place};
+use flotilla_messages::{CaseId, Entry, Judgement, Outcome, Output, Place};
 
 use super::*;
 use crate::execution::executor::{ExecutorEventKind, Judged, Lease};
@@ -119,16 +119,8 @@ impl World {
             .unwrap();
         let (executor, lease) = self.running.remove(at);
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
-            stdout: Default::default(),
-            stderr: Default::default(),
             duration: Duration::from_secs(1),
-            memory: Default::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let judged = Judged::of(
             fake::case(lease.test, &["true"]),

@@ -1,6 +1,6 @@
 //! Tests of the scheduler's core with fixed sequences of inputs.
 
-use flotilla_messages::{Captured, CaseId, Entry, Exit, Judgement, Memory, Outcome, Output, Place};
+use flotilla_messages::{Captured, CaseId, Entry, Judgement, Outcome, Output, Place};
 
 use super::*;
 use crate::execution::executor::{Failed, Judged, Lease};
@@ -296,16 +296,8 @@ fn peer(core: &mut SchedulerCore, executor: ExecutorId, credit: usize) -> Vec<Ef
 
 fn ended(executor: ExecutorId, lease: u64, outcome: Outcome) -> Input {
     let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
         duration: Duration::from_millis(100),
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
     let case = fake::case(CaseId(0), &["true"]);

@@ -2,9 +2,7 @@
 
 use std::time::Instant;
 
-use flotilla_messages::{
-    Captured, CaseId, Entry, EventKind, Exit, Judgement, Memory, Outcome, Output, Place, Times,
-};
+use flotilla_messages::{CaseId, Entry, EventKind, Judgement, Outcome, Output, Place, Times};
 use proptest::prelude::*;
 
 use super::*;
@@ -129,16 +127,8 @@ impl Bench {
 
 fn judged(outcome: Outcome) -> LeaseResult {
     let output = Output {
-        exit: Exit::Code(0),
-        timed_out: false,
-        stdout: Captured::default(),
-        stderr: Captured::default(),
         duration: Duration::from_millis(50),
-        memory: Memory::default(),
-        left_behind: Vec::new(),
-        started: None,
-        cached: false,
-        warmth: None,
+        ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
     LeaseResult::Judged(Box::new(Judged::of(

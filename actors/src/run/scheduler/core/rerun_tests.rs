@@ -3,9 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use flotilla_messages::{
-    Captured, CaseId, Entry, EventKind, Exit, Judgement, Memory, Outcome, Output, StopReason,
-};
+use flotilla_messages::{CaseId, Entry, EventKind, Judgement, Outcome, Output, StopReason};
 
 use super::*;
 use crate::execution::executor::{ExecutorEventKind, Judged, Lease, LeaseId, LeaseResult};
@@ -119,16 +117,8 @@ impl World {
             .find(|(_, leased)| leased.live)
             .unwrap();
         let output = Output {
-            exit: Exit::Code(0),
-            timed_out: false,
-            stdout: Captured::default(),
-            stderr: Captured::default(),
             duration: Duration::from_millis(millis),
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warmth: None,
+            ..Output::default()
         };
         let mut case = fake::case(CaseId(0), &["true"]);
         case.retries = self.retries;

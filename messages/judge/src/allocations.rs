@@ -1,0 +1,171 @@
+//! Predictable builds: a test must allocate the same in every run (V8 9.2 `tools/predictable_wrapper.py`, V8 5.4
+//! `execution.py`).
+
+use flotilla_messages::judge::Judgement;
+
+use super::line_reader::LineJudge;
+use super::text::quoted;
+use super::too_long::TooLong;
+use flotilla_messages::outcome::{Outcome, Output};
+
+/// The number of runs after which a test counts as predictable.
+const RUNS: u32 = 3;
+
+const LINE_PREFIX: &str = "### Allocations = ";
+
+/// The results of one test's runs so far.
+#[derive(Debug)]
+pub(super) struct Allocations {
+    required: bool,
+    runs: u32,
+    last: Option<String>,
+}
+
+impl Allocations {
+    /// The state before the first run. If `required`, a run that prints no hash of its allocations fails; before V8
+    /// 6.6, two runs without one counted as equal.
+    pub(super) fn new(required: bool) -> Self {
+        Self {
+            required,
+            runs: 0,
+            last: None,
+        }
+    }
+
+    /// Adds the output of a run; `hash` finds the last line with a hash in it. Returns the judgement, or `None` if the
+    /// test must run again. The exit code does not count: a test that fails in the same way each time is predictable.
+    pub(super) fn next(
+        &mut self,
+        output: &Output,
+        hash: impl FnOnce() -> Result<Option<String>, TooLong>,
+    ) -> Option<Judgement> {
+        self.runs += 1;
+        let judgement = |outcome, why| Some(Judgement { outcome, why });
+        if output.timed_out {
+            return judgement(
+                Outcome::Timeout,
+                Some(format!("exceeded the time limit in run {}", self.runs)),
+            );
+        }
+        if output.crashed() {
+            let why = format!("ended by {} in run {}", output.exit, self.runs);
+            return judgement(Outcome::Crash, Some(why));
+        }
+        let found = match hash() {
+            Ok(found) => found,
+            Err(too_long) => return judgement(Outcome::Fail, Some(too_long.to_string())),
+        };
+        if found.is_none() && self.required {
+            let why = format!(
+                "run {} printed no line '{LINE_PREFIX}...', as builds for verification do",
+                self.runs
+            );
+            return judgement(Outcome::Fail, Some(why));
+        }
+        if self.runs > 1 && found != self.last {
+            let why = format!(
+                "run {} printed {}, the one before {}",
+                self.runs,
+                quoted(found.as_deref()),
+                quoted(self.last.as_deref())
+            );
+            return judgement(Outcome::Fail, Some(why));
+        }
+        self.last = found;
+        if self.runs < RUNS {
+            None
+        } else {
+            judgement(Outcome::Pass, None)
+        }
+    }
+}
+
+/// Finds the last line with a hash.
+#[derive(Default)]
+pub(super) struct LastHash {
+    line: Option<String>,
+    whole: bool,
+}
+
+impl LineJudge for LastHash {
+    fn line(&mut self, line: &[u8], whole: bool) {
+        if line.starts_with(LINE_PREFIX.as_bytes()) {
+            *self = Self {
+                line: Some(String::from_utf8_lossy(line).into_owned()),
+                whole,
+            };
+        }
+    }
+
+    /// The line, instead of what is wrong with it.
+    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        match *self {
+            Self {
+                line: Some(_),
+                whole: false,
+            } => Err(TooLong("a hash of allocations is too long".into())),
+            Self { line, .. } => Ok(line),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::judge::Judge;
+
+    use super::super::{Judging, judge};
+    use super::*;
+    use flotilla_messages::outcome::Exit;
+
+    /// The outcome and the number of runs until then; `None` if more runs are needed.
+    fn judged(required: bool, stdouts: &[&str]) -> Option<(Outcome, usize)> {
+        let judge = Judge::Allocations { required };
+        let mut judging = Judging::new(&judge, None);
+        let mut runs = stdouts.iter().enumerate();
+        runs.find_map(|(i, stdout)| {
+            Some((
+                judging
+                    .judge(&Output::for_tests(stdout, Exit::Code(1)))?
+                    .outcome,
+                i + 1,
+            ))
+        })
+    }
+
+    #[test]
+    fn three_runs_alike_pass() {
+        let a = "x\n### Allocations = 1\ny\n";
+        let b = "### Allocations = 2\n";
+        assert_eq!(judged(true, &[a, a]), None);
+        assert_eq!(judged(true, &[a, a, a]), Some((Outcome::Pass, 3)));
+        assert_eq!(judged(true, &[a, b, a]), Some((Outcome::Fail, 2)));
+        assert_eq!(judged(true, &[a, a, b]), Some((Outcome::Fail, 3)));
+        assert_eq!(judged(true, &["x\n"]), Some((Outcome::Fail, 1)));
+        assert_eq!(
+            judged(false, &["x\n", "y\n", "z\n"]),
+            Some((Outcome::Pass, 3))
+        );
+        assert_eq!(judged(false, &["x\n", a]), Some((Outcome::Fail, 2)));
+        let last = "### Allocations = 9\n### Allocations = 1\n";
+        assert_eq!(
+            judged(true, &[a, last, a]),
+            Some((Outcome::Pass, 3)),
+            "the last line counts"
+        );
+    }
+
+    #[test]
+    fn timeouts_and_crashes_are_final() {
+        let mut late = Output::for_tests("### Allocations = 1\n", Exit::Signal(9));
+        late.timed_out = true;
+        assert_eq!(
+            judge(&Judge::Allocations { required: true }, &late, None).outcome,
+            Outcome::Timeout
+        );
+        let crashed = Output::for_tests("### Allocations = 1\n", Exit::Signal(11));
+        assert_eq!(
+            judge(&Judge::Allocations { required: true }, &crashed, None).outcome,
+            Outcome::Crash
+        );
+    }
+}

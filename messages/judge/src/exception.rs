@@ -1,0 +1,198 @@
+//! test262: the exception that d8 reports on stdout (V8 9.2 and 13.8 `outproc/test262.py`).
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::exit::exit_failure;
+use super::printed::Printed;
+use super::search::First;
+use super::text::quoted;
+use super::too_long::TooLong;
+use flotilla_messages::outcome::Exit;
+
+/// `somefile:somelinenumber: someerror[: sometext]`; the file may begin with a drive letter.
+#[expect(
+    clippy::expect_used,
+    reason = "a constant pattern, compiled by every test of this file"
+)]
+pub(super) static REPORT: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?m)^(?:[0-9A-Za-z_]:)?[^:]*:[0-9]+: ([^: ]+?)($|: )").expect("a constant pattern")
+});
+
+/// What an asynchronous test prints when it completes.
+pub(super) const COMPLETE: &str = "Test262:AsyncTestComplete";
+/// What the harness prints when a test fails.
+pub(super) const FAILED: &str = "FAILED!";
+
+/// Why the output is wrong. `None` if it shows exactly the expected exception (or, if none is expected, a normal end)
+/// and, with `must_complete`, reports that the test is complete.
+pub(super) fn failure(
+    exit: Exit,
+    stdout: &Printed<'_>,
+    expected: Option<&str>,
+    must_complete: bool,
+) -> Result<Option<String>, TooLong> {
+    if let Some(expected) = expected {
+        let found = stdout.first(&REPORT)?;
+        if let Some(file) = found.as_ref().and_then(broken_harness) {
+            return Ok(Some(format!(
+                "the harness did not load: the error is in {file}"
+            )));
+        }
+        let reported = found.as_ref().and_then(|found| found.captures.get(1));
+        let reported = reported.map(|kind| {
+            kind.as_str()
+                .trim_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c'])
+        });
+        if reported != Some(expected) {
+            return Ok(Some(format!(
+                "the output reports {}, expected {expected}",
+                quoted(reported)
+            )));
+        }
+    }
+    if let Some(why) = exit_failure(exit) {
+        return Ok(Some(why));
+    }
+    if stdout.says(FAILED)? {
+        return Ok(Some(format!("the output says {FAILED}")));
+    }
+    let incomplete = must_complete && !stdout.says(COMPLETE)?;
+    Ok(incomplete.then(|| format!("the output lacks {COMPLETE}")))
+}
+
+/// Returns the name of the harness file that caused a reported error without any part of the test in it.
+///
+/// A sound harness throws too, when the test calls it. Such an error has the test in its stack, or it has no stack, as a
+/// `Test262Error`. Without a stack, only a `SyntaxError` is known to be the harness's own: it comes from the parser.
+fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
+    let report = captures.get_match();
+    let kind = captures.get(1)?;
+    let file = harness_file(report.as_str().lines().last()?)?;
+    let mut frames = text[report.end()..]
+        .lines()
+        .filter(|line| line.starts_with("    at "))
+        .peekable();
+    let is_known = frames.peek().is_some() || kind.as_str() == "SyntaxError";
+    // The outermost frame is that of a script, unless the stack is cut or the code was called back.
+    let is_loading = |frame: &str| {
+        harness_file(frame).is_some() && (!frame.ends_with(')') || frame.contains("<eval>"))
+    };
+    (is_known && frames.last().is_none_or(is_loading)).then_some(file)
+}
+
+/// Returns the name of the file in `PATH:LINE` if it is part of test262's harness or of V8's additions to it.
+fn harness_file(place: &str) -> Option<&str> {
+    let (file, _) = place.rsplit_once("test262/")?.1.split_once(':')?;
+    file.strip_prefix("data/harness/")
+        .or_else(|| (!file.contains('/')).then_some(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use flotilla_messages::outcome::Captured;
+
+    fn why(stdout: &str, code: i32, expected: Option<&str>, must_complete: bool) -> Option<String> {
+        let stdout = Captured::whole(stdout);
+        failure(
+            Exit::Code(code),
+            &Printed::new(&stdout, None),
+            expected,
+            must_complete,
+        )
+        .unwrap()
+    }
+
+    fn fails(stdout: &str, code: i32, expected: Option<&str>) -> bool {
+        why(stdout, code, expected, false).is_some()
+    }
+
+    #[test]
+    fn an_asynchronous_test_must_say_that_it_is_complete() {
+        let why = |stdout: &str, expected| why(stdout, 0, expected, true);
+        assert_eq!(
+            why("", None).unwrap(),
+            "the output lacks Test262:AsyncTestComplete"
+        );
+        assert_eq!(why("Test262:AsyncTestComplete\n", None), None);
+        let thrown = "a.js:1: SyntaxError: x\n";
+        assert!(
+            why(thrown, Some("SyntaxError")).is_some(),
+            "whatever exception is expected"
+        );
+        assert_eq!(
+            why(
+                &format!("{thrown}Test262:AsyncTestComplete"),
+                Some("SyntaxError")
+            ),
+            None
+        );
+        assert!(!fails("", 0, None), "before V8 11.8 nobody asked");
+    }
+
+    #[test]
+    fn the_first_report_names_the_type() {
+        assert!(!fails(
+            "/x/a.js:3: SyntaxError: bad\nsource\n",
+            0,
+            Some("SyntaxError")
+        ));
+        assert!(!fails(
+            "noise\n/x/a.js:3: Test262Error\n",
+            0,
+            Some("Test262Error")
+        ));
+        assert!(fails("/x/a.js:3: TypeError: bad\n", 0, Some("SyntaxError")));
+        assert!(fails("", 0, Some("SyntaxError")));
+    }
+
+    #[test]
+    fn an_error_of_the_harness_counts_only_if_the_test_may_have_caused_it() {
+        let (harness, test) = (
+            "/test262/data/harness/a.js",
+            "/test262/data/test/harness/a.js",
+        );
+        for (file, kind, stack, is_broken) in [
+            (harness, "SyntaxError", String::new(), true),
+            (
+                "test/test262/harness-adapt.js",
+                "SyntaxError",
+                String::new(),
+                true,
+            ),
+            (
+                harness,
+                "TypeError",
+                format!("    at f ({harness}:1:1)\n    at {harness}:2:1"),
+                true,
+            ),
+            (
+                harness,
+                "SyntaxError",
+                format!("    at f ({harness}:1:1)\n    at {test}:2:1"),
+                false,
+            ),
+            (
+                harness,
+                "RangeError",
+                format!("    at f ({harness}:1:1)"),
+                false,
+            ),
+            (harness, "Test262Error", String::new(), false),
+            (test, "SyntaxError", String::new(), false),
+        ] {
+            let stdout = format!("noise\n{file}:1: {kind}: x\nsource\n^\n{stack}\n");
+            assert_eq!(fails(&stdout, 0, Some(kind)), is_broken, "{stdout}");
+        }
+    }
+
+    #[test]
+    fn failed_and_exit_codes_fail() {
+        assert!(fails("FAILED! Error: x\n", 0, None));
+        assert!(fails("", 1, None));
+        assert!(!fails("a.js:1: SyntaxError: x\n", 0, None));
+        assert!(fails("a.js:1: SyntaxError: x\n", 1, Some("SyntaxError")));
+    }
+}

@@ -1,0 +1,237 @@
+//! Line-by-line comparison with expected output (webkit, inspector): V8 9.2 `outproc.base.ExpectedOutProc`.
+
+use flotilla_messages::judge::Judge;
+
+use super::comparison::{Comparison, WHOLE};
+use super::line_reader::LineJudge;
+use super::text::{same_text, split_lines, strip};
+use super::too_long::TooLong;
+
+/// The rules that differ between suites and V8 versions.
+#[derive(Clone, Copy)]
+pub(super) struct Rules {
+    pub(super) comments: bool,
+    pub(super) skip_linker_warnings: bool,
+    pub(super) skip_hashes: bool,
+    pub(super) skip_unknown_flags: bool,
+    pub(super) every_block: bool,
+}
+
+impl Rules {
+    /// The rules of [`Judge::Lines`].
+    pub(super) fn of(judge: &Judge) -> Option<Self> {
+        let Judge::Lines {
+            comments,
+            skip_linker_warnings,
+            skip_hashes,
+            skip_unknown_flags,
+            every_block,
+            ..
+        } = *judge
+        else {
+            return None;
+        };
+        Some(Self {
+            comments,
+            skip_linker_warnings,
+            skip_hashes,
+            skip_unknown_flags,
+            every_block,
+        })
+    }
+}
+
+/// Compares the lines of stdout with the expected ones.
+///
+/// If `==` lines (printed between the runs of --stress-opt) cut the output into blocks, V8 compares only the block
+/// between the first two, or with [`Rules::every_block`] each block between two. With exactly one such line it compares
+/// nothing.
+pub(super) struct BlockLines<'a> {
+    expected: &'a [u8],
+    rules: Rules,
+    /// The number of `==` lines so far.
+    separators: usize,
+    /// The comparison of the lines since the last `==` line.
+    comparison: Comparison<'a>,
+    /// The first difference in a block that a `==` line has ended.
+    difference: Option<String>,
+}
+
+impl<'a> BlockLines<'a> {
+    pub(super) fn new(expected: &'a [u8], rules: Rules) -> Self {
+        Self {
+            expected,
+            rules,
+            separators: 0,
+            comparison: comparison(expected, rules),
+            difference: None,
+        }
+    }
+}
+
+fn comparison(expected: &[u8], rules: Rules) -> Comparison<'_> {
+    Comparison::new(WHOLE, expected_lines(expected, rules))
+}
+
+impl LineJudge for BlockLines<'_> {
+    fn line(&mut self, line: &[u8], _: bool) {
+        if self.difference.is_some() || self.separators >= 2 && !self.rules.every_block {
+            return;
+        }
+        if is_separator(line) {
+            let block =
+                std::mem::replace(&mut self.comparison, comparison(self.expected, self.rules));
+            if self.separators > 0 {
+                self.difference = block.finish();
+            }
+            self.separators += 1;
+            return;
+        }
+        let line = strip(line);
+        if !is_ignored(line, self.rules) {
+            self.comparison
+                .line(line, |expected| Ok(same_text(line, expected)));
+        }
+    }
+
+    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        Ok(if self.separators == 0 {
+            self.comparison.finish()
+        } else {
+            self.difference
+        })
+    }
+}
+
+/// The compared lines of the first block that is not as `expected`, or else of the first block; `None` if nothing is
+/// compared.
+pub(super) fn actual_lines<'a>(
+    stdout: &'a [u8],
+    expected: &[&[u8]],
+    rules: Rules,
+) -> Option<Vec<&'a [u8]>> {
+    let lines: Vec<&[u8]> = split_lines(stdout).collect();
+    let mut blocks: Vec<Vec<&[u8]>> = lines
+        .split(|line| is_separator(line))
+        .map(|block| {
+            block
+                .iter()
+                .map(|line| strip(line))
+                .filter(|line| !is_ignored(line, rules))
+                .collect()
+        })
+        .collect();
+    if blocks.len() > 1 {
+        // What comes before the first `==` line and after the last one is in no block.
+        blocks.remove(0);
+        blocks.pop();
+    }
+    if !rules.every_block {
+        blocks.truncate(1);
+    }
+    blocks
+        .iter()
+        .find(|block| *block != expected)
+        .or(blocks.first())
+        .cloned()
+}
+
+/// The lines that an output must have.
+pub(super) fn expected_lines(expected: &[u8], rules: Rules) -> impl Iterator<Item = &[u8]> {
+    let lines = expected.split(|byte| *byte == b'\n').map(strip);
+    lines.filter(move |line| !(line.is_empty() || rules.comments && line.starts_with(b"#")))
+}
+
+fn is_separator(line: &[u8]) -> bool {
+    line.starts_with(b"==")
+}
+
+/// Whether a line of output is excluded from the comparison: empty lines, and those that valgrind, Android and d8
+/// add.
+fn is_ignored(line: &[u8], rules: Rules) -> bool {
+    line.is_empty()
+        || ["==", "**", "ANDROID"]
+            .iter()
+            .any(|prefix| line.starts_with(prefix.as_bytes()))
+        || rules.skip_hashes && line.starts_with(b"###")
+        || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
+        || rules.skip_unknown_flags && line.starts_with(b"Warning: unknown flag")
+        || line == b"Warning: unknown flag --enable-slow-asserts."
+        || line == b"Try --help for options"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::line_reader::{LineEnds, LineReader};
+    use super::*;
+
+    const RULES: Rules = Rules {
+        comments: true,
+        skip_linker_warnings: true,
+        skip_hashes: true,
+        skip_unknown_flags: false,
+        every_block: false,
+    };
+
+    fn difference(stdout: &str, expected: &str) -> Option<String> {
+        let lines = BlockLines::new(expected.as_bytes(), RULES);
+        LineReader::new(Box::new(lines), LineEnds::Python, b"")
+            .judge(stdout.as_bytes())
+            .unwrap()
+    }
+
+    fn differs(stdout: &str, expected: &str) -> bool {
+        difference(stdout, expected).is_some()
+    }
+
+    #[test]
+    fn lines_are_stripped_and_noise_is_left_out() {
+        assert!(!differs(
+            "  a \n\n** x\nb\nTry --help for options\n",
+            "# c\n\na\nb"
+        ));
+        assert!(differs("a\n", "a\nb\n"));
+        assert!(differs("a\nb\n", "a\n"));
+    }
+
+    #[test]
+    fn only_the_first_block_counts() {
+        assert!(
+            !differs("anything\n== 1\n", "a\n"),
+            "one separator: nothing is compared"
+        );
+        assert!(!differs("x\n== 1\na\n== 2\nwrong\n== 3\n", "a\n"));
+        assert!(differs("a\n== 1\nwrong\n== 2\na\n", "a\n"));
+    }
+
+    #[test]
+    fn newer_trees_compare_every_block_and_ignore_all_unknown_flags() {
+        let rules = Rules {
+            skip_unknown_flags: true,
+            every_block: true,
+            ..RULES
+        };
+        let passes = |stdout: &str| {
+            let lines = BlockLines::new(b"a\n", rules);
+            LineReader::new(Box::new(lines), LineEnds::Python, b"")
+                .judge(stdout.as_bytes())
+                .unwrap()
+                .is_none()
+        };
+        let second_is_wrong = "x\n== 1\na\n== 2\nwrong\n== 3\n";
+        assert!(!passes(second_is_wrong));
+        assert_eq!(
+            actual_lines(second_is_wrong.as_bytes(), &[b"a"], rules).unwrap(),
+            [b"wrong"]
+        );
+        assert!(passes("x\n== 1\na\n== 2\na\n== 3\nin no block\n"));
+        let warned = "Warning: unknown flag --new.\na\n";
+        assert!(passes(warned) && differs(warned, "a\n"));
+    }
+
+    #[test]
+    fn the_difference_is_named() {
+        let why = difference("a\nx\n", "a\nb\n").unwrap();
+        assert_eq!(why, r#"line 2 of the output is "x", expected "b""#);
+    }
+}

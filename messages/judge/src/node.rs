@@ -1,0 +1,304 @@
+//! Node's tests (Node 18 to 25 `tools/test.py`: `TestOutput`; the `testcfg.py` of message and pseudo-tty).
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use flotilla_messages::judge::{NodeJudge, NodeTemplate};
+
+use super::comparison::{Comparison, WHOLE};
+use super::exit::exit_failure;
+use super::printed::Printed;
+use super::template::{interpolate, wildcards};
+use super::text::{quoted, rstrip, split_lines, strip};
+use super::too_long::TooLong;
+use flotilla_messages::outcome::{Exit, Output};
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+
+/// The line of `common.skip`. The lines of `node:test`, such as `# skipped 0`, do not match.
+pub(super) const SKIP: &str = r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)";
+/// A line with which V8 gives up optimizing a function (`DeoptsCheckProgressIndicator`).
+pub(super) const DEOPT: &str = r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*";
+
+static PATTERNS: LazyLock<[Option<Regex>; 2]> =
+    LazyLock::new(|| [SKIP, DEOPT].map(|pattern| Regex::new(pattern).ok()));
+
+/// What changes from one release of Node to the next: positions in its own modules, and its version.
+static VOLATILE: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$").ok());
+
+/// The reason that a test gives for skipping itself, if it did.
+pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &Printed<'_>) -> Option<String> {
+    let [skip, _] = &*PATTERNS;
+    let may_skip = exit.success() && !judge.negative && judge.template.is_none();
+    let found = stdout.first(skip.as_ref().filter(|_| may_skip)?).ok()??;
+    let reason = found
+        .captures
+        .get(1)
+        .map(|reason| reason.as_str().trim())
+        .filter(|it| !it.is_empty());
+    Some(untrusted_text(reason.unwrap_or("no reason given"), SHORT))
+}
+
+/// Why the output is wrong, if it is.
+pub(super) fn failure(
+    judge: &NodeJudge,
+    output: &Output,
+    stdout: &Printed<'_>,
+    expected: &[u8],
+) -> Result<Option<String>, TooLong> {
+    let Some(template) = &judge.template else {
+        return exit_failure(output.exit).map_or_else(|| deopt(judge, stdout), |why| Ok(Some(why)));
+    };
+    let text = compared_text(template, output)
+        .ok_or_else(|| TooLong("only a part of it was kept".into()))?;
+    let mut comparison = Comparison::new(WHOLE, expected_lines(expected));
+    for line in compared_lines(template, &text) {
+        comparison.line(line, |wanted| {
+            Ok(line_pattern(template, &String::from_utf8_lossy(wanted))?
+                .is_match(&String::from_utf8_lossy(line)))
+        });
+    }
+    Ok(comparison.finish())
+}
+
+fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+    let [_, Some(deopt)] = &*PATTERNS else {
+        return Ok(None);
+    };
+    if !judge.forbids_deopts {
+        return Ok(None);
+    }
+    let line = stdout.first(deopt)?.and_then(|found| found.captures.get(0));
+    Ok(line.map(|line| format!("printed {}", quoted(Some(line.as_str())))))
+}
+
+/// The text that is compared; `None` if only a part of the output was kept.
+pub fn compared_text(template: &NodeTemplate, output: &Output) -> Option<Vec<u8>> {
+    if output.stdout.cut() > 0 || output.stderr.cut() > 0 {
+        return None;
+    }
+    let mut text = [&output.stdout.bytes[..], &output.stderr.bytes].concat();
+    if template.terminal {
+        // tools/pseudo-tty.py
+        text.retain(|byte| *byte >= b' ' || b"\t\n\r\x0c".contains(byte));
+    }
+    Some(text)
+}
+
+/// The lines of a text that count: not blank ones, nor those of Valgrind.
+pub(super) fn compared_lines<'t>(
+    template: &NodeTemplate,
+    text: &'t [u8],
+) -> impl Iterator<Item = &'t [u8]> + use<'t> {
+    let terminal = template.terminal;
+    let counts = |line: &&[u8]| {
+        !(strip(line).is_empty() || line.starts_with(b"==") || line.starts_with(b"**"))
+    };
+    split_lines(text)
+        .filter(counts)
+        .map(move |line| if terminal { rstrip(line) } else { line })
+}
+
+/// Returns the template line for a line of output. Like Node's own files, it has wildcards for `root`, which is the
+/// path of the tree, and for what changes with each release.
+pub fn template_line(line: &str, root: &str) -> String {
+    let line = line.replace(root, "*").replace('%', "%%");
+    VOLATILE
+        .as_ref()
+        .map(|volatile| volatile.replace_all(&line, "$1$2*").into_owned())
+        .unwrap_or(line)
+}
+
+/// A line of the template as an anchored regular expression.
+///
+/// # Errors
+/// A `%` that is not doubled.
+pub fn line_pattern(template: &NodeTemplate, line: &str) -> Result<Regex, String> {
+    wildcards(&interpolate(line, &template.basename)?, &[])
+}
+
+/// The lines of a template that an output must match.
+pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
+    split_lines(template)
+        .map(rstrip)
+        .filter(|line| !line.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::judge::Judge;
+
+    use super::super::{Judging, judge};
+    use super::*;
+    use flotilla_messages::outcome::Captured;
+    use flotilla_messages::outcome::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
+
+    fn outcome(rules: &NodeJudge, stdout: &str, exit: Exit) -> Outcome {
+        judge(
+            &Judge::Node(rules.clone()),
+            &Output::for_tests(stdout, exit),
+            None,
+        )
+        .outcome
+    }
+
+    fn compared(
+        terminal: bool,
+        [stdout, stderr]: [&str; 2],
+        exit: Exit,
+        expected: &str,
+    ) -> Outcome {
+        let template = Some(NodeTemplate {
+            basename: "a.js".into(),
+            terminal,
+        });
+        let output = Output {
+            stderr: Captured::whole(stderr),
+            ..Output::for_tests(stdout, exit)
+        };
+        judge(
+            &Judge::Node(NodeJudge {
+                template,
+                ..NodeJudge::default()
+            }),
+            &output,
+            Some(expected.as_bytes()),
+        )
+        .outcome
+    }
+
+    #[test]
+    fn every_signal_is_a_crash_and_negative_tests_invert_only_failures() {
+        let negative = NodeJudge {
+            negative: true,
+            ..NodeJudge::default()
+        };
+        let exits = [
+            Exit::Code(0),
+            Exit::Code(3),
+            Exit::Signal(6),
+            Exit::Signal(11),
+        ];
+        assert_eq!(
+            exits.map(|exit| outcome(&NodeJudge::default(), "", exit)),
+            [Pass, Fail, Crash, Crash]
+        );
+        assert_eq!(
+            exits.map(|exit| outcome(&negative, "", exit)),
+            [Fail, Pass, Crash, Crash]
+        );
+        let late = Output {
+            timed_out: true,
+            ..Output::for_tests("", Exit::Signal(15))
+        };
+        assert_eq!(judge(&Judge::Node(negative), &late, None).outcome, Timeout);
+    }
+
+    #[test]
+    fn only_the_line_of_common_skip_is_a_skip() {
+        let plain = NodeJudge::default();
+        let judged = judge(
+            &Judge::Node(plain.clone()),
+            &Output::for_tests("1..0 # Skipped: no crypto\n", Exit::Code(0)),
+            None,
+        );
+        assert_eq!(
+            (judged.outcome, judged.why.as_deref()),
+            (Skip, Some("no crypto"))
+        );
+        assert_eq!(
+            outcome(
+                &plain,
+                "ok 1 - a # SKIP later\n1..1\n# skipped 1\n",
+                Exit::Code(0)
+            ),
+            Pass
+        );
+        assert_eq!(
+            outcome(&plain, "1..0 # Skipped: a part\n", Exit::Code(1)),
+            Fail
+        );
+        let negative = NodeJudge {
+            negative: true,
+            ..plain
+        };
+        assert_eq!(
+            outcome(&negative, "1..0 # Skipped: x\n", Exit::Code(0)),
+            Fail
+        );
+    }
+
+    #[test]
+    fn a_skip_is_found_in_output_that_is_too_long_to_keep() {
+        let rules = Judge::Node(NodeJudge::default());
+        let text = "x\n".repeat(99) + "1..0 # Skipped: far\nx\nx\n";
+        let mut judging = Judging::new(&rules, None);
+        judging.stdout.read(text.as_bytes());
+        let mut output = Output::for_tests(&text, Exit::Code(0));
+        output.stdout.cut_to(4);
+        assert_eq!(judging.judge(&output).unwrap().why.as_deref(), Some("far"));
+    }
+
+    #[test]
+    fn templates_cover_both_streams_and_ignore_the_exit_code() {
+        let message = |streams, expected| compared(false, streams, Exit::Code(1), expected);
+        assert_eq!(
+            message(
+                ["a\n\n== x\n", "/t/a.js:3 5%\r\n"],
+                "a\n\n*%(basename)s:* 5%%  \n"
+            ),
+            Pass
+        );
+        assert_eq!(
+            message(["a", "b\n"], "ab\n"),
+            Pass,
+            "the streams are joined as they are"
+        );
+        assert_eq!(message(["a\n", ""], "# comment\na\n"), Fail);
+        assert_eq!(message(["1\n", ""], "{NUMBER}\n"), Fail);
+        assert_eq!(message(["a \n", ""], "a\n"), Fail);
+        assert_eq!(compared(false, ["a\n", ""], Exit::Signal(6), "a\n"), Crash);
+    }
+
+    #[test]
+    fn in_a_terminal_control_characters_trailing_blanks_and_signals_do_not_count() {
+        assert_eq!(
+            compared(true, ["\x1b[31ma\x04 \n", ""], Exit::Signal(6), "[31ma\n"),
+            Pass
+        );
+        assert_eq!(compared(true, ["b\n", ""], Exit::Code(0), "a\n"), Fail);
+    }
+
+    #[test]
+    fn new_template_lines_outlast_the_release() {
+        let lines = [
+            "at f (node:internal/a_b:19:14)",
+            "Node.js v24.1.0",
+            "/t/a.js:3 5%",
+            "node:fs",
+        ];
+        let templates = [
+            "at f (node:internal/a_b:*)",
+            "Node.js *",
+            "*/a.js:3 5%%",
+            "node:fs",
+        ];
+        assert_eq!(lines.map(|line| template_line(line, "/t")), templates);
+    }
+
+    #[test]
+    fn deopts_fail_a_test_only_on_request() {
+        let line = "[disabled optimization for f, reason: too big]\n";
+        assert_eq!(outcome(&NodeJudge::default(), line, Exit::Code(0)), Pass);
+        let strict = NodeJudge {
+            forbids_deopts: true,
+            ..NodeJudge::default()
+        };
+        assert_eq!(outcome(&strict, line, Exit::Code(0)), Fail);
+        assert_eq!(
+            outcome(&strict, "[completed optimizing f]\n", Exit::Code(0)),
+            Pass
+        );
+    }
+}

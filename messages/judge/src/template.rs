@@ -1,0 +1,266 @@
+//! The message suite: stdout against a template (V8 9.2 and 13.8 `outproc/message.py`).
+
+use regex::Regex;
+
+use flotilla_messages::judge::TemplateRules;
+
+use super::comparison::{Comparison, WHOLE};
+use super::exit::exit_failure;
+use super::line_reader::LineJudge;
+use super::text::{quoted, rstrip, strip};
+use super::too_long::TooLong;
+use flotilla_messages::outcome::Exit;
+
+/// What is wrong with the exit code of a test that must fail (`fails`) or must not.
+pub(super) fn wrong_exit(exit: Exit, fails: bool) -> Option<String> {
+    match (exit_failure(exit), fails) {
+        (Some(why), false) => Some(why),
+        (None, true) => Some("ended with exit code 0, but must end with an error".into()),
+        _ => None,
+    }
+}
+
+/// Compares the lines of stdout with those of a template.
+///
+/// In a template line `*` matches any text, `{NUMBER}` a number and `{ADDRESS}` an address; `%(basename)s` is the
+/// file's name and `%%` a `%`. Lines that start with `#` and blank lines are ignored.
+pub(super) struct TemplateLines<'a> {
+    comparison: Comparison<'a>,
+    basename: &'a str,
+    rules: &'a TemplateRules,
+    /// The number of the first line that cannot be matched, because it was not held as a whole.
+    too_long: Option<usize>,
+}
+
+impl<'a> TemplateLines<'a> {
+    pub(super) fn new(template: &'a [u8], basename: &'a str, rules: &'a TemplateRules) -> Self {
+        let comparison = Comparison::new(WHOLE, expected_lines(template));
+        Self {
+            comparison,
+            basename,
+            rules,
+            too_long: None,
+        }
+    }
+}
+
+impl LineJudge for TemplateLines<'_> {
+    fn line(&mut self, line: &[u8], whole: bool) {
+        if is_ignored(line, self.rules) || self.too_long.is_some() || self.comparison.differs() {
+            return;
+        }
+        let text = String::from_utf8_lossy(line);
+        self.comparison.line(line, |template| {
+            Ok(pattern(
+                &String::from_utf8_lossy(template),
+                self.basename,
+                self.rules,
+            )?
+            .is_match(&text))
+        });
+        self.too_long = (!whole).then_some(self.comparison.number());
+    }
+
+    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        match self.too_long {
+            Some(number) => Err(TooLong(format!(
+                "its line {number} is too long for a template"
+            ))),
+            None => Ok(self.comparison.finish()),
+        }
+    }
+}
+
+/// The lines of a template that an output must match.
+pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let lines = template.split(|byte| *byte == b'\n');
+    lines
+        .filter(|line| !line.starts_with(b"#"))
+        .map(rstrip)
+        .filter(|line| !line.is_empty())
+}
+
+/// The template line as an anchored regular expression.
+pub(super) fn pattern(line: &str, basename: &str, rules: &TemplateRules) -> Result<Regex, String> {
+    let text = interpolate(line, basename)?;
+    let number = if rules.negative_numbers {
+        r"-?[0-9]+(?:\.[0-9]*)?"
+    } else {
+        r"[0-9]+(?:\.[0-9]*)?"
+    };
+    let address = rules
+        .addresses
+        .then_some(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
+    wildcards(
+        &text,
+        &Vec::from_iter([("{NUMBER}", number)].into_iter().chain(address)),
+    )
+}
+
+/// An anchored regular expression for `text`, in which `*` matches anything and each of `more` its expression.
+pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, String> {
+    // As in V8 and Node, wildcards are recognised in the escaped text.
+    let source = regex::escape(text).replace(r"\*", ".*");
+    let source = more.iter().fold(source, |source, (word, with)| {
+        source.replace(&regex::escape(word), with)
+    });
+    Regex::new(&format!(r"\A{source}\z")).map_err(|e| format!("cannot be made a pattern: {e}"))
+}
+
+/// Python's `%` operator with a dictionary, as far as the files use it: `%(basename)s` and `%%`.
+pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, String> {
+    let mut out = String::with_capacity(line.len());
+    let mut rest = line;
+    while let Some(at) = rest.find('%') {
+        out.push_str(&rest[..at]);
+        rest = &rest[at..];
+        if let Some(after) = rest.strip_prefix("%(basename)s") {
+            out.push_str(basename);
+            rest = after;
+        } else if let Some(after) = rest.strip_prefix("%%") {
+            out.push('%');
+            rest = after;
+        } else {
+            return Err(format!(
+                "'%' must be doubled or begin %(basename)s, in {}",
+                quoted(Some(line))
+            ));
+        }
+    }
+    out.push_str(rest);
+    Ok(out)
+}
+
+/// Whether a line of output is excluded from the comparison: blank lines, and those that valgrind and Android add.
+pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
+    strip(line).is_empty()
+        || ["==", "**", "ANDROID"]
+            .iter()
+            .any(|prefix| line.starts_with(prefix.as_bytes()))
+        || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
+        || rules
+            .ignored_lines
+            .iter()
+            .any(|ignored| ignored.as_bytes() == line)
+        || rules
+            .ignored_prefixes
+            .iter()
+            .any(|prefix| line.starts_with(prefix.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::line_reader::{LineEnds, LineReader};
+    use super::*;
+
+    fn rules() -> TemplateRules {
+        TemplateRules {
+            skip_linker_warnings: true,
+            ..TemplateRules::default()
+        }
+    }
+
+    fn difference(rules: &TemplateRules, stdout: &str, template: &str) -> Option<String> {
+        let lines = TemplateLines::new(template.as_bytes(), "a.js", rules);
+        LineReader::new(Box::new(lines), LineEnds::Python, b"")
+            .judge(stdout.as_bytes())
+            .unwrap()
+    }
+
+    fn differs_by(rules: &TemplateRules, stdout: &str, template: &str) -> bool {
+        difference(rules, stdout, template).is_some()
+    }
+
+    fn differs(stdout: &str, template: &str) -> bool {
+        differs_by(&rules(), stdout, template)
+    }
+
+    #[test]
+    fn templates_know_stars_numbers_and_the_base_name() {
+        assert!(!differs(
+            "/x/a.js:3: Error\n",
+            "# c\n*%(basename)s:{NUMBER}: Error  \n\n"
+        ));
+        assert!(!differs("1 12.5\n", "1 {NUMBER}\n"));
+        assert!(differs("12.5.6\n", "{NUMBER}\n"));
+        assert!(!differs("50%3\n", "50%%3\n"));
+        assert!(differs("a+b\n", "a.b\n"), "no character but * is special");
+    }
+
+    #[test]
+    fn blanks_of_an_actual_line_count() {
+        assert!(differs(" a\n", "a\n"));
+        assert!(differs("a \n", "a\n"));
+        assert!(!differs("a\n", "a  \n"));
+    }
+
+    #[test]
+    fn line_counts_must_agree() {
+        let more = difference(&rules(), "a\nb\n", "a\n").unwrap();
+        assert_eq!(more, r#"unexpected line 2 of the output: "b""#);
+        let less = difference(&rules(), "a\n", "a\nb\n").unwrap();
+        assert_eq!(
+            less,
+            r#"the output ends after line 1; expected line 2: "b""#
+        );
+        let none = difference(&rules(), "", "a\n").unwrap();
+        assert_eq!(none, r#"no output; expected line 1: "a""#);
+        assert!(
+            differs("#x\na\n", "#x\na\n"),
+            "'#x' is a comment in the template, a line in the output"
+        );
+    }
+
+    #[test]
+    fn the_exit_code_must_be_the_expected_one() {
+        assert!(wrong_exit(Exit::Code(1), false).is_some());
+        assert!(wrong_exit(Exit::Code(1), true).is_none());
+        assert!(wrong_exit(Exit::Code(0), true).is_some());
+        assert!(wrong_exit(Exit::Signal(6), true).is_none());
+    }
+
+    #[test]
+    fn linker_warnings_count_in_older_trees() {
+        let output = "WARNING: linker: x\na\n";
+        assert!(!differs(output, "a\n"));
+        assert!(differs_by(&TemplateRules::default(), output, "a\n"));
+    }
+
+    #[test]
+    fn addresses_and_negative_numbers_are_known_where_the_version_knows_them() {
+        let newer = TemplateRules {
+            addresses: true,
+            negative_numbers: true,
+            ..rules()
+        };
+        for address in ["0x1F", "00ff", "deadBEEF"] {
+            assert!(!differs_by(&newer, address, "{ADDRESS}"), "{address}");
+            assert!(differs(address, "{ADDRESS}"), "{address}");
+        }
+        assert!(differs_by(&newer, "0xg", "{ADDRESS}"));
+        assert!(
+            !differs("{ADDRESS}", "{ADDRESS}"),
+            "there it is a text like any other"
+        );
+        assert!(!differs_by(&newer, "-1.5", "{NUMBER}") && differs("-1.5", "{NUMBER}"));
+    }
+
+    #[test]
+    fn lines_that_do_not_count_are_left_out_whole() {
+        let newer = TemplateRules {
+            ignored_lines: vec!["Careful!".into()],
+            ..rules()
+        };
+        assert!(!differs_by(&newer, "Careful!\na\n", "a\n"));
+        assert!(differs_by(&newer, "Careful!!\na\n", "a\n"));
+    }
+
+    #[test]
+    fn a_lone_percent_sign_is_named_with_its_line() {
+        let why = difference(&rules(), "a\n50%\n", "a\n50%\n").unwrap();
+        assert!(
+            why.starts_with("line 2 of the expected file: '%' must be doubled"),
+            "{why}"
+        );
+    }
+}

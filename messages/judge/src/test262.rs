@@ -1,0 +1,563 @@
+//! test262 on any engine: the rules of INTERPRETING.md, and how an engine's shell reports an uncaught error.
+
+use std::sync::LazyLock;
+
+use regex::{Regex, RegexBuilder};
+
+use flotilla_messages::judge::{
+    HARNESS_LOADED, HarnessReport, Negative, Phase, PhaseSigns, Uncaught,
+};
+
+use super::exit::exit_failure;
+use super::line_reader::LineJudge;
+use super::printed::Printed;
+use super::search::First;
+use super::text::quoted;
+use super::too_long::TooLong;
+use super::window::MAX_COMPILED_BYTES;
+use flotilla_messages::outcome::{Captured, Exit};
+
+/// What an asynchronous test prints when it completes.
+const COMPLETE: &str = "Test262:AsyncTestComplete";
+/// The prefix of an asynchronous test's message that it has failed.
+const FAILURE: &str = "Test262:AsyncTestFailure:";
+
+/// The only error that can come from the parser or from linking modules.
+const SYNTAX_ERROR: &str = "SyntaxError";
+
+/// That line. An engine that does not parse the harness may show the statement that would have printed it.
+#[expect(
+    clippy::expect_used,
+    reason = "a constant pattern, compiled by every test of this file"
+)]
+pub(super) static LOADED: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(&format!(r"(?m)^{HARNESS_LOADED}\r?$")).expect("a constant pattern")
+});
+
+fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, String> {
+    let signs = [
+        (Phase::Runtime, &signs.runtime),
+        (Phase::Resolution, &signs.resolution),
+        (Phase::Parse, &signs.parse),
+    ];
+    for (phase, sign) in signs {
+        if let Some(sign) = sign
+            && compiled(sign)?.is_match(report)
+        {
+            return Ok(Some(phase));
+        }
+    }
+    Ok(None)
+}
+
+/// What a shell reports when it ends.
+enum ShellReport {
+    Error(UncaughtError),
+    /// A promise was rejected and not handled.
+    Rejection,
+}
+
+/// An uncaught error as reported in the output.
+struct UncaughtError {
+    kind: String,
+    phase: Option<Phase>,
+    line: String,
+}
+
+/// Checks that the patterns are usable.
+///
+/// # Errors
+/// What is wrong with one of them.
+pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), String> {
+    if let Some(phases) = &uncaught.phases {
+        phase_by_signs(phases, "")?;
+    }
+    let has_type = compiled(&uncaught.pattern)?
+        .capture_names()
+        .flatten()
+        .any(|name| name == "type");
+    if has_type {
+        Ok(())
+    } else {
+        Err("the pattern for errors has no group 'type': (?P<type>...)".into())
+    }
+}
+
+/// The phase of an error, if its report shows it.
+fn phase_of_error(
+    uncaught: &Uncaught,
+    kind: &str,
+    First { captures, text }: &First<'_>,
+) -> Option<Phase> {
+    if let Some(phase) = captures.name("phase") {
+        return Phase::named(phase.as_str());
+    }
+    let phases = uncaught.phases.as_ref().filter(|_| kind == SYNTAX_ERROR)?;
+    phase_by_signs(phases, &text[captures.get_match().start()..]).ok()?
+}
+
+fn compiled(pattern: &str) -> Result<Regex, String> {
+    let pattern = RegexBuilder::new(pattern)
+        .size_limit(MAX_COMPILED_BYTES)
+        .build();
+    pattern.map_err(|error| format!("the host's pattern for errors: {error}"))
+}
+
+/// What the shell reports. The first match on stderr counts, otherwise the first on stdout.
+fn find_report<'t>(
+    uncaught: &Uncaught,
+    pattern: &Regex,
+    streams: [&Printed<'t>; 2],
+) -> Result<Option<ShellReport>, TooLong> {
+    for stream in streams {
+        let found = stream.first(pattern)?;
+        if let Some(report) = found.and_then(|found| parse_report(uncaught, pattern, &found)) {
+            return Ok(Some(report));
+        }
+    }
+    Ok(None)
+}
+
+fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
+    let First { captures, text } = found;
+    let line_at = |start: usize| text[start..].lines().next().unwrap_or_default().to_owned();
+    if let Some(kind) = captures.name("type") {
+        let phase = phase_of_error(uncaught, kind.as_str(), found);
+        let line = line_at(kind.start());
+        return Some(ShellReport::Error(UncaughtError {
+            kind: kind.as_str().to_owned(),
+            phase,
+            line,
+        }));
+    }
+    if captures.name("rejection").is_some() {
+        return Some(ShellReport::Rejection);
+    }
+    let unnamed = |name: &&str| name.ends_with("Error") && captures.name(name).is_some();
+    let kind = pattern.capture_names().flatten().find(unnamed)?;
+    let line = line_at(captures.name(kind)?.start());
+    let phase = (kind == SYNTAX_ERROR).then_some(Phase::Parse);
+    Some(ShellReport::Error(UncaughtError {
+        kind: kind.to_owned(),
+        phase,
+        line,
+    }))
+}
+
+/// Why the test fails, if it does. `completion` is what is wrong with the messages of an asynchronous test.
+pub(super) fn failure<'t>(
+    exit: Exit,
+    stdout: &Printed<'t>,
+    stderr: &Printed<'t>,
+    completion: impl FnOnce() -> Result<Option<String>, TooLong>,
+    negative: Option<&Negative>,
+    uncaught: &Uncaught,
+    harness: HarnessReport,
+) -> Result<Option<String>, TooLong> {
+    let ended_normally = || match negative {
+        Some(Negative { phase, kind }) => Ok(Some(format!(
+            "expected a {kind} (phase {phase}), but it ended without an error"
+        ))),
+        None => completion(),
+    };
+    let Some(ended) = exit_failure(exit) else {
+        return ended_normally();
+    };
+    let pattern = match compiled(&uncaught.pattern) {
+        Ok(pattern) => pattern,
+        Err(why) => return Ok(Some(why)),
+    };
+    let found = match find_report(uncaught, &pattern, [stderr, stdout])? {
+        Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => return ended_normally(),
+        Some(ShellReport::Error(found)) => Some(found),
+        _ => None,
+    };
+    Ok(match (negative, found) {
+        (Some(_), Some(found))
+            if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
+        {
+            Some(before_the_test(&found, harness))
+        }
+        (Some(negative), Some(found)) => mismatch(&found, negative),
+        (Some(Negative { kind, .. }), None) => Some(format!(
+            "expected a {kind}, but the output reports no error ({ended})"
+        )),
+        (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
+        (None, None) => Some(ended),
+    })
+}
+
+/// Describes an error that came before the harness had been evaluated.
+fn before_the_test(found: &UncaughtError, harness: HarnessReport) -> String {
+    let line = shortened(&found.line);
+    let is_from_parser = found.kind == SYNTAX_ERROR && found.phase != Some(Phase::Runtime);
+    if harness == HarnessReport::Joined && is_from_parser {
+        format!("the test does not parse, in one file with its harness: {line}")
+    } else {
+        format!("the harness did not load: uncaught {line}")
+    }
+}
+
+/// How the error that ended a test differs from the expected one.
+fn mismatch(found: &UncaughtError, negative: &Negative) -> Option<String> {
+    let Negative { phase, kind } = negative;
+    if found.kind != *kind {
+        return Some(format!(
+            "uncaught {}, expected a {kind} (phase {phase})",
+            shortened(&found.line)
+        ));
+    }
+    match found.phase {
+        Some(other) if other != *phase => Some(format!(
+            "the {kind} came in phase {other}, expected phase {phase}"
+        )),
+        _ => None,
+    }
+}
+
+/// Looks for the messages of an asynchronous test. One of failure counts more than one of completion.
+#[derive(Default)]
+pub(super) struct Completion {
+    failure: Option<String>,
+    complete: bool,
+}
+
+impl LineJudge for Completion {
+    fn line(&mut self, line: &[u8], _: bool) {
+        if self.failure.is_none() && line.starts_with(FAILURE.as_bytes()) {
+            self.failure = Some(shortened(&String::from_utf8_lossy(line)));
+        }
+        self.complete |= line.trim_ascii_end() == COMPLETE.as_bytes();
+    }
+
+    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        let incomplete =
+            || (!self.complete).then(|| format!("the output lacks {}", quoted(Some(COMPLETE))));
+        Ok(self.failure.clone().or_else(incomplete))
+    }
+}
+
+/// Removes the line [`HARNESS_LOADED`], which is not the test's own output.
+pub(super) fn remove_loaded_line(stdout: &mut Captured) {
+    let (head, _) = stdout.parts();
+    let mut start = 0;
+    for line in head.split_inclusive(|byte| *byte == b'\n') {
+        let end = start + line.len();
+        if line.trim_ascii_end() == HARNESS_LOADED.as_bytes() {
+            stdout.bytes.drain(start..end);
+            stdout.total = stdout.total.saturating_sub((end - start) as u64);
+            return;
+        }
+        start = end;
+    }
+}
+
+fn shortened(line: &str) -> String {
+    const SHOWN_CHARS: usize = 300;
+    match line.char_indices().nth(SHOWN_CHARS) {
+        Some((end, _)) => format!("{}...", &line[..end]),
+        None => line.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::judge::Judge;
+
+    use super::super::{Judging, judge};
+    use super::*;
+    use flotilla_messages::outcome::Output;
+
+    fn failure(
+        output: &Output,
+        negative: Option<&Negative>,
+        asynchronous: bool,
+        uncaught: &Uncaught,
+    ) -> Option<String> {
+        let negative = negative.cloned();
+        let uncaught = uncaught.clone();
+        let by = Judge::Test262 {
+            negative,
+            asynchronous,
+            uncaught,
+            harness: HarnessReport::Silent,
+        };
+        judge(&by, output, None).why
+    }
+
+    fn uncaught() -> Uncaught {
+        of_pattern(r"(?m)^Uncaught (?:in (?P<phase>\w+): )?(?P<type>\w+)")
+    }
+
+    fn of_pattern(pattern: &str) -> Uncaught {
+        Uncaught {
+            pattern: pattern.into(),
+            phases: None,
+        }
+    }
+
+    fn why(
+        stderr: &str,
+        stdout: &str,
+        code: i32,
+        negative: Option<(Phase, &str)>,
+    ) -> Option<String> {
+        let mut output = Output::for_tests(stdout, Exit::Code(code));
+        output.stderr = Captured::whole(stderr);
+        let negative = negative.map(|(phase, kind)| Negative {
+            phase,
+            kind: kind.into(),
+        });
+        failure(&output, negative.as_ref(), false, &uncaught())
+    }
+
+    #[test]
+    fn a_test_passes_that_ends_well() {
+        assert_eq!(why("", "Uncaught TypeError\n", 0, None), None);
+        assert_eq!(
+            why("Uncaught TypeError: no\n", "", 1, None).unwrap(),
+            "uncaught TypeError: no (ended with exit code 1)"
+        );
+        assert_eq!(why("", "", 3, None).unwrap(), "ended with exit code 3");
+    }
+
+    #[test]
+    fn a_negative_test_needs_its_error_in_its_phase() {
+        let syntax = Some((Phase::Parse, "SyntaxError"));
+        assert_eq!(
+            why("Uncaught SyntaxError: x", "", 1, syntax),
+            None,
+            "the phase is not told"
+        );
+        assert_eq!(
+            why("", "noise\nUncaught in parse: SyntaxError", 1, syntax),
+            None
+        );
+        assert_eq!(
+            why("Uncaught in runtime: SyntaxError", "", 1, syntax).unwrap(),
+            "the SyntaxError came in phase runtime, expected phase parse"
+        );
+        let other = why("Uncaught TypeError: x\n", "", 1, syntax).unwrap();
+        assert_eq!(
+            other,
+            "uncaught TypeError: x, expected a SyntaxError (phase parse)"
+        );
+        assert!(
+            why("", "", 0, syntax)
+                .unwrap()
+                .ends_with("it ended without an error")
+        );
+        assert!(why("", "", 1, syntax).unwrap().contains("reports no error"));
+    }
+
+    /// A harness that the engine cannot load would otherwise satisfy every test that must fail to parse.
+    #[test]
+    fn an_error_of_the_harness_satisfies_no_negative_test() {
+        let negative = Some(Negative {
+            phase: Phase::Parse,
+            kind: "SyntaxError".into(),
+        });
+        let by = Judge::Test262 {
+            negative,
+            asynchronous: false,
+            uncaught: uncaught(),
+            harness: HarnessReport::Apart,
+        };
+        let why = |stdout: &str| {
+            let mut output = Output::for_tests(stdout, Exit::Code(1));
+            output.stderr = Captured::whole("Uncaught SyntaxError: x\n");
+            let judgement = judge(&by, &output, None);
+            let mut judging = Judging::new(&by, None);
+            judging.stdout.read(stdout.as_bytes());
+            assert_eq!(
+                judging.judge(&output).as_ref(),
+                Some(&judgement),
+                "while it goes by"
+            );
+            judgement.why
+        };
+        assert_eq!(why("Test262:HarnessLoaded\r\n"), None);
+        assert_eq!(why("noise\nTest262:HarnessLoaded"), None);
+        assert_eq!(
+            why("").unwrap(),
+            "the harness did not load: uncaught SyntaxError: x"
+        );
+        assert!(why("h.js:9: SyntaxError: x\n;print(\"Test262:HarnessLoaded\");\n^\n").is_some());
+    }
+
+    #[test]
+    fn the_harness_is_not_blamed_if_its_script_with_the_test_does_not_parse() {
+        let negative = Some(Negative {
+            phase: Phase::Runtime,
+            kind: "SyntaxError".into(),
+        });
+        let by = Judge::Test262 {
+            negative,
+            asynchronous: false,
+            uncaught: uncaught(),
+            harness: HarnessReport::Joined,
+        };
+        for (report, blamed) in [
+            ("Uncaught in parse: SyntaxError", "the test does not parse"),
+            ("Uncaught SyntaxError", "the test does not parse"),
+            (
+                "Uncaught in runtime: SyntaxError",
+                "the harness did not load",
+            ),
+            ("Uncaught TypeError", "the harness did not load"),
+        ] {
+            let why = judge(&by, &Output::for_tests(report, Exit::Code(1)), None)
+                .why
+                .unwrap();
+            assert!(why.starts_with(blamed), "{report}: {why}");
+        }
+    }
+
+    #[test]
+    fn the_line_of_the_harness_is_not_shown() {
+        let shown = |text: &str| {
+            let mut stdout = Captured::whole(text);
+            remove_loaded_line(&mut stdout);
+            assert_eq!(stdout.cut(), 0);
+            stdout.text().into_owned()
+        };
+        assert_eq!(shown("a\nTest262:HarnessLoaded\nb\n"), "a\nb\n");
+        assert_eq!(shown("a\nb"), "a\nb");
+    }
+
+    #[test]
+    fn the_phase_of_a_syntax_error_is_seen_in_its_report() {
+        let phases = PhaseSigns {
+            runtime: Some("(?m)^  at ".into()),
+            resolution: Some("_FIXTURE".into()),
+            parse: Some(r"\.js:\d".into()),
+        };
+        let uncaught = Uncaught {
+            pattern: r"(?m)^(?P<type>\w+): ".into(),
+            phases: Some(phases),
+        };
+        let passes = |phase: Phase, report: &str| {
+            let mut output = Output::for_tests("", Exit::Code(1));
+            output.stderr = Captured::whole(report);
+            let kind = report.split(':').next().unwrap().to_owned();
+            failure(&output, Some(&Negative { phase, kind }), false, &uncaught).is_none()
+        };
+        let phases = [Phase::Parse, Phase::Resolution, Phase::Runtime];
+        for (report, expected) in [
+            ("SyntaxError: x in a.js:1\n", [true, false, false]),
+            ("SyntaxError: of no known phase\n", [true, true, true]),
+            ("SyntaxError: x in a_FIXTURE.js\n", [false, true, false]),
+            ("SyntaxError: x\n  at a.js\n", [false, false, true]),
+            ("ReferenceError: x\n", [true, true, true]),
+        ] {
+            assert_eq!(
+                phases.map(|phase| passes(phase, report)),
+                expected,
+                "{report}"
+            );
+        }
+    }
+
+    /// `$DONOTEVALUATE` throws a string: it means that a source was run that must not even parse.
+    #[test]
+    fn what_should_not_have_run_is_no_syntax_error() {
+        let text = "Uncaught Test262: This statement should not be evaluated.";
+        assert!(why(text, "", 1, Some((Phase::Parse, "SyntaxError"))).is_some());
+    }
+
+    #[test]
+    fn asynchronous_tests_report_their_completion() {
+        let why = |stdout: &str| {
+            failure(
+                &Output::for_tests(stdout, Exit::Code(0)),
+                None,
+                true,
+                &uncaught(),
+            )
+        };
+        assert_eq!(why("Test262:AsyncTestComplete\r\n"), None);
+        assert_eq!(
+            why("").unwrap(),
+            "the output lacks \"Test262:AsyncTestComplete\""
+        );
+        assert_eq!(
+            why("Test262:AsyncTestComplete\nTest262:AsyncTestFailure:TypeError: x\n").unwrap(),
+            "Test262:AsyncTestFailure:TypeError: x"
+        );
+    }
+
+    #[test]
+    fn shells_that_do_not_name_a_syntax_error_say_so_in_their_way() {
+        let hermes =
+            of_pattern(r"(?m)^Uncaught (?P<type>\w+)|^.*?:\d+:\d+: (?P<SyntaxError>error: )");
+        let mut output = Output::for_tests("", Exit::Code(2));
+        output.stderr = Captured::whole("a.js:1:3: error: ';' expected\nx\n");
+        let negative = Negative {
+            phase: Phase::Parse,
+            kind: "SyntaxError".into(),
+        };
+        assert_eq!(failure(&output, Some(&negative), false, &hermes), None);
+        let why = failure(&output, None, false, &hermes).unwrap();
+        assert_eq!(why, "uncaught error: ';' expected (ended with exit code 2)");
+    }
+
+    #[test]
+    fn an_error_without_its_name_is_the_one_of_its_group() {
+        let qjs = of_pattern(r"(?m)^(?P<type>\w+): |^(?P<Test262Error>\{ message: )");
+        let mut output = Output::for_tests("", Exit::Code(1));
+        output.stderr = Captured::whole("{ message: \"no\" }\n");
+        let negative = |kind: &str| Negative {
+            phase: Phase::Runtime,
+            kind: kind.into(),
+        };
+        assert_eq!(
+            failure(&output, Some(&negative("Test262Error")), false, &qjs),
+            None
+        );
+        assert!(failure(&output, Some(&negative("TypeError")), false, &qjs).is_some());
+        assert!(failure(&output, None, false, &qjs).is_some());
+    }
+
+    /// QuickJS exits with code 1 after an unhandled promise rejection, which is not an error of the language.
+    #[test]
+    fn an_unhandled_rejection_is_not_an_error() {
+        let qjs = of_pattern(r"(?m)^(?P<rejection>Possibly unhandled)|^(?P<type>\w+): ");
+        let ended = |stdout: &str, exit: Exit| {
+            let mut output = Output::for_tests(stdout, exit);
+            output.stderr =
+                Captured::whole("Possibly unhandled promise rejection: TypeError: no\n");
+            output
+        };
+        let output = ended("", Exit::Code(1));
+        assert_eq!(failure(&output, None, false, &qjs), None);
+        assert!(
+            failure(&output, None, true, &qjs)
+                .unwrap()
+                .starts_with("the output lacks")
+        );
+        let negative = Negative {
+            phase: Phase::Runtime,
+            kind: "TypeError".into(),
+        };
+        assert!(
+            failure(&output, Some(&negative), false, &qjs)
+                .unwrap()
+                .ends_with("it ended without an error")
+        );
+        let over = ended("Test262:AsyncTestComplete\n", Exit::Code(1));
+        assert_eq!(failure(&over, None, true, &qjs), None);
+        let aborted = ended("", Exit::Signal(6));
+        assert!(
+            failure(&aborted, None, false, &qjs)
+                .unwrap()
+                .contains("ended with")
+        );
+    }
+
+    #[test]
+    fn an_invalid_pattern_fails_the_test_with_a_reason() {
+        let broken = of_pattern("(");
+        let why = failure(&Output::for_tests("", Exit::Code(1)), None, false, &broken).unwrap();
+        assert!(why.starts_with("the host's pattern for errors: "), "{why}");
+    }
+}

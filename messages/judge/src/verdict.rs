@@ -1,0 +1,421 @@
+//! From an output to a judgement: what all judges do.
+
+use flotilla_messages::judge::{Compare, HarnessReport, Judge, Judgement, NodeJudge, Stream};
+
+use super::allocations::Allocations;
+use super::checks::{self};
+use super::exit::exit_failure;
+use super::printed::Printed;
+use super::too_long::TooLong;
+use super::watcher::{Watcher, line_reader};
+use super::{exception, filecheck, grokdump, node, phrases, skipping, template, test262};
+use flotilla_messages::outcome::{Exit, Outcome, Output};
+
+/// Judges a test by all that it prints, even if only a part of that is kept.
+///
+/// A stream that is kept in full is judged at the end. A longer one must be given to [`LongStream::read`] while it goes
+/// by.
+pub struct Judging<'a> {
+    judge: &'a Judge,
+    expected: &'a [u8],
+    allocations: Allocations,
+    /// Standard output.
+    pub stdout: LongStream<'a>,
+    /// Standard error.
+    pub stderr: LongStream<'a>,
+}
+
+/// A stream that may be too long to be kept.
+pub struct LongStream<'a> {
+    judge: &'a Judge,
+    expected: &'a [u8],
+    stream: Stream,
+    watcher: Option<Box<Watcher<'a>>>,
+}
+
+impl LongStream<'_> {
+    /// Takes the next bytes of a stream of which only a part is kept. All of its bytes must be given, from the first.
+    pub fn read(&mut self, bytes: &[u8]) {
+        /// The size of the pieces of which the watcher makes copies.
+        const PIECE: usize = 64 << 10;
+        let new = || Box::new(Watcher::new(self.judge, self.expected, self.stream));
+        let watcher = self.watcher.get_or_insert_with(new);
+        bytes.chunks(PIECE).for_each(|piece| watcher.read(piece));
+    }
+}
+
+impl<'a> Judging<'a> {
+    /// Prepares for a run of a test. `expected` has the bytes of the expected file, for judges that compare.
+    pub fn new(judge: &'a Judge, expected: Option<&'a [u8]>) -> Self {
+        // A missing expected file is detected before the test starts.
+        let expected = expected.unwrap_or_default();
+        let long = |stream| LongStream {
+            judge,
+            expected,
+            stream,
+            watcher: None,
+        };
+        let stdout = long(Stream::Stdout);
+        let stderr = long(Stream::Stderr);
+        let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
+        Self {
+            judge,
+            expected,
+            allocations,
+            stdout,
+            stderr,
+        }
+    }
+
+    /// Judges a run that has ended. `None` if the test must run again ([`Judge::Allocations`]).
+    pub fn judge(&mut self, output: &Output) -> Option<Judgement> {
+        let watched =
+            |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
+        let stdout = Printed::new(&output.stdout, watched(&mut self.stdout));
+        let stderr = Printed::new(&output.stderr, watched(&mut self.stderr));
+        if let Judge::Allocations { .. } = self.judge {
+            let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
+            return self.allocations.next(output, hash);
+        }
+        if self.judge.crashed(output) {
+            let why = Some(format!("ended by {}", output.exit));
+            return Some(Judgement {
+                outcome: Outcome::Crash,
+                why,
+            });
+        }
+        if output.timed_out {
+            return Some(Judgement {
+                outcome: Outcome::Timeout,
+                why: Some("exceeded the time limit".into()),
+            });
+        }
+        if let Judge::Checks(checks) = self.judge {
+            match skipping::reason(output, &stdout, &stderr, checks) {
+                Ok(None) => {}
+                Ok(why) => {
+                    return Some(Judgement {
+                        outcome: Outcome::Skip,
+                        why,
+                    });
+                }
+                Err(too_long) => {
+                    return Some(Judgement {
+                        outcome: Outcome::Fail,
+                        why: Some(too_long.to_string()),
+                    });
+                }
+            }
+        }
+        if let Judge::Node(node) = self.judge
+            && let Some(reason) = node::skip_reason(node, output.exit, &stdout)
+        {
+            return Some(Judgement {
+                outcome: Outcome::Skip,
+                why: Some(reason),
+            });
+        }
+        let negative = matches!(
+            self.judge,
+            Judge::Exception { negative: true, .. }
+                | Judge::Phrases { negative: true, .. }
+                | Judge::Node(NodeJudge { negative: true, .. })
+        );
+        let (outcome, why) = match failure(self.judge, self.expected, output, &stdout, &stderr) {
+            Err(too_long) => (Outcome::Fail, Some(too_long.to_string())),
+            Ok(None) if negative => {
+                let why = match self.judge {
+                    Judge::Node(_) => {
+                        "ended with exit code 0, but must fail (a known issue, or --expect-fail)"
+                    }
+                    _ => "it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)",
+                };
+                (Outcome::Fail, Some(why.into()))
+            }
+            Ok(Some(_)) if negative => (Outcome::Pass, None),
+            Ok(None) => (Outcome::Pass, None),
+            Ok(why) => (Outcome::Fail, why),
+        };
+        Some(Judgement { outcome, why })
+    }
+}
+
+/// Judges one output. `expected` has the bytes of the expected file, for judges that compare.
+pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
+    // Predictable builds would need a second output to compare with.
+    Judging::new(judge, expected)
+        .judge(output)
+        .unwrap_or(Judgement {
+            outcome: Outcome::Pass,
+            why: None,
+        })
+}
+
+/// Removes what was printed for the judge alone from an output that has been judged.
+pub fn remove_reports(judge: &Judge, output: &mut Output) {
+    if let Judge::Test262 {
+        harness: HarnessReport::Apart | HarnessReport::Joined,
+        ..
+    } = judge
+    {
+        test262::remove_loaded_line(&mut output.stdout);
+    }
+}
+
+/// Why the output is wrong, if it is. For some judges, that is what a test must achieve.
+fn failure<'t>(
+    judge: &Judge,
+    expected: &[u8],
+    output: &'t Output,
+    stdout: &Printed<'t>,
+    stderr: &Printed<'t>,
+) -> Result<Option<String>, TooLong> {
+    let exit = output.exit;
+    let lines = |stream, printed| judge_lines(judge, expected, stream, printed);
+    let stdout_lines = || lines(Stream::Stdout, stdout);
+    match judge {
+        Judge::ExitCode => Ok(exit_failure(exit)),
+        Judge::ExitCodes(codes) => {
+            let passes = matches!(exit, Exit::Code(code) if codes.contains(&code));
+            Ok(exit_failure(exit).filter(|_| !passes))
+        }
+        Judge::Template {
+            fails,
+            exit_code_counts,
+            ..
+        } => match template::wrong_exit(exit, *fails).filter(|_| *exit_code_counts) {
+            None => stdout_lines(),
+            why => Ok(why),
+        },
+        Judge::Lines {
+            blank_passes: true, ..
+        } if exit.success() && stdout.is_blank()? => Ok(None),
+        Judge::Lines {
+            exit_code_counts, ..
+        } => match exit_failure(exit).filter(|_| *exit_code_counts) {
+            None => stdout_lines(),
+            why => Ok(why),
+        },
+        Judge::FileCheck { fails, with_stderr } => {
+            if let Some(why) = fails.and_then(|fails| template::wrong_exit(exit, fails)) {
+                return Ok(Some(why));
+            }
+            if *with_stderr {
+                Ok(filecheck::failure(
+                    &output.stdout.followed_by(&output.stderr),
+                    expected,
+                ))
+            } else {
+                Ok(filecheck::failure(&output.stdout, expected))
+            }
+        }
+        Judge::Exception {
+            expected,
+            must_complete,
+            ..
+        } => exception::failure(exit, stdout, expected.as_deref(), *must_complete),
+        Judge::Phrases {
+            required,
+            forbidden,
+            ..
+        } => phrases::failure(exit, stdout, required, forbidden),
+        Judge::Checks(checks) => {
+            let difference = || match checks.compare {
+                Some(Compare {
+                    stream: Stream::Stderr,
+                    ..
+                }) => lines(Stream::Stderr, stderr),
+                _ => stdout_lines(),
+            };
+            checks::failure(output, stdout, stderr, difference, checks)
+        }
+        Judge::GrokDump => grokdump::failure(stdout, stdout_lines()?),
+        Judge::PlausibleGrokDump => match stdout_lines()? {
+            None => grokdump::missing(stdout),
+            why => Ok(why),
+        },
+        Judge::Test262 {
+            negative,
+            uncaught,
+            harness,
+            ..
+        } => {
+            let negative = negative.as_ref();
+            test262::failure(
+                exit,
+                stdout,
+                stderr,
+                stdout_lines,
+                negative,
+                uncaught,
+                *harness,
+            )
+        }
+        Judge::Node(node) => node::failure(node, output, stdout, expected),
+        // Judged with the outputs of other runs.
+        Judge::Allocations { .. } => Ok(None),
+    }
+}
+
+/// The result of judging the lines of a stream; `None` if the judge does not look at them or they are right.
+fn judge_lines(
+    judge: &Judge,
+    expected: &[u8],
+    stream: Stream,
+    printed: &Printed<'_>,
+) -> Result<Option<String>, TooLong> {
+    match (printed.watched(), line_reader(judge, expected, stream)) {
+        (Some(watched), _) => watched.lines.clone(),
+        (None, Some(reader)) => reader.judge(printed.bytes()?),
+        (None, None) => Ok(None),
+    }
+}
+
+#[cfg(test)]
+#[path = "judging_tests.rs"]
+mod judging_tests;
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+    use flotilla_messages::outcome::Exit;
+
+    #[test]
+    fn filecheck_does_not_look_at_the_exit_code() {
+        let outcome = |exit| {
+            judge(
+                &Judge::FileCheck {
+                    fails: None,
+                    with_stderr: false,
+                },
+                &Output::for_tests("a\n", exit),
+                Some(b"// CHECK: a\n"),
+            )
+            .outcome
+        };
+        assert_eq!(outcome(Exit::Code(1)), Outcome::Pass);
+        assert_eq!(outcome(Exit::Signal(11)), Outcome::Crash);
+        let other = judge(
+            &Judge::FileCheck {
+                fails: None,
+                with_stderr: false,
+            },
+            &Output::for_tests("b\n", Exit::Code(0)),
+            Some(b"// CHECK: a\n"),
+        );
+        assert_eq!(other.outcome, Outcome::Fail);
+        assert!(
+            other
+                .why
+                .is_some_and(|why| why.starts_with("CHECK in line 1 of the test found no"))
+        );
+    }
+
+    fn outcome(judge_: &Judge, output: &Output) -> Outcome {
+        judge(judge_, output, None).outcome
+    }
+
+    #[test]
+    fn exit_codes_signals_and_deadlines() {
+        let by_code = Judge::ExitCode;
+        assert_eq!(
+            outcome(&by_code, &Output::for_tests("", Exit::Code(0))),
+            Outcome::Pass
+        );
+        assert_eq!(
+            outcome(&by_code, &Output::for_tests("", Exit::Code(1))),
+            Outcome::Fail
+        );
+        assert_eq!(
+            outcome(&by_code, &Output::for_tests("", Exit::Signal(11))),
+            Outcome::Crash
+        );
+        assert_eq!(
+            outcome(&by_code, &Output::for_tests("", Exit::Signal(6))),
+            Outcome::Fail
+        );
+        let mut late = Output::for_tests("", Exit::Signal(9));
+        late.timed_out = true;
+        assert_eq!(outcome(&by_code, &late), Outcome::Timeout);
+    }
+
+    #[test]
+    fn a_reverse_subtest_passes_when_the_plain_one_fails() {
+        let reverse = Judge::Exception {
+            expected: Some("SyntaxError".into()),
+            negative: true,
+            must_complete: false,
+        };
+        assert_eq!(
+            outcome(&reverse, &Output::for_tests("", Exit::Code(0))),
+            Outcome::Pass
+        );
+        let right_phase = Output::for_tests("a.js:1: SyntaxError: x\n", Exit::Code(0));
+        assert_eq!(outcome(&reverse, &right_phase), Outcome::Fail);
+    }
+
+    #[test]
+    fn old_line_judges_do_not_look_at_the_exit_code() {
+        let output = Output::for_tests("a\n", Exit::Code(1));
+        let lines = |exit_code_counts| Judge::Lines {
+            comments: false,
+            exit_code_counts,
+            skip_linker_warnings: true,
+            skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
+            blank_passes: false,
+        };
+        assert_eq!(
+            judge(&lines(true), &output, Some(b"a\n")).outcome,
+            Outcome::Fail
+        );
+        assert_eq!(
+            judge(&lines(false), &output, Some(b"a\n")).outcome,
+            Outcome::Pass
+        );
+    }
+
+    #[test]
+    fn blank_output_passes_where_it_says_that_flags_contradict_each_other() {
+        let lines = |blank_passes| Judge::Lines {
+            comments: true,
+            exit_code_counts: true,
+            skip_linker_warnings: true,
+            skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
+            blank_passes,
+        };
+        let of = |blank_passes, stdout, code| {
+            judge(
+                &lines(blank_passes),
+                &Output::for_tests(stdout, Exit::Code(code)),
+                Some(b"a\n"),
+            )
+            .outcome
+        };
+        assert_eq!(of(true, " \n\n", 0), Outcome::Pass);
+        assert_eq!(of(true, "", 1), Outcome::Fail);
+        assert_eq!(of(true, "b\n", 0), Outcome::Fail);
+        assert_eq!(of(false, "", 0), Outcome::Fail);
+    }
+
+    #[test]
+    fn some_other_exit_codes_may_pass_too() {
+        let fuzzer = Judge::ExitCodes(vec![255]);
+        for (exit, expected) in [
+            (Exit::Code(0), Outcome::Pass),
+            (Exit::Code(255), Outcome::Pass),
+            (Exit::Code(1), Outcome::Fail),
+            (Exit::Signal(11), Outcome::Crash),
+        ] {
+            assert_eq!(
+                outcome(&fuzzer, &Output::for_tests("", exit)),
+                expected,
+                "{exit}"
+            );
+        }
+    }
+}
