@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The cost of ssh, Slurm and Remote Execution, with the real servers of tests/elsewhere/site.sh. Needs root.
+"""The cost of ssh, Slurm and Remote Execution, with the real servers of tests/machines/elsewhere/site.sh. Needs root.
 
 benches/elsewhere.py [ssh] [slurm] [remote] [--runs N] [--bin DIR]
 
@@ -27,7 +27,7 @@ class Site:
     def __init__(self, bench):
         self.bench, self.dir = bench, Path(bench.dir)
         unshare = "unshare --pid --fork --kill-child --mount-proc --net --uts bash".split()
-        self.process = subprocess.Popen([*unshare, f"{HERE}/../tests/elsewhere/site.sh", self.dir], stdin=subprocess.PIPE,
+        self.process = subprocess.Popen([*unshare, f"{HERE}/../tests/machines/elsewhere/site.sh", self.dir], stdin=subprocess.PIPE,
                                         stdout=subprocess.PIPE, text=True, bufsize=1)
         (self.dir / "flotilla").mkdir()
         (self.dir / "flotilla/runner.toml").write_text(f"launch.ssh.args = ['-F', '{self.dir}/ssh_config']\n")

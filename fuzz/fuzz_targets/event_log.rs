@@ -9,7 +9,7 @@ use flotilla::record::RunReader;
 use flotilla_messages::EventKind;
 use libfuzzer_sys::fuzz_target;
 
-const VALID: &[u8] = include_bytes!("../../tests/runs/logs/1.0.ndjson");
+const VALID: &[u8] = include_bytes!("../../tests/cli/runs/logs/1.0.ndjson");
 
 fuzz_target!(|input: (u16, u8, &[u8])| {
     let (at, length, bytes) = input;

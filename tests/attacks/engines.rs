@@ -5,7 +5,7 @@ use std::process::Command;
 use flotilla_messages::for_tests::skipped;
 
 use crate::guest::Guest;
-use crate::support::Ran;
+use support::Ran;
 
 #[test]
 fn node_works_with_the_default_settings() {
@@ -54,7 +54,7 @@ fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {
     let Some(guest) = Guest::of("full", "") else {
         return;
     };
-    let tree = crate::support::test262::checkout();
+    let tree = support::test262::checkout();
     let args = [
         "--shell=/bin/true",
         "--host=d8",

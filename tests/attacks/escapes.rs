@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 use crate::guest::{
     EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results,
 };
-use crate::machine::{Machine, until};
+use support::machine::{Machine, until};
 
 /// Tries attacks on a peer with full confinement and on one with partial confinement; each has a result for either.
 fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use flotilla_messages::for_tests::skipped;
 
-use crate::machine::Machine;
-use crate::support::{Fixture, Ran};
+use support::machine::Machine;
+use support::{Fixture, Ran};
 
 /// The messages of the errors with which attacks fail.
 pub const EPERM: &str = "Operation not permitted";

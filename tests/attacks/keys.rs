@@ -19,8 +19,8 @@ use flotilla_messages::{DatagramKind, Fingerprint, Presence};
 use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::client::{Client, Files};
-use crate::machine::{Lan, Machine, befriend, until};
+use support::client::{Client, Files};
+use support::machine::{Lan, Machine, befriend, until};
 
 fn key(machine: &Machine) -> Fingerprint {
     machine.home().identity().unwrap().fingerprint()

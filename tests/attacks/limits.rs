@@ -3,8 +3,8 @@
 use std::fs;
 
 use crate::guest::Guest;
-use crate::machine::until;
-use crate::support::Ran;
+use support::Ran;
+use support::machine::until;
 
 /// Asserts that a test ends its job for this reason, and that the peer runs the next one.
 fn assert_ends(guest: &Guest, script: &str, reason: &str) {
@@ -71,7 +71,7 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
     ] {
         assert!(ran.stdout().contains(said), "{}", ran.all());
     }
-    let error = &crate::support::json(&json)["infrastructure_errors"][0];
+    let error = &support::json(&json)["infrastructure_errors"][0];
     assert_eq!(error["name"], "mjsunit/attack");
     assert!(
         error["reason"]
@@ -202,7 +202,7 @@ fn a_harness_file_that_has_become_a_link_is_not_read() {
     let Some(guest) = Guest::of("full", "") else {
         return;
     };
-    let tree = crate::support::test262::checkout();
+    let tree = support::test262::checkout();
     // It does so in its probe, and only on the peer.
     tree.file(
         "qjs",

@@ -7,8 +7,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crate::sandbox::sandboxed;
-use crate::support::{Fixture, Ran};
 use crate::trees::{CANARY, User, below, scripts};
+use support::{Fixture, Ran};
 
 /// The number of kinds of trees.
 const KINDS: u64 = 4;

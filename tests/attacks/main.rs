@@ -9,23 +9,16 @@
     reason = "a test that cannot go on has failed"
 )]
 
-#[path = "../cluster/client.rs"]
-#[allow(dead_code, reason = "each integration test uses its own part of this")]
-mod client;
 mod engines;
 mod escapes;
 mod guest;
 mod keys;
 mod limits;
 mod links;
-#[path = "../machine/mod.rs"]
-mod machine;
 mod neighbours;
 mod page;
 mod planted;
 mod ports;
 mod revocations;
 mod sandbox;
-#[path = "../support/mod.rs"]
-mod support;
 mod trees;

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
 use crate::guest::Guest;
-use crate::machine::until;
-use crate::support::Fixture;
+use support::Fixture;
+use support::machine::until;
 
 /// Returns a peer with two job slots.
 fn roomy(extent: &str, settings: &str) -> Option<Guest> {
@@ -80,7 +80,7 @@ fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
 
 #[test]
 fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_gone() {
-    let Some(guest) = Guest::on(crate::machine::Machine::new(), "full", "") else {
+    let Some(guest) = Guest::on(support::machine::Machine::new(), "full", "") else {
         return;
     };
     let tree = Fixture::new();

@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::guest::Guest;
-use crate::machine::{Lan, Machine, WEB, befriend, failed, succeeded, until};
-use crate::support::terminal::Terminal;
-use crate::support::{Fixture, copy};
+use support::machine::{Lan, Machine, WEB, befriend, failed, succeeded, until};
+use support::terminal::Terminal;
+use support::{Fixture, copy};
 
 /// A client of a daemon's server.
 struct Http(SocketAddr);

@@ -16,8 +16,8 @@ use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMes
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output};
 
-use crate::machine::{Machine, failed};
-use crate::support::{Fixture, RUNNER, Ran};
+use support::machine::{Machine, failed};
+use support::{Fixture, Ran, runner_path};
 
 /// The uid of another user.
 const EVE: u32 = 54_321;
@@ -25,7 +25,7 @@ const EVE: u32 = 54_321;
 /// Runs the runner in a directory below the root, so that it has to find the root and the configuration.
 fn inside(tree: &Fixture, args: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("project/src")).unwrap();
-    let mut command = Command::new(RUNNER);
+    let mut command = Command::new(runner_path());
     command.envs(
         tree.command(&[])
             .get_envs()

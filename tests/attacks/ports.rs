@@ -27,8 +27,8 @@ use serde_json::Value;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::machine::{Machine, PEERD, failed, succeeded, until};
-use crate::support::{Fixture, Ran};
+use support::machine::{Machine, failed, succeeded, until};
+use support::{Fixture, Ran};
 
 /// A user who owns nothing.
 const OTHER_USER: u32 = 54_321;
@@ -90,7 +90,7 @@ fn limited(ulimit: &str) -> Machine {
             "-c",
             &format!("ulimit {ulimit} && exec \"$@\""),
             "sh",
-            PEERD,
+            support::peerd_path(),
         ])
         .args(start.get_args());
     for (name, _) in start.get_envs() {
@@ -182,7 +182,7 @@ fn root_can_ask_the_daemon_of_a_service_user() {
         // That user may not be able to reach the program by its path.
         let mut command = Command::new("/proc/self/fd/0");
         command
-            .stdin(File::open(PEERD).unwrap())
+            .stdin(File::open(support::peerd_path()).unwrap())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         command

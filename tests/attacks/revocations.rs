@@ -1,7 +1,7 @@
 //! A revoked key may be a thief's, so no machine leads its user to approve it again.
 
-use crate::machine::{Lan, Machine, befriend, until};
-use crate::support::terminal::Terminal;
+use support::machine::{Lan, Machine, befriend, until};
+use support::terminal::Terminal;
 
 /// Returns anna, bob and carl. Carl has trusted bob through anna, until she revoked him.
 fn after_a_revocation(lan: &Lan) -> [Machine; 3] {

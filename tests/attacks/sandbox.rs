@@ -7,8 +7,8 @@ use std::process::Command;
 use flotilla_messages::for_tests::{processes_in, skipped};
 
 use crate::guest::{ECONNREFUSED, ENOENT, EROFS, ESRCH, assert_results, hostile_tree};
-use crate::support::terminal::Terminal;
-use crate::support::{Fixture, Ran, until};
+use support::terminal::Terminal;
+use support::{Fixture, Ran, until};
 
 /// Returns the command that runs a tree in a sandbox. Reports a skipped test if that would not be a full one.
 pub fn sandboxed(tree: &Fixture) -> Option<Command> {

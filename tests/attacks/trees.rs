@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::sandbox::sandboxed;
-use crate::support::{Fixture, RUNNER, Ran, test262};
+use support::{Fixture, Ran, runner_path, test262};
 
 /// What no output may have, and no other machine.
 pub const CANARY: &str = "CANARY-7f3a";
@@ -41,7 +41,7 @@ impl User {
 
     /// Returns the command that runs `runner` in a tree.
     pub fn command(&self, tree: &Fixture, args: &[&str]) -> Command {
-        let mut command = Command::new(RUNNER);
+        let mut command = Command::new(runner_path());
         command
             .current_dir(tree.root())
             .args(args)
@@ -64,8 +64,9 @@ impl User {
     /// Runs all tests on a worker, whose files are in the directory `store`.
     pub fn run_on_worker(&self, tree: &Fixture, args: &[&str]) -> Ran {
         let launch = format!(
-            "--launch=exec {RUNNER} worker -j1 --store={}",
-            self.path("store").display()
+            "--launch=exec {runner} worker -j1 --store={}",
+            self.path("store").display(),
+            runner = runner_path()
         );
         self.run(
             tree,

@@ -8,7 +8,7 @@ use flotilla_messages::for_tests::skipped;
 use serde_json::{Value, json};
 
 use crate::devtools::DevTools;
-use crate::support::until;
+use support::until;
 
 /// The keys that have names, with the codes by which Chromium finds their default actions.
 const KEYS: [(&str, u8); 11] = [

@@ -5,11 +5,4 @@
 
 mod browser;
 mod devtools;
-#[path = "../runs/kit.rs"]
-#[allow(dead_code, reason = "each integration test uses its own part of this")]
-mod kit;
-#[path = "../machine/mod.rs"]
-mod machine;
 mod pages;
-#[path = "../support/mod.rs"]
-mod support;

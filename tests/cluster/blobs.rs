@@ -10,8 +10,8 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 
-use crate::client::{Client, Files, lease};
 use crate::harness::{Cluster, Polls};
+use support::client::{Client, Files, lease};
 
 /// The numbers of the peer that runs tests, the client, and the holder of the blob.
 const PEER: usize = 0;

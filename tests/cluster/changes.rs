@@ -11,7 +11,7 @@ use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Why};
 use serde_json::json;
 
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::{self, Fixture};
+use support::{self, Fixture};
 
 /// Replaces the engine by one that fails every test.
 const REBUILD: &str = "printf '#!/bin/sh\\nexit 1\\n' >new; chmod +x new; mv new out/d8";
@@ -165,7 +165,7 @@ fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
         [Some(5), Some(1)]
     );
     let lists = |what| {
-        let mut runner = Command::new(support::RUNNER);
+        let mut runner = Command::new(support::runner_path());
         runner
             .args(["history", what, "--no-config", "--root"])
             .arg(fixture.root());

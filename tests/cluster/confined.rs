@@ -9,8 +9,8 @@ use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
 
-use crate::client::{Client, Files, lease};
 use crate::harness::Cluster;
+use support::client::{Client, Files, lease};
 
 /// Returns true if tests can be confined to this extent on this machine; reports a skipped test otherwise.
 async fn is_confined(needs: Extent) -> bool {

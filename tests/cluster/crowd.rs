@@ -7,7 +7,7 @@ use flotilla_messages::{EventKind, PeerNews, PeerPart};
 
 use crate::harness::{Cluster, Polls, usable};
 use crate::run::{Ran, open, options, peers};
-use crate::support::Fixture;
+use support::Fixture;
 
 const PEERS: usize = 16;
 

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use crate::run::{cluster, slow_tree};
-use crate::support::{Fixture, Ran, until};
+use support::{Fixture, Ran, until};
 
 /// Returns the command of a runner on this tree, with a home that the peers trust.
 fn runner(fixture: &Fixture, home: &PathBuf, args: &[&str]) -> Command {

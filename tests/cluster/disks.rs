@@ -11,8 +11,8 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
 
 use crate::blobs::noise;
-use crate::client::{Client, Files, lease};
 use crate::harness::{Cluster, Polls};
+use support::client::{Client, Files, lease};
 
 /// More than a pack holds.
 const LARGE: usize = 1_100_000;
@@ -277,7 +277,7 @@ async fn a_workspace_of_another_client_makes_room_on_a_full_disk() {
 async fn verify_finds_damage_beside_a_daemon_before_a_test_does() {
     let used = Used::new().await;
     let verify = |code: i32| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_peerd"));
+        let mut command = Command::new(support::peerd_path());
         let output = command
             .arg("--home")
             .arg(used.path(""))

@@ -15,10 +15,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::blobs::noise;
-use crate::client::{Client, Files};
 use crate::harness::Cluster;
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::Fixture;
+use support::Fixture;
+use support::client::{Client, Files};
 
 /// The size of all small files in bytes: more than a peer takes early.
 const DATA: usize = 6_500_000;

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use crate::run::cluster;
-use crate::support::{Fixture, Ran};
+use support::{Fixture, Ran};
 
 /// Compiles a C program or library.
 fn compile(dir: &Path, name: &str, text: &str, args: &[&str]) {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::harness::Cluster;
 use crate::run::tree;
-use crate::support::{BUILD_CONFIG, Fixture, RUNNER, json};
+use support::{BUILD_CONFIG, Fixture, json, runner_path};
 
 /// The fields of a run in V8's JSON, except its duration and the number of the attempt.
 const FIELDS: [&str; 17] = [
@@ -50,7 +50,7 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
     let reports = tempfile::tempdir().unwrap();
     let junit = reports.path().join("junit.xml");
     let results = reports.path().join("results.json");
-    let mut command = Command::new(RUNNER);
+    let mut command = Command::new(runner_path());
     command
         .arg("--root")
         .arg(root)
@@ -148,7 +148,8 @@ fn words(case: &TestCase) -> String {
 pub async fn cluster(peers: usize) -> Cluster {
     let mut cluster = Cluster::new(peers);
     for number in 0..peers {
-        cluster.peers[number].settings.work_settings.builtin = vec![RUNNER.into(), "shell".into()];
+        cluster.peers[number].settings.work_settings.builtin =
+            vec![runner_path().into(), "shell".into()];
         cluster.up(number).await;
     }
     for other in 1..peers {
@@ -192,7 +193,7 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
 #[actix_rt::test]
 async fn the_demo_tree_is_the_same_on_one_three_and_eight_peers() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo");
-    let text = Command::new(RUNNER)
+    let text = Command::new(runner_path())
         .args([
             "--list",
             "--no-config",

@@ -9,8 +9,8 @@ use flotilla_messages::packet::{Engine, Native, Version};
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Outcome};
 
-use crate::client::{Client, Files, lease};
 use crate::harness::Cluster;
+use support::client::{Client, Files, lease};
 
 /// Starts a peer that works for one other.
 async fn two() -> Cluster {

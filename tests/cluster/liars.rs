@@ -9,7 +9,7 @@ use flotilla_suites::Tree;
 use crate::harness::Cluster;
 use crate::liar::{Given, Liar, Manner};
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::Fixture;
+use support::Fixture;
 
 /// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail. One job of this
 /// machine takes half a second for them, so that a liar's link is up before the run is over.

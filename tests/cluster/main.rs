@@ -8,7 +8,6 @@ mod blobs;
 mod cable;
 mod cables;
 mod changes;
-mod client;
 mod confined;
 mod crowd;
 mod defects;
@@ -31,8 +30,6 @@ mod reruns;
 mod run;
 mod sharing;
 mod strangers;
-#[path = "../support/mod.rs"]
-mod support;
 mod test262;
 mod trust;
 mod versions;

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use rustix::fs::{CWD, Mode, mkfifoat};
 
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::Fixture;
+use support::Fixture;
 
 /// Regression: one such file kept all tests from all peers.
 #[actix_rt::test]

@@ -1,7 +1,7 @@
 //! Node's tests run on peers like all others.
 
 use crate::harness::Cluster;
-use crate::support::{Fixture, RUNNER, Ran};
+use support::{Fixture, Ran, runner_path};
 
 #[actix_rt::test]
 async fn a_peer_gets_the_tree_without_v8_and_runs_one_serial_test_at_a_time() {
@@ -31,7 +31,7 @@ async fn a_peer_gets_the_tree_without_v8_and_runs_one_serial_test_at_a_time() {
     fixture.file("deps/v8/large", "");
     fixture.file("deps/v8/src/objects/intl-objects.h", "");
     fixture.file("out/Release/obj/large", "");
-    let builtin = vec![RUNNER.into(), "shell".into()];
+    let builtin = vec![runner_path().into(), "shell".into()];
     let cluster = Cluster::start_with(2, |_, settings| {
         settings.work_settings.builtin = builtin.clone()
     })

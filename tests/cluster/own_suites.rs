@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 
 use crate::harness::Cluster;
-use crate::support::{Fixture, RUNNER, Ran};
+use support::{Fixture, Ran, runner_path};
 
 #[actix_rt::test]
 async fn own_suites_run_on_peers() {
@@ -27,7 +27,7 @@ async fn own_suites_run_on_peers() {
     )
     .unwrap();
     fixture.file("data/answer", "forty-two\n");
-    let builtin = vec![RUNNER.into(), "shell".into()];
+    let builtin = vec![runner_path().into(), "shell".into()];
     let cluster = Cluster::start_with(2, |_, settings| {
         settings.work_settings.builtin = builtin.clone()
     })

@@ -4,7 +4,7 @@ use flotilla_actors::run::scheduler::Reruns;
 use flotilla_messages::{EventKind, Place};
 
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::Fixture;
+use support::Fixture;
 
 fn reruns(count: u32) -> Reruns {
     Reruns {

@@ -21,7 +21,7 @@ use flotilla_suites::{Options, Tree};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::harness::{Cluster, Polls};
-use crate::support::Fixture;
+use support::Fixture;
 
 /// Creates a tree with tests that pass, fail, crash, hang and flood.
 pub fn tree() -> Fixture {
@@ -474,7 +474,7 @@ async fn the_runner_itself_uses_a_peer_that_is_named() {
             .env("FLOTILLA_HOME", home.path())
             .env_remove("LD_LIBRARY_PATH");
         async move {
-            crate::support::Ran(
+            support::Ran(
                 actix_rt::task::spawn_blocking(move || command.output())
                     .await
                     .unwrap()
@@ -550,7 +550,7 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
         .await
         .unwrap()
         .unwrap();
-    let ran = crate::support::Ran(ran);
+    let ran = support::Ran(ran);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     for peer in [1, 2] {
         let part = format!("{} joined", cluster.daemon(peer).addresses().work);
@@ -621,7 +621,7 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
     let connect = |who: usize| {
         let address = cluster.daemon(1).addresses().work;
         let identity = cluster.peers[who].identity();
-        crate::client::Client::connect(identity, cluster.peers[1].fingerprint, address)
+        support::client::Client::connect(identity, cluster.peers[1].fingerprint, address)
     };
     // Another client is served first, so that the inputs of this one wait.
     let mut first = connect(2).await.unwrap();

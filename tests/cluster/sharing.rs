@@ -3,10 +3,10 @@
 use flotilla_messages::port::local::{Answer, Exclusion, Question};
 use flotilla_messages::port::work::{RemoteEnding, RemoteNews, Share, WorkMessage};
 
-use crate::client::{Files, lease};
 use crate::run::{Ran, cluster, open, options, peers};
-use crate::support::Fixture;
 use crate::work_jobs::{connect, peer_of, workspace};
+use support::Fixture;
+use support::client::{Files, lease};
 
 /// Regression: the second client waited for the whole run of the first.
 #[actix_rt::test]
@@ -62,7 +62,7 @@ async fn a_run_ends_beside_another_one_and_names_its_share() {
     let cluster = cluster(2).await;
     let address = cluster.daemon(1).addresses().work;
     let peer = cluster.peers[1].fingerprint;
-    let mut other = crate::client::Client::connect(cluster.peers[0].identity(), peer, address)
+    let mut other = support::client::Client::connect(cluster.peers[0].identity(), peer, address)
         .await
         .unwrap();
     other.ready(&Files::new(&[])).await;

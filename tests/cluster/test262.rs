@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::equality::cluster;
-use crate::support::Ran;
-use crate::support::test262::checkout;
+use support::Ran;
+use support::test262::checkout;
 
 /// Returns the verdict of each half, by name. The place in parentheses after the verdict is left out.
 fn verdicts(ran: &Ran) -> BTreeMap<String, String> {

@@ -13,8 +13,8 @@ use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMes
 use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
 
 use crate::cable::Cable;
-use crate::client::{Client, Files, lease};
 use crate::harness::{Cluster, Polls, serial};
+use support::client::{Client, Files, lease};
 
 /// The number of the peer that runs tests.
 const PEER: usize = 0;

@@ -7,8 +7,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use crate::browser::Browser;
-use crate::machine::{Lan, Machine, befriend, until};
-use crate::support::Fixture;
+use support::Fixture;
+use support::machine::{Lan, Machine, befriend, until};
 
 /// Logs in through the file that `peerd web` opens. For the cookie, that is another site.
 fn log_in(browser: &mut Browser, machine: &Machine) {

@@ -9,8 +9,8 @@ use flotilla_messages::for_tests::skipped;
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
-use crate::kit::runner;
-use crate::support::Fixture;
+use support::Fixture;
+use support::runs::runner;
 
 /// The trace of a run with peers, a transfer and a loss.
 const SNAPSHOT: &str = include_str!(

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
-use crate::kit::runner;
-use crate::machine::Machine;
-use crate::support::{Fixture, test262};
+use support::machine::Machine;
+use support::runs::runner;
+use support::{Fixture, test262};
 
 /// Writes a report and opens it. Returns the time from then until the page is painted.
 fn open_report(browser: &mut Browser, tree: &Fixture, args: &str) -> Duration {

@@ -1,0 +1,38 @@
+//! The real `runner` on one machine: what it finds, runs, reports and records.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test that cannot go on has failed"
+)]
+
+mod arguments;
+mod checkout;
+mod choosing;
+mod ci_recipe;
+mod classic;
+mod counts;
+mod demo;
+mod diff;
+mod expectations;
+mod failures;
+mod finding;
+mod history;
+mod live;
+mod node;
+mod options;
+mod output;
+mod predictable;
+mod reruns;
+mod residents;
+mod results;
+mod run;
+mod runs;
+mod shell;
+mod stop;
+mod streams;
+mod suite_settings;
+mod suite_toml;
+mod test262;
+mod truth;

@@ -1,0 +1,176 @@
+//! Trees and options that are wrong or incomplete.
+
+use std::fs;
+
+use super::kit::{ended, names};
+use support::node::testcfg;
+use support::{Fixture, Ran};
+
+fn tree() -> Fixture {
+    Fixture::node(&[("parallel/test-a.js", "")])
+}
+
+#[test]
+fn a_suite_with_an_unknown_testcfg_is_refused_and_the_others_run() {
+    let tree = Fixture::node(&[("parallel/test-a.js", ""), ("odd/test-b.js", "touch ran")]);
+    tree.file(
+        "test/odd/testcfg.py",
+        testcfg("Simple", "odd").replace("  return", "  open('executed', 'w')\n  return"),
+    );
+    let refusal =
+        "the suite odd is refused: test/odd/testcfg.py: `open('executed', 'w')` is not understood";
+    ended(&tree.run(&["--missing=skip"]), 5, &[refusal, "1 passed"]);
+    ended(&tree.subcommand(&["runs", "replay"]), 5, &[refusal]);
+    ended(&tree.run(&["--list"]), 5, &[refusal, "parallel/test-a"]);
+    ended(&tree.run(&["odd"]), 5, &[refusal]);
+    ended(&tree.run(&["parallel"]), 0, &[]);
+    assert!(!tree.path("ran").exists() && !tree.path("executed").exists());
+}
+
+#[test]
+fn a_subsystem_does_not_pass_over_a_refused_suite_that_has_such_tests() {
+    let tree = Fixture::node(&[
+        ("parallel/test-fs-a.js", ""),
+        ("odd/test-fs-b.js", ""),
+        ("odd/testcfg.py", "new"),
+    ]);
+    ended(
+        &tree.run(&["fs"]),
+        5,
+        &["the suite odd is refused", "1 passed"],
+    );
+}
+
+#[test]
+fn a_malformed_line_condition_or_value_has_its_place() {
+    let tree = tree();
+    for (line, place) in [
+        ("what now", "2:1: expected `TEST"),
+        ("[$arch=x64]", "2:7: unexpected"),
+        ("a: PASS FLAKY", "2:9: "),
+    ] {
+        tree.file(
+            "test/parallel/parallel.status",
+            format!("prefix parallel\n{line}\ntest-a: SKIP\n"),
+        );
+        ended(
+            &tree.run(&[]),
+            5,
+            &[&format!("test/parallel/parallel.status:{place}"), line],
+        );
+    }
+}
+
+#[test]
+fn a_test_without_its_expected_output_or_its_addon_fails_and_the_others_run() {
+    let tree = Fixture::node(&[
+        ("message/a.js", ""),
+        ("addons/unbuilt/test.js", ""),
+        ("addons/unbuilt/binding.gyp", ""),
+        ("addons/built/test.js", ""),
+        ("addons/built/binding.gyp", ""),
+        ("addons/built/build/Release/binding.node", ""),
+        ("parallel/test-env.js", "# // Env: A"),
+    ]);
+    let expected = [
+        "cannot read the expected output",
+        "test/addons/unbuilt/build is missing (make build-addons)",
+        "`// Env:` has 'A'",
+        "1 passed, 3 failed",
+    ];
+    ended(&tree.run(&["message", "addons", "parallel"]), 1, &expected);
+}
+
+#[test]
+fn a_missing_binary_is_named_with_the_paths_that_were_tried_but_tests_are_listed() {
+    let tree = tree();
+    fs::rename(tree.path("out/Release"), tree.path("elsewhere")).unwrap();
+    ended(
+        &tree.run(&[]),
+        5,
+        &["looked for out/Release/node, out/Debug/node"],
+    );
+    ended(
+        &tree.run(&["--arch=arm", "-mdebug"]),
+        5,
+        &["looked for out/arm.debug/node"],
+    );
+    assert!(
+        !tree.path("out/arm.debug").exists(),
+        "the record of that run created it"
+    );
+    ended(
+        &tree.run(&["--shell=builtin"]),
+        2,
+        &["the built-in shell cannot run Node's tests"],
+    );
+    assert_eq!(names(&tree, &[]), "parallel/test-a");
+    fs::rename(tree.path("elsewhere"), tree.path("out/Debug")).unwrap();
+    ended(&tree.run(&[]), 0, &[".debug with out/Debug/node"]);
+}
+
+#[test]
+fn a_binary_that_does_not_work_ends_the_run_before_any_test() {
+    let tree = tree();
+    tree.file(
+        "out/Release/node",
+        "#!/bin/sh\necho 'no libnode.so' >&2; exit 127\n",
+    );
+    ended(
+        &tree.run(&[]),
+        5,
+        &[
+            "out/Release/node: cannot ask it",
+            "exit code 127",
+            "no libnode.so",
+        ],
+    );
+}
+
+#[test]
+fn a_binary_of_another_version_and_missing_deps_are_warnings() {
+    let tree = tree();
+    assert!(!tree.run(&[]).all().contains("warning"));
+    fs::remove_dir_all(tree.path("deps")).unwrap();
+    let ran = Ran(tree.command(&[]).env("VERSION", "24.1.0").output().unwrap());
+    ended(
+        &ran,
+        0,
+        &[
+            "is Node 24.1.0, but the tree is Node 18.20.4",
+            "the tree has no deps/",
+        ],
+    );
+}
+
+#[test]
+fn a_script_and_a_module_of_one_name_are_two_tests_with_histories_of_their_own() {
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", "# script"),
+        ("parallel/test-a.mjs", "exit 1"),
+    ]);
+    ended(
+        &tree.run(&["parallel/test-a"]),
+        1,
+        &["parallel/test-a (default, mjs)", "1 passed, 1 failed"],
+    );
+    ended(&tree.run(&["--rerun-failed"]), 1, &["1 test: ", "1 failed"]);
+    ended(&tree.run(&["--cat"]), 0, &["# script", "exit 1"]);
+    ended(&tree.run(&["parallel/test-a (default)"]), 0, &["1 test: "]);
+}
+
+#[test]
+fn a_directory_for_temporary_files_that_is_not_writable_is_an_error() {
+    let tree = tree();
+    let ran = Ran(tree
+        .command(&[])
+        .env("NODE_TEST_DIR", "/proc")
+        .output()
+        .unwrap());
+    ended(&ran, 5, &["cannot write temporary files to /proc"]);
+    ended(
+        &tree.run(&["--temp-dir=/dev/null/x"]),
+        5,
+        &["cannot write temporary files to /dev/null/x"],
+    );
+}

@@ -1,0 +1,140 @@
+//! Expectations for Node's tests: scripts and modules of one name, Deno's list, and known issues on other runtimes.
+
+use std::fs;
+
+use super::kit::{ended, listed, names};
+use support::Fixture;
+
+fn twins(script: &str, module: &str) -> Fixture {
+    Fixture::node(&[
+        ("parallel/test-a.js", script),
+        ("parallel/test-a.mjs", module),
+        ("parallel/test-b.mjs", ""),
+    ])
+}
+
+/// Writes a file, and returns the option that makes it the expectations.
+fn expecting(tree: &Fixture, name: &str, text: &str) -> String {
+    tree.file(name, text);
+    format!("--expectations={}", tree.path(name).display())
+}
+
+#[test]
+fn an_entry_with_an_extension_is_about_that_file_alone() {
+    let tree = twins("", "");
+    let script = "parallel/test-a";
+    let module = "parallel/test-a (default, mjs)";
+    for (name, text, expected) in [
+        (
+            "deno.jsonc",
+            r#"{"tests": {"parallel/test-a.js": {}, "parallel/test-b.js": {}}}"#,
+            script,
+        ),
+        (
+            "deno.jsonc",
+            r#"{"tests": {"parallel/test-a.js": {"ignore": true}, "parallel/test-a.mjs": {}}}"#,
+            module,
+        ),
+        ("list.txt", "test/parallel/*.mjs SKIP", script),
+        ("list.txt", "parallel/test-a SKIP", "parallel/test-b"),
+        (
+            "tables.toml",
+            "[[expect]]\ntests = ['parallel/test-a.js', 'parallel/test-b']\noutcomes = 'SKIP'",
+            module,
+        ),
+    ] {
+        assert_eq!(
+            names(&tree, &[&expecting(&tree, name, text)]),
+            expected,
+            "{text}"
+        );
+    }
+    let list = expecting(&tree, "list.txt", "parallel/test-b.js");
+    ended(
+        &tree.run(&[&list, "--warn-unused"]),
+        0,
+        &["'parallel/test-b.js' matches no test"],
+    );
+}
+
+#[test]
+fn a_written_list_tells_a_script_from_the_module_of_its_name() {
+    for (script, module, expected) in [
+        ("exit 1", "", "parallel/test-a.js FAIL"),
+        ("", "exit 1", "parallel/test-a.mjs FAIL"),
+    ] {
+        let tree = twins(script, module);
+        let list = tree.path("list.txt").display().to_string();
+        tree.file("test/parallel/test-b.mjs", "exit 1");
+        ended(&tree.run(&["--write-expectations", &list]), 1, &[]);
+        let written = fs::read_to_string(&list).unwrap();
+        assert_eq!(
+            written.lines().skip(1).collect::<Vec<_>>(),
+            [expected, "parallel/test-b FAIL"]
+        );
+        ended(
+            &tree.run(&["--expectations", &list]),
+            0,
+            &["1 passed, 2 failed as expected"],
+        );
+    }
+}
+
+#[test]
+fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
+    let tree = twins("exit 1", "");
+    let list = tree.path("list.txt");
+    let write = format!("--write-expectations={}", list.display());
+    for (before, after) in [
+        (
+            "parallel/test-a FAIL\n",
+            "parallel/test-a FAIL\nparallel/test-a.mjs (default) PASS\n",
+        ),
+        (
+            "parallel/test-a.mjs FAIL\n",
+            "parallel/test-a.mjs PASS\nparallel/test-a.js FAIL\n",
+        ),
+    ] {
+        let read = expecting(&tree, "list.txt", before);
+        ended(&tree.run(&[&read, &write]), 1, &[]);
+        assert_eq!(fs::read_to_string(&list).unwrap(), after);
+        ended(&tree.run(&[&read]), 0, &[]);
+    }
+}
+
+#[test]
+fn denos_time_limit_is_used_and_an_unknown_key_is_named() {
+    let tree = twins("", "");
+    let text = r#"{"tests": {"parallel/test-b.mjs": {"timeoutMs": 2500, "memoryMb": 1}}}"#;
+    let list = expecting(&tree, "deno.jsonc", text);
+    assert_eq!(
+        listed(&tree, &[&list, "-t", "1", "parallel/test-b"])["timeout"],
+        2.5
+    );
+    ended(
+        &tree.run(&[&list]),
+        0,
+        &["deno.jsonc:1: unknown key 'memoryMb'"],
+    );
+}
+
+#[test]
+fn only_node_must_have_its_known_issues() {
+    let tree = Fixture::node(&[("known_issues/test-works.js", "")]);
+    tree.file(
+        "test/known_issues/testcfg.py",
+        "import copy, testpy\ndef GetConfiguration(context, root):\n  myContext = copy.copy(context)\n  \
+         myContext.expect_fail = 1\n  return testpy.SimpleTestConfiguration(myContext, root, 'known_issues')\n",
+    );
+    tree.file("other.toml", "");
+    ended(&tree.run(&["known_issues"]), 1, &["1 failed"]);
+    ended(
+        &tree.run(&[
+            "known_issues",
+            "--host",
+            &tree.path("other.toml").display().to_string(),
+        ]),
+        0,
+        &["1 passed"],
+    );
+}

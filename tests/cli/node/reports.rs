@@ -1,0 +1,154 @@
+//! TAP, annotations, conformance, and the modes for flaky tests.
+
+use std::fs;
+
+use super::kit::ended;
+use support::Fixture;
+
+/// Fails until it has run three times.
+const SHAKY: &str = "echo x >> runs; echo shaky; test $(wc -l < runs) -ge 3";
+
+fn without_durations(tap: &str) -> String {
+    tap.lines()
+        .filter(|line| !line.starts_with("  duration_ms: "))
+        .map(|line| format!("{line}\n"))
+        .collect()
+}
+
+#[test]
+fn tap_is_that_of_nodes_runner_on_the_console_in_the_logfile_and_in_a_replay() {
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", "echo '# skipped 0'"),
+        ("parallel/test-b.js", "echo '1..0 # Skipped: no IPv6'"),
+        (
+            "parallel/test-c.js",
+            "echo '  indented'; echo 'ok 9' >&2; exit 3",
+        ),
+        ("parallel/test-d.js", "kill -KILL $$"),
+        ("parallel/test-e.js", "echo shaky; exit 1"),
+        ("parallel/parallel.status", "parallel/test-e: PASS, FLAKY"),
+    ]);
+    let file = tree.path("log.tap").display().to_string();
+    let ran = tree.run(&[
+        "-j1",
+        "--no-sorting",
+        "-p",
+        "tap",
+        "--logfile",
+        &file,
+        "--flaky-tests=dontcare",
+    ]);
+    let logged = fs::read_to_string(&file).unwrap();
+    assert!(
+        ran.code() == Some(1) && ran.stdout().starts_with(&logged),
+        "{}",
+        ran.all()
+    );
+    insta::assert_snapshot!(without_durations(&logged));
+    assert!(
+        tree.subcommand(&["runs", "replay", "-p", "tap"])
+            .stdout()
+            .starts_with(&logged)
+    );
+}
+
+#[test]
+fn an_interrupted_run_bails_out_and_does_not_pass() {
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("parallel/test-b.js", "kill -INT $PPID; sleep 600"),
+    ]);
+    ended(
+        &tree.run(&["-j1", "--no-sorting", "-p", "tap"]),
+        3,
+        &["\nok 1 parallel/test-a\n", "\nBail out! "],
+    );
+}
+
+#[test]
+fn actions_annotate_the_line_of_the_failure() {
+    let tree = Fixture::node(&[("parallel/test-a.js", "echo \"    at f ($0:7:3)\"; exit 1")]);
+    ended(
+        &tree.run(&["-p", "actions"]),
+        1,
+        &["\nF\n", "::error file=test/parallel/test-a.js,line=7,"],
+    );
+}
+
+#[test]
+fn the_mark_flaky_counts_only_in_the_modes_that_ask_for_it() {
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", SHAKY),
+        ("root.status", "parallel: PASS, FLAKY"),
+    ]);
+    for (mode, code, runs) in [("run", 1, 1), ("dontcare", 0, 1), ("keep_retrying", 0, 3)] {
+        tree.file("runs", "");
+        ended(&tree.run(&["--flaky-tests", mode]), code, &[]);
+        assert_eq!(
+            fs::read_to_string(tree.path("runs"))
+                .unwrap()
+                .lines()
+                .count(),
+            runs,
+            "{mode}"
+        );
+    }
+}
+
+#[test]
+fn the_history_marks_tests_as_flaky_on_request() {
+    let tree = Fixture::node(&[("parallel/test-a.js", SHAKY)]);
+    ended(&tree.run(&["--flaky-from-history"]), 1, &[]);
+    ended(&tree.run(&["--rerun-failures-count=1"]), 0, &["1 flaky"]);
+    tree.file("runs", "");
+    ended(&tree.run(&["--flaky-from-history"]), 0, &["1 flaky"]);
+    tree.file("runs", "");
+    ended(&tree.run(&[]), 1, &[]);
+}
+
+#[test]
+fn conformance_is_by_module_without_skips() {
+    let tree = Fixture::node(&[
+        ("parallel/test-fs-a.js", ""),
+        ("parallel/test-fs-a.mjs", "exit 1"),
+        ("sequential/test-fs-a.js", ""),
+        ("parallel/test-child-process-b.js", ""),
+        ("parallel/test-os-c.js", "echo '1..0 # Skipped: no'"),
+    ]);
+    let file = tree.path("score.md").display().to_string();
+    let ran = tree.run(&["--conformance", &file]);
+    let table = fs::read_to_string(&file).unwrap();
+    insta::assert_snapshot!(table);
+    ended(&ran, 1, &[&table]);
+    ended(&tree.subcommand(&["runs", "replay"]), 1, &[&table]);
+    assert!(!tree.run(&[]).all().contains("module"));
+}
+
+#[test]
+fn options_without_effect_say_so() {
+    let tree = Fixture::node(&[("parallel/test-a.js", "")]);
+    let old = [
+        "-J",
+        "--snapshot",
+        "--no-suppress-dialogs",
+        "--no-store-unexpected-output",
+        "--measure-flakiness=9",
+    ];
+    let ran = tree.run(&[&old[..], &["--arch=none", "--error-reporter"]].concat());
+    ended(
+        &ran,
+        0,
+        &["--measure-flakiness has no effect: use --rerun-failures-count"],
+    );
+    assert_eq!(ran.all().matches("has no effect").count(), 6);
+    ended(
+        &tree.run(&["-s", "elsewhere"]),
+        2,
+        &["link elsewhere into test/"],
+    );
+    ended(
+        &Fixture::with(&[("a", "")]).run(&["--worker"]),
+        0,
+        &["--worker has no effect: it is for a checkout of Node.js"],
+    );
+}

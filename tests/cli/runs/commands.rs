@@ -1,0 +1,210 @@
+//! Which runs are recorded; `list`, `diff`, `merge` and `--rerun-failed RUN`.
+
+use std::fs;
+use std::path::Path;
+
+use flotilla::record::{RecordStore, RunRef};
+
+use support::runs::{command, ended, listed, mixed, runner, says, text};
+use support::{Fixture, json};
+
+#[test]
+fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
+    let tree = mixed();
+    runner(&tree, "--no-record mjsunit/passes", 0);
+    says(&runner(&tree, "runs list", 0), "No recorded runs.");
+    says(&runner(&tree, "runs replay", 2), "no recorded runs in ");
+    runner(&tree, "mjsunit/passes", 0);
+    let store = RecordStore::beside(&tree.path("out/.flotilla/history.sqlite"));
+    for number in 2..=20 {
+        fs::copy(store.path(1), store.path(number)).unwrap();
+    }
+    runner(&tree, "mjsunit/passes", 0);
+    assert_eq!(store.numbers().unwrap(), Vec::from_iter(2..=21));
+    assert_eq!(
+        [0, 1].map(|back| store.open(&RunRef::Last(back)).unwrap().is_own()),
+        [true, false]
+    );
+    let mut from_outside = command(&tree, "runs replay 1 --root");
+    says(
+        &ended(
+            from_outside
+                .arg(tree.root())
+                .current_dir(Path::new("/"))
+                .spawn()
+                .unwrap(),
+            2,
+        ),
+        "there is no run 1",
+    );
+}
+
+#[test]
+fn the_list_says_when_what_where_and_how() {
+    let tree = Fixture::new();
+    let log = include_str!("logs/1.0.ndjson");
+    tree.file("whole", log);
+    tree.file(
+        "cut",
+        log.split_inclusive('\n').take(12).collect::<String>(),
+    );
+    tree.file("other", log.replace("mjsunit", "webkit"));
+    for words in ["runs import whole", "runs import cut"] {
+        runner(&tree, words, 0);
+    }
+    says(
+        &runner(&tree, "runs merge 1 other", 3),
+        "which is incomplete: 24 not run (interrupted)",
+    );
+    insta::assert_snapshot!(
+        "list",
+        ended(
+            command(&tree, "runs list")
+                .env("TZ", "JST-9")
+                .spawn()
+                .unwrap(),
+            0
+        )
+        .stdout()
+    );
+}
+
+#[test]
+fn until_fail_keeps_its_last_round_and_logs_all() {
+    let tree = Fixture::with(&[("third", "echo >> rounds; [ $(wc -l < rounds) -lt 3 ]")]);
+    runner(&tree, "--no-variants --until-fail --events=log", 1);
+    assert_eq!(
+        listed(&tree)
+            .iter()
+            .map(|run| &run["status"])
+            .collect::<Vec<_>>(),
+        ["failed"]
+    );
+    assert_eq!(text(&tree, "log").matches("run_finished").count(), 3);
+    says(
+        &runner(&tree, "runs replay log", 2),
+        "the file has more than one run",
+    );
+}
+
+#[test]
+fn runs_are_compared_as_their_results_are_and_their_failures_run_again() {
+    let tree = mixed();
+    runner(&tree, "--no-variants --json-test-results=1.json", 1);
+    tree.test("fails", "");
+    tree.test("passes", "exit 1");
+    tree.status("[[ALWAYS, {'known': [SKIP]}]]\n");
+    runner(&tree, "--no-variants --json-test-results=2.json", 1);
+    for (of_runs, of_files) in [
+        ("runs diff", "diff 1.json 2.json"),
+        ("runs diff 2 1 --json", "diff 2.json 1.json --json"),
+    ] {
+        assert_eq!(
+            runner(&tree, of_runs, 1).stdout(),
+            runner(&tree, of_files, 1).stdout()
+        );
+    }
+    runner(&tree, "runs export 1 first.zip", 0);
+    for run in ["1", "last~1", "first.zip"] {
+        let tests = runner(
+            &tree,
+            &format!("--no-variants --list --rerun-failed {run} mjsunit"),
+            0,
+        )
+        .stdout();
+        assert_eq!(
+            tests,
+            "mjsunit/crashes (default)\nmjsunit/fails (default)\n"
+        );
+    }
+    says(
+        &runner(&tree, "--no-variants --rerun-failed 1", 1),
+        "2 tests: 1 passed, 1 failed",
+    );
+}
+
+#[test]
+fn merged_shards_are_the_whole_run() {
+    let tree = mixed();
+    runner(&tree, "--json-test-results=whole.json", 1);
+    for shard in 1..=2 {
+        command(
+            &tree,
+            &format!("--shard-count=2 --shard-run={shard} --events={shard}.ndjson"),
+        )
+        .output()
+        .unwrap();
+    }
+    says(
+        &runner(&tree, "runs merge 2", 2),
+        "cannot merge: shard 2 of 2 is missing",
+    );
+    says(
+        &runner(&tree, "runs merge 1 1", 2),
+        "is in both run 1 and run 1",
+    );
+    says(
+        &runner(&tree, "runs merge 2 2.ndjson", 0),
+        "Merged into run 4.",
+    );
+    runner(&tree, "runs replay --json-test-results=merged.json", 1);
+    let [whole, merged] = ["whole.json", "merged.json"].map(|file| json(&tree.path(file)));
+    for field in ["counts", "skipped", "test_total"] {
+        assert_eq!(merged[field], whole[field]);
+    }
+    assert_eq!(
+        runner(&tree, "runs diff 1 4", 0).stdout(),
+        runner(&tree, "runs diff 1 1", 0).stdout()
+    );
+}
+
+#[test]
+fn one_file_has_the_whole_history() {
+    let tree = mixed();
+    let fresh = mixed();
+    let file = "out/.flotilla/history.sqlite";
+    // A run waits only so long for a busy disk.
+    support::until("a run has made its checkpoint", || {
+        runner(&tree, "--no-variants mjsunit/fails", 1);
+        fs::metadata(tree.path(&format!("{file}-wal"))).is_ok_and(|wal| wal.len() == 0)
+    });
+    fresh.file(file, fs::read(tree.path(file)).unwrap());
+    says(&runner(&fresh, "--rerun-failed --list", 0), "mjsunit/fails");
+}
+
+#[test]
+fn a_run_that_cannot_begin_is_the_last_run() {
+    let tree = mixed();
+    runner(&tree, "mjsunit/passes", 0);
+    runner(&tree, "mjsunit/passes --shell /nope", 5);
+    says(
+        &runner(&tree, "runs replay --junitout=xml", 5),
+        "replaying run 2 of 20",
+    );
+    assert!(text(&tree, "xml").contains("/nope"));
+}
+
+#[test]
+fn shards_of_different_runs_are_not_merged() {
+    let tree = mixed();
+    let shard = |commit: &str, words: &str| {
+        tree.file(".git/HEAD", commit.repeat(40));
+        command(&tree, &format!("--shard-count=2 --shard-run={words}"))
+            .output()
+            .unwrap();
+    };
+    shard("a", "1 --no-variants");
+    for (commit, words, what) in [
+        ("b", "2 --no-variants", "commits"),
+        ("a", "2 --no-variants --extra-flags=--x", "configurations"),
+        ("a", "2 --variants=default,stress", "variants"),
+    ] {
+        shard(commit, words);
+        says(
+            &runner(&tree, "runs merge 1 last", 2),
+            &format!("the {what} differ"),
+        );
+    }
+    runner(&tree, "mjsunit/passes", 0);
+    says(&runner(&tree, "runs merge last", 2), "at least two runs");
+}

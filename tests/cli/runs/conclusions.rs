@@ -1,0 +1,537 @@
+//! Every report against every way in which a run can end: its reader must see what the exit code says.
+
+use std::fs;
+use std::process::Command;
+
+use flotilla_messages::for_tests::skipped;
+use quick_junit::{Report, TestCaseStatus};
+use serde_json::Value;
+
+use support::runs::{command, lines, listed, runner, says, text};
+use support::{Fixture, Ran, json};
+
+/// A test that runs until it is killed.
+const HANGS: &str = "exec tail -f /dev/null";
+/// A test that fails only the first time.
+const FLAKY: &str = "[ -e once ] || { : >once; exit 1; }";
+/// The options that write all reports.
+const REPORTS: &str = "--junitout r.xml --logfile r.tap --json-test-results r.json --flakiness-results f.json \
+                       --events r.ndjson";
+
+/// What a reader learns of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Seen {
+    Green,
+    /// Tests failed, and none is missing.
+    Red,
+    /// Tests are missing, whatever the others did.
+    Incomplete,
+}
+
+impl Seen {
+    fn of(has_failures: bool, has_gaps: bool) -> Self {
+        match (has_failures, has_gaps) {
+            (_, true) => Self::Incomplete,
+            (true, false) => Self::Red,
+            (false, false) => Self::Green,
+        }
+    }
+
+    /// Reads the object that JSON files have.
+    fn of_conclusion(conclusion: &Value) -> Self {
+        let has = |list: &str| {
+            conclusion[list]
+                .as_array()
+                .is_some_and(|list| !list.is_empty())
+        };
+        Self::of(has("failures"), has("gaps"))
+    }
+
+    /// Reads words for people.
+    fn of_words(text: &str) -> Self {
+        let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        let gaps = [
+            "incomplete",
+            "not run",
+            "not all tests",
+            "could not start",
+            "lacks tests",
+        ];
+        Self::of(
+            has(&["failed", "unexpectedly", "counts as a failure"]),
+            has(&gaps),
+        )
+    }
+}
+
+/// A run that has ended, in a directory that had the reports of a green run before.
+struct Ended {
+    tree: Fixture,
+    ran: Ran,
+    exit_code: i32,
+    /// Whether the tree is Node's, for which there is `--conformance`.
+    has_scores: bool,
+}
+
+/// Returns a checkout of Node whose tests `test-a`, `test-b` and `test-c` pass.
+fn node() -> Fixture {
+    Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("parallel/test-b.js", ""),
+        ("parallel/test-c.js", ""),
+    ])
+}
+
+fn v8(tests: &[(&str, &str)]) -> Fixture {
+    Fixture::of_version((13, 8), tests)
+}
+
+/// Runs a tree while it is green, has it changed, and runs it again with these options.
+fn end(tree: Fixture, change: impl FnOnce(&Fixture), options: &str, exit_code: i32) -> Ended {
+    let has_scores = tree.path("src/node_version.h").exists();
+    let scores = if has_scores {
+        "--conformance c.md"
+    } else {
+        "--no-variants"
+    };
+    let words = format!("-j1 --no-sorting -t 300 {scores} {REPORTS}");
+    runner(&tree, &words, 0);
+    fs::copy(tree.path("r.json"), tree.path("green.json")).unwrap();
+    fs::copy(tree.path("r.ndjson"), tree.path("green.ndjson")).unwrap();
+
+    change(&tree);
+    let mut command = command(&tree, &format!("{words} {options}"));
+    command
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
+    let ran = Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap());
+    assert_eq!(ran.code(), Some(exit_code), "{}", ran.all());
+    Ended {
+        tree,
+        ran,
+        exit_code,
+        has_scores,
+    }
+}
+
+/// The same in a checkout of Node, whose second test becomes this script.
+fn end_with(script: &str, options: &str, exit_code: i32) -> Ended {
+    end(
+        node(),
+        |tree| tree.file("test/parallel/test-b.js", script),
+        options,
+        exit_code,
+    )
+}
+
+impl Ended {
+    fn junit(&self) -> Seen {
+        let report = Report::deserialize_from_str(&text(&self.tree, "r.xml")).unwrap();
+        let cases = || {
+            report
+                .test_suites
+                .iter()
+                .flat_map(|suite| &suite.test_cases)
+        };
+        let failed: Vec<_> = cases()
+            .filter(|case| matches!(case.status, TestCaseStatus::NonSuccess { .. }))
+            .collect();
+        assert_eq!(report.failures + report.errors, failed.len());
+        Seen::of(
+            !failed.is_empty(),
+            failed
+                .iter()
+                .any(|case| case.classname.as_deref() == Some("runner")),
+        )
+    }
+
+    fn tap(&self) -> Seen {
+        let tap = text(&self.tree, "r.tap");
+        let has_failures = tap.lines().any(|line| line.starts_with("not ok"));
+        if which::which("prove").is_ok() {
+            let proved = Ran(Command::new("prove")
+                .args(["-e", "cat"])
+                .arg(self.tree.path("r.tap"))
+                .output()
+                .unwrap());
+            assert_eq!(
+                proved.0.status.success(),
+                !has_failures,
+                "{}\n{tap}",
+                proved.all()
+            );
+            assert!(!proved.all().contains("Badly formed"), "{}", proved.all());
+        } else {
+            skipped("prove");
+        }
+        Seen::of(has_failures, tap.contains("\nBail out! "))
+    }
+
+    fn json(&self) -> Seen {
+        let conclusion = &json(&self.tree.path("r.json"))["conclusion"];
+        assert_eq!(conclusion["exit_code"], self.exit_code);
+        Seen::of_conclusion(conclusion)
+    }
+
+    fn flakiness(&self) -> Seen {
+        let results = json(&self.tree.path("f.json"));
+        let has_failures = results["tests"]
+            .as_object()
+            .unwrap()
+            .values()
+            .any(|test| test["is_unexpected"] == true);
+        Seen::of(has_failures, results["interrupted"] == true)
+    }
+
+    fn events(&self) -> Seen {
+        let last = lines(&text(&self.tree, "r.ndjson")).pop().unwrap();
+        assert_eq!(last["exit_code"], self.exit_code);
+        let seen = Seen::of_conclusion(&last);
+        assert_eq!(last["conclusion"] == "passed", seen == Seen::Green);
+        seen
+    }
+
+    fn annotations(&self) -> Seen {
+        let stdout = self.ran.stdout();
+        let annotations: Vec<&str> = stdout
+            .lines()
+            .filter(|line| line.starts_with("::"))
+            .collect();
+        assert_eq!(
+            annotations.iter().any(|line| line.starts_with("::error")),
+            self.exit_code != 0,
+            "{stdout}"
+        );
+        let has_gaps = annotations
+            .iter()
+            .any(|line| Seen::of_words(line) == Seen::Incomplete);
+        Seen::of(!annotations.is_empty(), has_gaps)
+    }
+
+    fn summary(&self) -> Seen {
+        let summary = text(&self.tree, "summary.md");
+        assert!(summary.starts_with("### Tests"), "{summary}");
+        Seen::of_words(&summary)
+    }
+
+    /// V8's trees have no scores, and get the answer of JSON.
+    fn conformance(&self) -> Seen {
+        if !self.has_scores {
+            says(
+                &runner(&self.tree, "runs replay r.ndjson --conformance c.md", 2),
+                "works only in",
+            );
+            return self.json();
+        }
+        let tables = text(&self.tree, "c.md");
+        assert!(tables.contains("| passed |"), "{tables}");
+        let total = tables
+            .lines()
+            .find(|line| line.starts_with("| all "))
+            .unwrap();
+        match Seen::of_words(&tables) {
+            Seen::Green if !total.contains("100.0 %") => Seen::Red,
+            seen => seen,
+        }
+    }
+
+    /// Reads the last line in a style of the console. A replay has the reporters of a run.
+    fn console(&self, style: &str) -> Seen {
+        let replay = runner(
+            &self.tree,
+            &format!("runs replay r.ndjson --color=always -p {style}"),
+            self.exit_code,
+        );
+        let stdout = replay.stdout();
+        let last = stdout.lines().last().unwrap();
+        let seen = Seen::of_words(last);
+        assert!(
+            seen == Seen::Green || !last.starts_with("\x1b[32m"),
+            "{last}"
+        );
+        seen
+    }
+
+    fn page(&self) -> Seen {
+        runner(&self.tree, "runs report r.ndjson --html r.html", 0);
+        let page = text(&self.tree, "r.html");
+        let is_bad = page.contains(r#""tone":"bad""#);
+        assert_eq!(is_bad, self.exit_code != 0);
+        Seen::of(is_bad, !page.contains(r#""warning":null"#))
+    }
+
+    fn list(&self) -> Seen {
+        let last = listed(&self.tree).pop().unwrap();
+        assert_eq!(last["exit_code"], self.exit_code);
+        let has_failed = last["status"] == "failed";
+        let is_complete =
+            last["status"] == "passed" || (has_failed && last["counts"]["not_run"] == 0);
+        Seen::of(has_failed, !is_complete)
+    }
+
+    /// Compares with the green run.
+    fn diff(&self, words: &str) -> Seen {
+        let ran = Ran(command(&self.tree, words).output().unwrap());
+        let has_gaps = ran.stdout().contains("the newer run is incomplete");
+        assert!(!has_gaps || ran.code() != Some(0), "{}", ran.all());
+        // An unexpected pass is listed, but is no new failure.
+        Seen::of(
+            ran.code() != Some(0) || ran.stdout().contains("no longer expected"),
+            has_gaps,
+        )
+    }
+
+    /// Merges with a green run of another test.
+    fn merge(&self) -> Seen {
+        let other = if self.has_scores { node() } else { v8(&[]) };
+        let options = if self.has_scores {
+            other.file("test/parallel/test-other.js", "");
+            "parallel/test-other"
+        } else {
+            other.test("other", "");
+            "--no-variants"
+        };
+        runner(
+            &other,
+            &format!("--events other.ndjson -t 300 {options}"),
+            0,
+        );
+        fs::copy(other.path("other.ndjson"), self.tree.path("other.ndjson")).unwrap();
+
+        let merged = Ran(command(&self.tree, "runs merge r.ndjson other.ndjson")
+            .output()
+            .unwrap());
+        says(&merged, "Merged into run");
+        runner(
+            &self.tree,
+            "runs replay --json-test-results m.json",
+            self.exit_code,
+        );
+        let seen = Seen::of_conclusion(&json(&self.tree.path("m.json"))["conclusion"]);
+        assert_eq!(
+            merged.code() != Some(0),
+            seen == Seen::Incomplete,
+            "{}",
+            merged.all()
+        );
+        seen
+    }
+
+    /// Checks one row of the table.
+    #[track_caller]
+    fn is_seen_as(&self, wanted: Seen) {
+        let mut row = vec![
+            ("JUnit", self.junit()),
+            ("TAP", self.tap()),
+            ("JSON", self.json()),
+            ("flakiness results", self.flakiness()),
+            ("events", self.events()),
+            ("annotations", self.annotations()),
+            ("GitHub's summary", self.summary()),
+            ("conformance", self.conformance()),
+            ("page", self.page()),
+            ("runs list", self.list()),
+            ("diff", self.diff("diff green.json r.json")),
+            ("runs diff", self.diff("runs diff green.ndjson r.ndjson")),
+            ("runs merge", self.merge()),
+        ];
+        for style in [
+            "plain", "none", "bar", "mono", "color", "dots", "verbose", "ci", "stream", "tap",
+            "actions",
+        ] {
+            row.push((style, self.console(style)));
+        }
+        row.retain(|(_, seen)| *seen != wanted);
+        assert_eq!(row, [], "{wanted:?} is right: {}", self.ran.all());
+    }
+}
+
+#[test]
+fn a_run_that_passes() {
+    end_with("", "", 0).is_seen_as(Seen::Green);
+}
+
+#[test]
+fn a_flaky_test_that_is_tolerated() {
+    end_with(FLAKY, "--rerun-failures-count=1", 0).is_seen_as(Seen::Green);
+}
+
+#[test]
+fn a_flaky_test_that_counts_as_a_failure() {
+    end_with(FLAKY, "--rerun-failures-count=1 --flaky=fail", 1).is_seen_as(Seen::Red);
+}
+
+#[test]
+fn a_failure() {
+    end_with("echo why; exit 1", "", 1).is_seen_as(Seen::Red);
+}
+
+#[test]
+fn an_unexpected_pass() {
+    let list = |tree: &Fixture| tree.file("known.txt", "parallel/test-b FAIL\n");
+    end(node(), list, "--expectations known.txt", 1).is_seen_as(Seen::Red);
+}
+
+#[test]
+fn the_limit_on_failures() {
+    let change = |tree: &Fixture| {
+        tree.file("test/parallel/test-b.js", "exit 1");
+        tree.file("test/parallel/test-c.js", HANGS);
+    };
+    end(node(), change, "--exit-after-n-failures=1", 1).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn the_total_timeout() {
+    end_with(HANGS, "--total-timeout-sec=3", 1).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn the_total_timeout_in_a_tree_of_v8() {
+    let tree = v8(&[("a", ""), ("b", "")]);
+    end(
+        tree,
+        |tree| tree.test("b", HANGS),
+        "--total-timeout-sec=5",
+        0,
+    )
+    .is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn an_interruption() {
+    end_with(&format!("kill -INT $PPID; {HANGS}"), "", 3).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_termination() {
+    end_with(&format!("kill -TERM $PPID; {HANGS}"), "", 4).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn an_engine_that_changes() {
+    end_with(&format!("echo >>out/Release/node; {HANGS}"), "", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn no_machine_to_run_on() {
+    end_with("", "--local-jobs=0 --infra-wait=1 --launch=false", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_refused_suite() {
+    let change = |tree: &Fixture| {
+        tree.file("test/odd/testcfg.py", "import something");
+        tree.file("test/odd/test-d.js", "exit 1");
+    };
+    end(node(), change, "", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_program_that_is_not_built() {
+    let change = |tree: &Fixture| {
+        tree.file(
+            "tools/testrunner/base_runner.py",
+            "TEST_MAP = {'default': ['mjsunit', 'cctest']}\n",
+        );
+        tree.file("test/cctest/cctest.status", "[]");
+    };
+    end(v8(&[("a", "")]), change, "", 1).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_test_that_does_not_exist() {
+    end_with("", "parallel/test-renamed", 2).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn an_engine_that_is_missing() {
+    let change = |tree: &Fixture| fs::remove_file(tree.path("out/Release/node")).unwrap();
+    end(node(), change, "", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn an_error_before_the_tree_is_known_replaces_the_reports_too() {
+    for (options, exit_code) in [
+        ("--root nowhere", 2),
+        ("--test-list gone.txt", 2),
+        ("--profile none", 2),
+    ] {
+        let ended = end_with("", options, exit_code);
+        let seen = [
+            ended.junit(),
+            ended.tap(),
+            ended.json(),
+            ended.events(),
+            ended.conformance(),
+        ];
+        assert_eq!(seen, [Seen::Incomplete; 5], "{options}");
+    }
+}
+
+#[test]
+fn a_report_that_cannot_be_written_does_not_keep_the_others_old() {
+    let ended = end_with("", "--json-test-results nowhere/r.json", 2);
+    assert_eq!([ended.junit(), ended.tap()], [Seen::Incomplete; 2]);
+    assert_eq!(
+        ended.ran.stderr().matches("cannot write").count(),
+        1,
+        "{}",
+        ended.ran.all()
+    );
+}
+
+#[test]
+fn a_run_that_is_killed_leaves_no_report_of_an_earlier_one() {
+    let tree = node();
+    let words = format!("-j1 --no-sorting --conformance c.md {REPORTS}");
+    runner(&tree, &words, 0);
+    tree.file("test/parallel/test-b.js", "kill -KILL $PPID");
+    assert_eq!(command(&tree, &words).output().unwrap().status.code(), None);
+    for report in ["r.xml", "r.json", "f.json", "c.md"] {
+        assert!(!tree.path(report).exists(), "{report}");
+    }
+    assert!(!text(&tree, "r.tap").contains("ok 3"));
+    says(&runner(&tree, "runs replay r.ndjson", 5), "was killed");
+}
+
+#[test]
+fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
+    let tree = node();
+    tree.file("test/parallel/test-d.js", "");
+    for (file, options) in [
+        ("all", ""),
+        ("1", "-r 0,2"),
+        ("2", "-r 1,2"),
+        ("less", "-r 1,2 --exclude parallel/test-d"),
+    ] {
+        runner(
+            &tree,
+            &format!("--events {file}.ndjson --json-test-results {file}.json {options}"),
+            0,
+        );
+    }
+    says(
+        &runner(&tree, "runs merge 1.ndjson less.ndjson", 2),
+        "the selections of tests differ",
+    );
+    runner(&tree, "runs merge 1.ndjson 2.ndjson", 0);
+    says(
+        &runner(&tree, "runs diff all.ndjson last", 0),
+        "No differences.",
+    );
+    for words in ["diff all.json 1.json", "runs diff all.ndjson 1.ndjson"] {
+        says(
+            &runner(&tree, words, 3),
+            "2 ran only in the older one, and 0 only in the newer one",
+        );
+    }
+
+    // A test that is deleted is a difference like any other.
+    fs::remove_file(tree.path("test/parallel/test-d.js")).unwrap();
+    runner(&tree, "--json-test-results later.json", 0);
+    says(
+        &runner(&tree, "diff all.json later.json", 0),
+        "1 no longer run",
+    );
+}

@@ -1,0 +1,10 @@
+//! The event log, records, and the commands that read them.
+
+mod commands;
+mod conclusions;
+mod cost;
+mod events;
+mod faults;
+mod pictures;
+mod replay;
+mod why;

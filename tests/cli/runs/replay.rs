@@ -1,0 +1,176 @@
+//! `runner runs replay`.
+
+use std::fs::{self, File};
+use std::process::Child;
+
+use support::runs::{command, ended, held, listed, mixed, runner, says, text};
+use support::{Fixture, Ran, test262, until};
+
+const FILES: [&str; 6] = [
+    "junitout",
+    "json-test-results",
+    "flakiness-results",
+    "log-test-schedule",
+    "ci-test-completion",
+    "write-expectations",
+];
+
+/// Runs tests with `options` and `shown`, and replays them with `shown`, when their tree is gone.
+#[track_caller]
+fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran {
+    let reports: String = files
+        .iter()
+        .map(|name| format!(" --{name}={name}.txt"))
+        .collect();
+    let live = runner(&tree, &format!("{options} {shown} {reports}"), 1);
+    let written: Vec<String> = files
+        .iter()
+        .map(|name| text(&tree, &format!("{name}.txt")))
+        .collect();
+    let elsewhere = Fixture::new();
+    for dir in ["test", "out"] {
+        fs::remove_dir_all(elsewhere.path(dir)).unwrap();
+    }
+    runner(
+        &tree,
+        &format!("runs export last {}", elsewhere.path("run.zip").display()),
+        0,
+    );
+    let root = tree.root();
+    drop(tree);
+
+    says(
+        &runner(&elsewhere, "runs import run.zip", 0),
+        "Imported as run 1.",
+    );
+    let replayed = runner(&elsewhere, &format!("runs replay {shown} {reports}"), 1);
+    assert_eq!(replayed.stdout(), live.stdout());
+    for (name, live) in files.iter().zip(written) {
+        assert!(!live.is_empty(), "{name}");
+        assert_eq!(text(&elsewhere, &format!("{name}.txt")), live, "{name}");
+    }
+    assert!(
+        !root.exists(),
+        "a replay writes nothing that the record names"
+    );
+    replayed
+}
+
+#[test]
+fn a_replay_gives_every_report_of_the_run_without_its_tree() {
+    let tree = mixed();
+    tree.test("flaky", "[ -e once ] || { touch once; exit 1; }");
+    let shown = "-p verbose -v --explain --time --show-output=all";
+    says(
+        &is_replayed(
+            tree,
+            "--no-variants --rerun-failures-count=1 --report",
+            shown,
+            &FILES,
+        ),
+        "1 flaky",
+    );
+}
+
+#[test]
+fn repeated_tests_and_an_early_end_are_replayed() {
+    says(
+        &is_replayed(mixed(), "--no-variants --stress=2", "-p dots", &FILES),
+        "Runs per test:",
+    );
+    says(
+        &is_replayed(
+            mixed(),
+            "-j1 --no-sorting --exit-after-n-failures=1",
+            "-p stream",
+            &FILES,
+        ),
+        "not run",
+    );
+}
+
+#[test]
+fn test262_is_replayed_with_its_scores_and_the_files_of_its_failures() {
+    let files = ["junitout", "json-test-results", "conformance"];
+    says(
+        &is_replayed(test262::checkout(), "", "-p verbose", &files),
+        "/flotilla/failed/",
+    );
+    says(
+        &is_replayed(
+            test262::checkout(),
+            "--keep-compiled=kept built-ins/Array/fail",
+            "-p verbose",
+            &files,
+        ),
+        "/kept/",
+    );
+}
+
+/// Starts to follow the last run, and waits until its failure is shown.
+fn follower(tree: &Fixture) -> Child {
+    let mut follow = command(
+        tree,
+        "runs replay --follow -p stream --junitout=followed.xml",
+    );
+    let child = follow
+        .stdout(File::create(tree.path("followed")).unwrap())
+        .spawn()
+        .unwrap();
+    until("the failure is shown", || {
+        text(tree, "followed").contains("FAIL: mjsunit/a")
+    });
+    child
+}
+
+#[test]
+fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
+    let (tree, run) = held("-p stream --events=log.ndjson");
+    assert_eq!(listed(&tree)[0]["status"], "running");
+    for words in [
+        "runs replay --junitout=no",
+        "runs export 1 no",
+        "runs diff 1 1",
+        "runs merge 1 1",
+        "--rerun-failed 1",
+    ] {
+        says(&runner(&tree, words, 2), "run 1 is still running");
+    }
+    says(
+        &runner(&tree, "runs import log.ndjson", 2),
+        "log.ndjson is still running",
+    );
+    assert!(!tree.path("no").exists());
+    let follower = follower(&tree);
+    tree.file("go", "");
+    ended(follower, 1);
+    assert_eq!(text(&tree, "followed"), ended(run, 1).stdout());
+}
+
+#[test]
+fn following_ends_when_the_run_is_killed() {
+    let (tree, mut run) = held("");
+    until("both tests are placed", || {
+        runner(&tree, "why mjsunit/b", 0)
+            .stdout()
+            .contains("NO VERDICT")
+    });
+    let follower = follower(&tree);
+    assert_eq!(listed(&tree)[0]["status"], "running");
+    run.kill().unwrap();
+    run.wait().unwrap();
+    says(
+        &ended(follower, 5),
+        "run 1 was killed, or its log is truncated",
+    );
+    assert!(text(&tree, "followed.xml").contains("it was killed"));
+    assert_eq!(listed(&tree)[0]["status"], "incomplete");
+    says(
+        &runner(&tree, "runs merge 1 1", 2),
+        "cannot merge: run 1 was killed",
+    );
+    tree.file("go", "");
+    let rerun = runner(&tree, "--no-variants --rerun-failed 1", 1);
+    says(&rerun, "2 tests: 1 passed, 1 failed");
+    says(&rerun, "does not name all tests that did not run");
+}

@@ -1,0 +1,129 @@
+//! Wrong names, and records that are unfinished, damaged or hostile.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use super::asking::{json, run, says, subcommand};
+use support::{Fixture, until};
+
+#[test]
+fn a_wrong_name_gets_a_near_one() {
+    let tree = Fixture::with(&[("array-sort", ""), ("removed", ""), ("other", "")]);
+    run(&tree, &[], 0);
+    fs::remove_file(tree.path("test/mjsunit/removed.js")).unwrap();
+    says(
+        &tree,
+        &["mjsunit/removed"],
+        &["The current tree does not have this test", "PASS"],
+    );
+    for (args, error) in [
+        (
+            &["mjsunit/aray-sort"][..],
+            "did you mean 'mjsunit/array-sort'?",
+        ),
+        (&["array-sort"], "did you mean 'mjsunit/array-sort'?"),
+        (&["mjsunit/removd"], "did you mean 'mjsunit/removed'?"),
+        (&["mjsunit/other (stres)"], "has no such variant"),
+        (
+            &["mjsunit"],
+            "matches 2 tests; name one: mjsunit/array-sort, mjsunit/other",
+        ),
+        (&["mjsunit/other", "9"], "there is no run 9"),
+        (&["mjsunit/other", "latest"], "a run is a number from"),
+        (&["--peers", "1", "1"], "at most one RUN"),
+        (&[], "expected one TEST"),
+    ] {
+        let ran = subcommand(&tree, &[&["why"], args].concat());
+        assert!(
+            ran.code() == Some(2) && ran.stderr().contains(error),
+            "{args:?}: {}",
+            ran.all()
+        );
+    }
+}
+
+#[test]
+fn no_program_runs_that_a_record_names() {
+    let tree = Fixture::new();
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'list'\nlist = '{shell} {dir}/list.js'\ncommand = '{shell} {name}'\n",
+    );
+    tree.file("test/own/list.js", "echo x");
+    tree.file("planted", "#!/bin/sh\ntouch \"$0.ran\"; echo x");
+    fs::set_permissions(tree.path("planted"), fs::Permissions::from_mode(0o755)).unwrap();
+    let [planted, log] =
+        ["planted", "log.ndjson"].map(|name| tree.path(name).display().to_string());
+    run(
+        &tree,
+        &[
+            "own",
+            "--shell",
+            &planted,
+            "--command-prefix",
+            &planted,
+            "--events",
+            &log,
+        ],
+        0,
+    );
+    fs::remove_file(tree.path("planted.ran")).unwrap();
+    assert_eq!(subcommand(&tree, &["runs", "import", &log]).code(), Some(0));
+    for run in ["1", "2", &log] {
+        says(
+            &tree,
+            &["own/x", run],
+            &[
+                "own/x (default): PASS",
+                "with --variants default",
+                "without --shell",
+            ],
+        );
+        assert!(!tree.path("planted.ran").exists(), "{run}");
+    }
+}
+
+#[test]
+fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
+    let tree = Fixture::with(&[("a", "exec sleep 100")]);
+    let mut running = tree.start(&["--variants=default"]);
+    until("the test is placed", || {
+        says(&tree, &["mjsunit/a"], &[]).contains("where this machine")
+    });
+    says(&tree, &["mjsunit/a"], &["(still running)", "NO VERDICT"]);
+    running.kill().unwrap();
+    running.wait().unwrap();
+    until("nothing is left", || tree.processes().is_empty());
+    tree.file("out/.flotilla/history.runs/2.ndjson.zst", "rubbish\n");
+    says(
+        &tree,
+        &["mjsunit/a"],
+        &[
+            "Left out: cannot read",
+            "Run 1 ",
+            "its record is truncated",
+            "NO VERDICT",
+        ],
+    );
+    assert_eq!(
+        subcommand(&tree, &["why", "mjsunit/a", "2"]).code(),
+        Some(2)
+    );
+}
+
+#[test]
+fn control_characters_do_not_reach_the_terminal() {
+    let name = "a\x1b[2J\nRun\u{9b}<b>";
+    let tree = Fixture::with(&[(name, "exit 1")]);
+    run(&tree, &[], 1);
+    let text = says(&tree, &["mjsunit/a*"], &["FAIL"]);
+    assert!(
+        !text.contains(['\x1b', '\u{9b}']) && !text.contains("\nRun"),
+        "{text}"
+    );
+    assert!(!says(&tree, &["mjsunit/a*", "--json"], &[]).contains(['\x1b', '\u{9b}']));
+    assert_eq!(
+        json(&tree, &["mjsunit/a*"])["test"],
+        format!("mjsunit/{name}")
+    );
+}

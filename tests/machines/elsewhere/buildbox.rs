@@ -1,0 +1,63 @@
+//! `--remote`, with BuildBox, whose worker has a sandbox. `FLOTILLA_BUILDBOX` names the directory with its programs.
+
+use flotilla_messages::for_tests::skipped;
+
+use super::checks::{ends, is_as_here};
+use super::site::Site;
+use support::Fixture;
+
+const THERE: [&str; 3] = [
+    "--remote=grpc://127.0.0.1:50061",
+    "--remote-jobs=2",
+    "--local-jobs=0",
+];
+/// The directories that actions need for `sh` and the C library.
+const SYSTEM: [&str; 4] = ["/usr", "/bin", "/lib", "/lib64"];
+
+/// Starts a server whose actions see these directories of this machine, where it has them.
+fn site(mounts: &[&str]) -> Option<Site> {
+    let Ok(dir) = std::env::var("FLOTILLA_BUILDBOX") else {
+        skipped("BuildBox (FLOTILLA_BUILDBOX)");
+        return None;
+    };
+    let mut line = format!("start_buildbox '{dir}'");
+    for mount in mounts {
+        if let Ok(real) = std::fs::canonicalize(mount) {
+            line.push_str(&format!(
+                " --runner-arg=--bind-mount={}:{mount}",
+                real.display()
+            ));
+        }
+    }
+    Site::start(
+        &[&format!("{dir}/buildbox-casd"), "bwrap", "fusermount3"],
+        &line,
+    )
+}
+
+#[test]
+fn the_reports_are_those_of_a_local_run() {
+    let Some(site) = site(&SYSTEM) else { return };
+    is_as_here(|root, args| site.ran(root, args), &THERE[..2]);
+}
+
+#[test]
+fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
+    let Some(site) = site(&SYSTEM) else { return };
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let junit = format!("--junitout={}", tree.path("junit.xml").display());
+    let args = [&THERE[..], &["--remote-cache=on", &junit]].concat();
+    ends(&site.ran(&tree.root(), &args), 0, &["1 passed ("]);
+    ends(&site.ran(&tree.root(), &args), 0, &["1 passed, 1 cached"]);
+}
+
+#[test]
+fn a_missing_loader_is_named() {
+    let Some(site) = site(&[]) else { return };
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    ends(
+        &site.ran(&tree.root(), &THERE),
+        5,
+        &["its interpreter or loader does not"],
+    );
+}

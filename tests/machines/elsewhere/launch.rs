@@ -1,0 +1,206 @@
+//! `--launch` and `runner worker`, which need neither root nor other programs.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
+use support::{Fixture, Ran, runner_path, until};
+
+/// Returns the option for a worker that notes its process id, and whose processes [`Fixture::processes`] finds.
+fn worker(home: &Fixture) -> String {
+    format!(
+        "--launch=echo $$ >{0}/pid; FIXTURE={0} exec {runner} worker -j2",
+        home.root().display(),
+        runner = runner_path()
+    )
+}
+
+fn ran(root: &Path, home: &Fixture, args: &[&str]) -> Ran {
+    Ran(command(root, &home.root(), args).output().unwrap())
+}
+
+#[test]
+fn the_reports_are_those_of_a_local_run() {
+    let home = Fixture::new();
+    is_as_here(|root, args| ran(root, &home, args), &[&worker(&home)]);
+}
+
+#[test]
+fn a_worker_that_is_killed_is_started_again() {
+    let tree = sleepers();
+    let home = Fixture::new();
+    let run = Running::until(
+        command(
+            &tree.root(),
+            &home.root(),
+            &[&worker(&home), "--local-jobs=0"],
+        ),
+        ": pass",
+    );
+    let pid = || {
+        std::fs::read_to_string(home.path("pid"))
+            .unwrap()
+            .trim()
+            .parse()
+            .unwrap()
+    };
+    let first = pid();
+    kill_process(Pid::from_raw(first).unwrap(), Signal::KILL).unwrap();
+    ends(&run.end(), 0, &[ALL_PASSED]);
+    assert_ne!(pid(), first);
+}
+
+#[test]
+fn a_worker_ends_with_a_runner_that_is_killed_and_keeps_only_its_store() {
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
+    let home = Fixture::new();
+    let launch = format!("{} --store={}", worker(&home), home.path("store").display());
+    let mut run = Running::until(
+        command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]),
+        ": pass",
+    );
+    assert!(!home.processes().is_empty());
+    run.process.kill().unwrap();
+    run.process.wait().unwrap();
+    until("the worker has ended", || home.processes().is_empty());
+    ends(
+        &ran(
+            &tree.root(),
+            &home,
+            &[&launch, "--local-jobs=0", "mjsunit/a"],
+        ),
+        0,
+        &["(nothing sent)"],
+    );
+}
+
+#[test]
+fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let fails = "--launch=echo no such container >&2; exit 1";
+    ends(
+        &ran(&tree.root(), &home, &[fails, "--local-jobs=0"]),
+        5,
+        &["launch-1", "no such container"],
+    );
+    let says = ran(
+        &tree.root(),
+        &home,
+        &["--launch=echo exec failed", "--local-jobs=0"],
+    );
+    ends(&says, 5, &["started no worker: exec failed"]);
+    let hangs = format!("--launch=FIXTURE={} exec sleep 1000", home.root().display());
+    ends(
+        &ran(&tree.root(), &home, &[&hangs, "--peer-timeout=1000"]),
+        0,
+        &["1 passed"],
+    );
+    until("the launcher has ended", || home.processes().is_empty());
+
+    let shown = ran(&tree.root(), &home, &["peers", fails, &worker(&home)]);
+    ends(
+        &shown,
+        1,
+        &[
+            "launch  no    its command started no worker: no such container",
+            "launch  yes   its worker answers",
+        ],
+    );
+}
+
+/// Regression: they changed the inputs of the next run, which then found nothing in the action cache.
+#[test]
+fn what_a_run_writes_into_the_tree_is_no_input() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let launch = format!("{} --store={}", worker(&home), home.path("store").display());
+    let run = || {
+        let mut command = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
+        command.args([
+            "--junitout=junit",
+            "--events=events",
+            "--logfile=test/mjsunit/log",
+        ]);
+        command
+            .arg("--json-test-results=json")
+            .current_dir(tree.root());
+        command.env("XDG_CACHE_HOME", tree.path("cache"));
+        command.stdout(std::fs::File::create(tree.path("printed")).unwrap());
+        ends(&Ran(command.output().unwrap()), 0, &[]);
+        std::fs::read_to_string(tree.path("printed")).unwrap()
+    };
+    assert!(!run().contains("(nothing sent)"));
+    let second = run();
+    assert!(second.contains("(nothing sent)"), "{second}");
+}
+
+#[test]
+fn a_worker_serves_one_runner_at_a_socket() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let socket = home.path("socket");
+    let mut worker = Command::new(runner_path());
+    worker
+        .arg("worker")
+        .arg("--socket")
+        .arg(&socket)
+        .arg("--store")
+        .arg(home.path("store"));
+    let mut worker = worker.stdin(Stdio::null()).spawn().unwrap();
+    until("it listens", || socket.exists());
+    let launch = format!("--launch=unix:{}", socket.display());
+    ends(
+        &ran(&tree.root(), &home, &[&launch, "--local-jobs=0"]),
+        0,
+        &["1 on launch-1"],
+    );
+    assert!(worker.wait().unwrap().success() && !socket.exists());
+}
+
+#[test]
+fn a_tree_from_a_stranger_cannot_name_a_launcher() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    tree.file(
+        "runner.toml",
+        format!("launch.commands = ['touch {}']", home.path("ran").display()),
+    );
+    ends(
+        &ran(&tree.root(), &home, &["--local-jobs=0"]),
+        2,
+        &["runner.toml", "launch"],
+    );
+    assert!(!home.path("ran").exists());
+}
+
+/// Regression: they were sent with the rest of the root, and quoted in errors.
+#[test]
+fn credentials_reach_neither_a_worker_nor_a_message() {
+    let tree = Fixture::with(&[("a", "[ -e other -a ! -e runner.toml -a ! -e key ]")]);
+    let home = Fixture::new();
+    ["other", "key"]
+        .into_iter()
+        .for_each(|name| tree.file(name, "SECRET"));
+    tree.file("runner.toml", "[remote]\nkey = 'key'\nheaders.a = 'SECRET'");
+    std::fs::set_permissions(tree.path("runner.toml"), PermissionsExt::from_mode(0o600)).unwrap();
+    let mut with_variable = command(&tree.root(), &home.root(), &["--local-jobs=0"]);
+    with_variable.env(
+        "FLOTILLA_RUNNER__LAUNCH__COMMANDS",
+        format!("{runner} worker", runner = runner_path()),
+    );
+    ends(&Ran(with_variable.output().unwrap()), 0, &["1 on launch-1"]);
+    for line in [
+        "headers = 'a: SECRET'",
+        "headers = { a = 'SECRET' b = '' }",
+        "url = 'grpc://u:SECRET@a'",
+    ] {
+        tree.file("runner.toml", format!("[remote]\n{line}"));
+        let refused = ran(&tree.root(), &home, &[]);
+        ends(&refused, 2, &["line 2"]);
+        assert!(!refused.all().contains("SECRET"), "{}", refused.all());
+    }
+}

@@ -1,0 +1,131 @@
+//! `--remote`, with BuildGrid. `FLOTILLA_BUILDGRID` names the virtual environment of Python that has it.
+
+use flotilla_messages::for_tests::skipped;
+use serde_json::json;
+
+use super::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
+use super::site::Site;
+use support::{self, Fixture, Ran};
+
+const THERE: [&str; 3] = [
+    "--remote=grpc://10.77.0.11:50051/main",
+    "--remote-jobs=4",
+    "--local-jobs=0",
+];
+
+fn site() -> Option<Site> {
+    let Ok(venv) = std::env::var("FLOTILLA_BUILDGRID") else {
+        skipped("BuildGrid (FLOTILLA_BUILDGRID)");
+        return None;
+    };
+    Site::start(
+        &[&format!("{venv}/bin/bgd")],
+        &format!("start_buildgrid '{venv}' 4"),
+    )
+}
+
+#[test]
+fn the_reports_are_those_of_a_local_run() {
+    let Some(mut site) = site() else { return };
+    is_as_here(|root, args| site.ran(root, args), &THERE[..2]);
+    site.until_idle();
+}
+
+#[test]
+fn a_server_that_is_killed_gives_no_verdict() {
+    let Some(mut site) = site() else { return };
+    let tree = sleepers();
+    let start = |site: &mut Site, args: &[&str]| {
+        let run = Running::until(site.runner(&tree.root(), args), "(on 10.77.0.11:50051)");
+        site.run("pkill -KILL -f 'bgd server'");
+        run
+    };
+    // It comes back.
+    let run = start(&mut site, &THERE);
+    site.run("start_server");
+    ends(&run.end(), 0, &[ALL_PASSED]);
+    // This machine takes over.
+    ends(
+        &start(&mut site, &[THERE[0], THERE[1], "--local-jobs=1"]).end(),
+        0,
+        &[ALL_PASSED],
+    );
+    // Nothing does.
+    site.run("start_server");
+    let ran = start(&mut site, &[&THERE[..], &["--infra-wait=1"]].concat()).end();
+    ends(&ran, 5, &["not run"]);
+    assert!(!ran.stdout().contains("FAIL"), "{}", ran.all());
+    site.until_idle();
+}
+
+#[test]
+fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
+    let Some(site) = site() else { return };
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 1")]);
+    let reports = Fixture::new();
+    let cached = |mode: &str| {
+        let json = format!("--json-test-results={}", reports.path("json").display());
+        let ran = site.ran(
+            &tree.root(),
+            &[&THERE[..], &["-pverbose", &json, "--remote-cache", mode]].concat(),
+        );
+        ends(&ran, 1, &["1 passed, 1 failed"]);
+        let all = support::json(&reports.path("json"));
+        assert_eq!(
+            ran.stdout().contains("; cached"),
+            all["counts"]["cached"] == 1,
+            "{}",
+            ran.all()
+        );
+        all["cached"].clone()
+    };
+    let none = json!(null);
+    let first = json!({ "default": { "mjsunit": ["a"] } });
+    assert_eq!(
+        ["off", "read", "on", "off"].map(cached),
+        [&none; 4].map(Clone::clone)
+    );
+    assert_eq!(["read", "on"].map(cached), [&first; 2].map(Clone::clone));
+    tree.test("a", "true");
+    assert_eq!(cached("on"), none);
+}
+
+#[test]
+fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
+    let Some(site) = site() else { return };
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    ends(
+        &site.ran(
+            &tree.root(),
+            &["--remote=grpc://10.77.0.11:50051/other", "--local-jobs=0"],
+        ),
+        5,
+        &["other"],
+    );
+    site.configure("remote.platform = { OSFamily = 'plan9' }");
+    ends(&site.ran(&tree.root(), &THERE[..1]), 0, &["1 passed"]);
+}
+
+/// This needs no server. 0.0.0.0 is no address of loopback, but does not leave the machine either.
+#[test]
+fn headers_that_others_could_read_on_their_way_get_a_warning() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let warns = |url: &str, variables: &[(&str, &str)]| {
+        let mut run = command(&tree.root(), &home.root(), &["--remote", url]);
+        let ran = Ran(run.envs(variables.iter().copied()).output().unwrap());
+        ends(&ran, 0, &["1 passed"]);
+        ran.stderr().contains("warning: remote.headers go to ")
+    };
+    let header = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret")];
+    assert!(warns("grpc://0.0.0.0:1", &header));
+    assert!(!warns("grpc://0.0.0.0:1", &[]));
+    for url in [
+        "grpcs://0.0.0.0:1",
+        "grpc://127.0.0.1:1",
+        "grpc://[::1]:1",
+        "grpc://localhost:1",
+    ] {
+        assert!(!warns(url, &header), "{url}");
+    }
+}

@@ -1,0 +1,81 @@
+//! `--ssh`, with OpenSSH.
+
+use super::checks::{ALL_PASSED, Running, ends, is_as_here, sleepers};
+use super::site::Site;
+use support::Fixture;
+
+fn site() -> Option<Site> {
+    Site::start(&["ssh", "/usr/sbin/sshd"], "start_sshd")
+}
+
+#[test]
+fn the_reports_are_those_of_a_local_run() {
+    let Some(mut site) = site() else { return };
+    is_as_here(
+        |root, args| site.ran(root, args),
+        &["--ssh=root@node1:22*2"],
+    );
+    site.until_idle();
+}
+
+#[test]
+fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
+    let Some(site) = site() else { return };
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let words = [
+        "cannot type a password: use a key (`ssh-copy-id asks`)",
+        "check it with `ssh stranger`",
+    ];
+    ends(
+        &site.ran(&tree.root(), &["--ssh=asks,stranger", "--local-jobs=0"]),
+        5,
+        &words,
+    );
+    ends(
+        &site.ran(&tree.root(), &["peers", "--ssh=asks,stranger"]),
+        1,
+        &words,
+    );
+    ends(
+        &site.ran(&tree.root(), &["--ssh=asks,stranger"]),
+        0,
+        &["1 passed"],
+    );
+}
+
+#[test]
+fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner() {
+    let Some(mut site) = site() else { return };
+    let tree = sleepers();
+    let args = ["--ssh=node1*2", "--local-jobs=0"];
+    let run = Running::until(site.runner(&tree.root(), &args), ": pass");
+    site.run("pkill -KILL -f subcommand=worker");
+    let ran = run.end();
+    ends(&ran, 0, &[ALL_PASSED]);
+    assert_eq!(
+        ran.all().matches("gets this version of runner").count(),
+        1,
+        "{}",
+        ran.all()
+    );
+
+    tree.test("t9", "sleep 1000");
+    let mut run = Running::until(site.runner(&tree.root(), &args), ": pass");
+    run.process.kill().unwrap();
+    run.process.wait().unwrap();
+    site.until_idle();
+}
+
+#[test]
+fn an_open_control_master_is_used_and_stays_open() {
+    let Some(mut site) = site() else { return };
+    site.run("echo ControlPath $PWD/master >>ssh_config; ssh -F ssh_config -fNM node1; rm key");
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    ends(
+        &site.ran(&tree.root(), &["--ssh=node1", "--local-jobs=0"]),
+        0,
+        &["1 on node1"],
+    );
+    site.until_idle();
+    site.run("ssh -F ssh_config -O check node1");
+}

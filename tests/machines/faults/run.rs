@@ -1,0 +1,277 @@
+//! A runner in progress, and its results.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Child, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use quick_junit::{Report, TestCaseStatus};
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::trees::Known;
+use support::bridge::{Host, inside};
+use support::json;
+
+/// Maximum time without any output. The longest silence of a run is the wait for a silent peer.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A runner that was started.
+pub struct Run {
+    child: Child,
+    lines: Receiver<String>,
+    /// The lines printed so far.
+    pub seen: Vec<String>,
+    complaints: Option<JoinHandle<String>>,
+    reports: tempfile::TempDir,
+}
+
+/// The end of a runner.
+#[derive(Debug)]
+pub struct Ended {
+    pub status: ExitStatus,
+    pub out: Vec<String>,
+    pub complaints: String,
+    /// The verdict of each test, if there are reports.
+    pub verdicts: BTreeMap<String, String>,
+    /// Number of tests by place; `here` is the runner's machine.
+    pub places: BTreeMap<String, usize>,
+}
+
+impl Run {
+    /// Starts a runner on this machine and this tree, with one local job unless `args` set another number.
+    pub fn start(on: &Host, known: &Known, args: &[&str]) -> Self {
+        let reports = tempfile::tempdir().unwrap();
+        let mut command = known
+            .tree
+            .command(&["-t60", "--variants=default", "--progress=stream"]);
+        command
+            .args([
+                "--env=FIXTURE",
+                "--network",
+                "--network-min-seconds=0",
+                "--local-jobs=1",
+            ])
+            .arg("--junitout")
+            .arg(reports.path().join("junit.xml"))
+            .arg("--json-test-results")
+            .arg(reports.path().join("results.json"))
+            .args(args)
+            .env("FLOTILLA_HOME", on.machine.path(""))
+            .env("TMPDIR", known.tree.path("out"))
+            .env_remove("LD_LIBRARY_PATH");
+        let mut command = inside(&on.namespace, &command);
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let out = child.stdout.take().unwrap();
+        let mut err = child.stderr.take().unwrap();
+        let (say, lines) = channel();
+        // Ends with the pipe, or when the receiver is dropped.
+        std::thread::spawn(move || {
+            for line in BufReader::new(out).split(b'\n') {
+                let line = String::from_utf8_lossy(&line.unwrap()).into_owned();
+                if say.send(line).is_err() {
+                    return;
+                }
+            }
+        });
+        let complaints = std::thread::spawn(move || {
+            let mut said = Vec::new();
+            err.read_to_end(&mut said).unwrap();
+            String::from_utf8_lossy(&said).into_owned()
+        });
+        Self {
+            child,
+            lines,
+            seen: Vec::new(),
+            complaints: Some(complaints),
+            reports,
+        }
+    }
+
+    /// Waits until `holds` returns true. Returns false if the runner ends before that.
+    pub fn reaches(&mut self, mut holds: impl FnMut(&Self) -> bool) -> bool {
+        loop {
+            if holds(self) {
+                return true;
+            }
+            match self.lines.recv_timeout(PATIENCE) {
+                Ok(line) => self.seen.push(line),
+                Err(std::sync::mpsc::RecvTimeoutError::Disconnected) => return false,
+                Err(std::sync::mpsc::RecvTimeoutError::Timeout) => {
+                    panic!("nothing is said for {PATIENCE:?} after {:#?}", self.seen)
+                }
+            }
+        }
+    }
+
+    /// Waits for the runner's end, but no longer than this.
+    pub fn within(&mut self, time: Duration) {
+        let end = Instant::now() + time;
+        while let Ok(line) = self
+            .lines
+            .recv_timeout(end.saturating_duration_since(Instant::now()))
+        {
+            self.seen.push(line);
+        }
+    }
+
+    /// Waits until these peers take part and this many tests have their verdicts.
+    pub fn amid(&mut self, peers: &[&Host], verdicts: usize) {
+        let there = self.reaches(|run| {
+            run.verdicts() >= verdicts
+                && peers
+                    .iter()
+                    .all(|peer| run.says(&[&format!("{} joined", peer.name)]))
+        });
+        let told: Vec<&String> = self
+            .seen
+            .iter()
+            .filter(|line| !line.starts_with("PASS: "))
+            .collect();
+        let complaints = if there { None } else { self.complaints.take() };
+        let complaints = complaints.map(|complaints| complaints.join().unwrap());
+        assert!(there, "it ended before: {told:#?} {complaints:?}");
+    }
+
+    /// Returns the number of verdicts so far.
+    pub fn verdicts(&self) -> usize {
+        let verdict = |line: &&String| {
+            line.split_once(": ")
+                .is_some_and(|(_, name)| name.starts_with("mjsunit/"))
+        };
+        self.seen.iter().filter(verdict).count()
+    }
+
+    /// Returns true if one line contains all of `parts`.
+    pub fn says(&self, parts: &[&str]) -> bool {
+        self.seen
+            .iter()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
+    }
+
+    /// Kills the runner with SIGKILL.
+    pub fn kill(&mut self) {
+        self.child.kill().unwrap();
+    }
+
+    /// Freezes the runner, or lets it continue.
+    pub fn freeze(&self, frozen: bool) {
+        let pid = Pid::from_raw(self.child.id().cast_signed()).unwrap();
+        kill_process(pid, if frozen { Signal::STOP } else { Signal::CONT }).unwrap();
+    }
+
+    /// Waits for the runner's end.
+    pub fn end(mut self) -> Ended {
+        self.reaches(|_| false);
+        let status = self.child.wait().unwrap();
+        let complaints = self.complaints.take().unwrap().join().unwrap();
+        let mut ended = Ended {
+            status,
+            out: std::mem::take(&mut self.seen),
+            complaints,
+            verdicts: BTreeMap::new(),
+            places: BTreeMap::new(),
+        };
+        self.read(&mut ended);
+        ended
+    }
+
+    /// Reads the reports, and asserts that they agree.
+    fn read(&self, ended: &mut Ended) {
+        let Ok(junit) = std::fs::read_to_string(self.reports.path().join("junit.xml")) else {
+            return;
+        };
+        let report = Report::deserialize_from_str(&junit).unwrap();
+        let mut failed = Vec::new();
+        for case in report
+            .test_suites
+            .iter()
+            .flat_map(|suite| &suite.test_cases)
+        {
+            let name = case.name.as_str().trim_end_matches(" (default)").to_owned();
+            let verdict = match &case.status {
+                TestCaseStatus::Success { .. } => "PASS".to_owned(),
+                TestCaseStatus::NonSuccess { ty, .. } => {
+                    failed.push(name.clone());
+                    ty.as_ref()
+                        .map(|ty| ty.as_str().to_owned())
+                        .unwrap_or_default()
+                }
+                TestCaseStatus::Skipped { .. } => "skipped".to_owned(),
+            };
+            let peer = case
+                .properties
+                .iter()
+                .find(|property| property.name.as_str() == "peer");
+            let place = peer.map_or("here", |property| property.value.as_str());
+            *ended.places.entry(place.to_owned()).or_default() += 1;
+            let before = ended.verdicts.insert(name, verdict);
+            assert_eq!(before, None, "{} has two verdicts", case.name.as_str());
+        }
+        let results = json(&self.reports.path().join("results.json"));
+        let names = |result: &serde_json::Value| result["name"].as_str().unwrap().to_owned();
+        let mut told: Vec<String> = results["results"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(names)
+            .collect();
+        told.sort();
+        failed.sort();
+        assert_eq!(told, failed, "{:#?}\n{}", ended.told(), ended.complaints);
+        assert_eq!(results["test_total"], ended.verdicts.len());
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Ended {
+    /// Asserts that the exit code is right, and that every test has exactly the verdict it should have.
+    pub fn is_right(&self, known: &Known) {
+        let wrong = || {
+            let of = |(name, verdict): (&String, &String)| {
+                let got = self.verdicts.get(name);
+                (got != Some(verdict)).then(|| format!("{name}: {got:?} instead of {verdict}"))
+            };
+            let wrong: Vec<String> = known.verdicts.iter().filter_map(of).collect();
+            format!("{wrong:#?}\n{:#?}\n{}", self.told(), self.complaints)
+        };
+        assert_eq!(self.verdicts, known.verdicts, "{}", wrong());
+        assert_eq!(self.status.code(), Some(known.code()), "{}", wrong());
+    }
+
+    /// Returns the printed lines except those of passed tests.
+    pub fn told(&self) -> Vec<&String> {
+        self.out
+            .iter()
+            .filter(|line| !line.starts_with("PASS: "))
+            .collect()
+    }
+
+    /// Returns true if one line contains all of `parts`.
+    pub fn says(&self, parts: &[&str]) -> bool {
+        self.out
+            .iter()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
+    }
+
+    /// Asserts that one line contains all of `parts`.
+    pub fn said(&self, parts: &[&str]) {
+        assert!(
+            self.says(parts),
+            "{parts:?} is in no line of {:#?}\n{}",
+            self.told(),
+            self.complaints
+        );
+    }
+}

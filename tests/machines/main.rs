@@ -1,0 +1,19 @@
+//! Several machines with the real programs: `peerd` by itself, runs on peers, networks with faults, and workers that are
+//! started by ssh, by Slurm or through the Remote Execution API.
+
+#![cfg(target_os = "linux")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    reason = "a test that cannot go on has failed"
+)]
+
+mod elsewhere;
+mod faults;
+mod home;
+mod ipv6;
+mod pairing;
+mod peerd;
+mod runs;
+mod trust_chain;

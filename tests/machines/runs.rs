@@ -1,0 +1,348 @@
+//! The real runner and the real `peerd`: tests run on other machines.
+
+use std::path::Path;
+use std::process::Command;
+
+use support::machine::Machine;
+use support::{Fixture, Ran, runner_path};
+
+/// Sets up a machine that works for others, and one that runs tests; they trust each other.
+fn two() -> (Machine, Machine) {
+    two_with(&[])
+}
+
+/// The same, with these options for the daemon.
+fn two_with(options: &[&str]) -> (Machine, Machine) {
+    let peer = Machine::new();
+    let own = Machine::new();
+    peer.done(&["approve", &own.pem()]);
+    own.done(&["approve", &peer.pem()]);
+    peer.start(options);
+    (peer, own)
+}
+
+fn runner(own: &Machine, root: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(runner_path());
+    command
+        .arg("--root")
+        .arg(root)
+        .args(["--no-config", "--exit-after-n-failures=0"])
+        .args(args)
+        .env("FLOTILLA_HOME", own.path(""))
+        .env("XDG_CACHE_HOME", own.path("cache"))
+        .env_remove("LD_LIBRARY_PATH");
+    command
+}
+
+#[test]
+fn the_demo_is_green_on_a_peers_built_in_shell() {
+    let (peer, own) = two();
+    let address = peer.ports().unwrap().work.to_string();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo");
+    let here = Ran(runner(&own, &root, &[]).output().unwrap());
+    for _ in 0..2 {
+        let there = Ran(runner(&own, &root, &["--local-jobs=0", "--peer", &address])
+            .output()
+            .unwrap());
+        assert_eq!(there.code(), Some(0), "{}", there.all());
+        let count = |ran: &Ran| {
+            let out = ran.stdout();
+            let line = out
+                .lines()
+                .find(|line| line.contains(" tests: "))
+                .unwrap()
+                .to_owned();
+            line.split(' ').next().unwrap().to_owned()
+        };
+        assert_eq!(count(&there), count(&here));
+        assert!(
+            there
+                .stdout()
+                .contains(&format!("0 tests ran on this machine, {} on", count(&here)))
+        );
+    }
+    // The peer's log names the client and its job.
+    let begins = format!("starting a job of {}: ", own.name());
+    let log = peer.log();
+    let told = log.lines().find(|line| line.contains(&begins)).unwrap();
+    assert!(
+        told.contains(" tests so far, for the built-in shell"),
+        "{told}"
+    );
+    // The second run finds all inputs there.
+    let again = Ran(runner(&own, &root, &["--local-jobs=0", "--peer", &address])
+        .output()
+        .unwrap());
+    assert!(
+        again.stdout().contains("joined (nothing to send)"),
+        "{}",
+        again.all()
+    );
+}
+
+#[test]
+fn a_fresh_build_learns_durations_from_the_own_daemon_even_after_its_restart() {
+    let own = Machine::running();
+    let scripts = [
+        ("a", "exit 0"),
+        ("b", "sleep 0.4"),
+        ("c", "sleep 0.2"),
+        ("d", "exit 0"),
+    ];
+    let placed = |tree: &Fixture| {
+        let ran = Ran(runner(
+            &own,
+            &tree.root(),
+            &["-j1", "--variants=default", "--explain"],
+        )
+        .output()
+        .unwrap());
+        assert_eq!(
+            (ran.code(), ran.stderr().as_str()),
+            (Some(0), ""),
+            "{}",
+            ran.all()
+        );
+        let name = |line: &str| {
+            Some(
+                line.strip_prefix("scheduled mjsunit/")?
+                    .split(' ')
+                    .next()?
+                    .to_owned(),
+            )
+        };
+        ran.stdout().lines().filter_map(name).collect::<Vec<_>>()
+    };
+    assert_eq!(placed(&Fixture::with(&scripts)), ["a", "b", "c", "d"]);
+    // Another tree, whose own history is empty.
+    assert_eq!(placed(&Fixture::with(&scripts))[..2], ["b", "c"]);
+    own.done(&["stop"]);
+    assert_eq!(placed(&Fixture::with(&scripts)), ["a", "b", "c", "d"]);
+    own.start(&[]);
+    assert_eq!(placed(&Fixture::with(&scripts))[..2], ["b", "c"]);
+}
+
+#[test]
+fn a_run_on_a_peer_is_replayed_and_no_log_has_what_env_passed_to_it() {
+    let (peer, own) = two_with(&["--set", "log.level=trace"]);
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::with(&[("passes", ""), ("tells", "echo \"it is $TOKEN\"; exit 1")]);
+    let shown = ["-pstream", "--explain", "--show-output=failed"];
+    let mut run = runner(
+        &own,
+        &tree.root(),
+        &["--local-jobs=0", "--peer", &address, "--env=TOKEN"],
+    );
+    let live = Ran(run
+        .args(shown)
+        .envs([("TOKEN", "hush-hush"), ("FLOTILLA_LOG", "trace")])
+        .output()
+        .unwrap());
+    assert!(live.stdout().contains("it is hush-hush"), "{}", live.all());
+    assert!(!live.stderr().contains("hush-hush") && !peer.log().contains("hush-hush"));
+    let mut replay = Command::new(runner_path());
+    replay
+        .args(["runs", "replay", "--no-config", "--root"])
+        .arg(tree.root())
+        .args(shown);
+    assert_eq!(
+        Ran(replay.output().unwrap()).stdout(),
+        live.stdout().replace("hush-hush", "${TOKEN}")
+    );
+}
+
+/// V8's NetworkedRunner.Run returned `not self.failed` as an exit code: 1 for success.
+#[test]
+fn the_exit_code_of_a_networked_run_is_not_inverted_and_reports_agree() {
+    let (peer, own) = two();
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 0.1")]);
+    for (failing, code) in [(false, 0), (true, 1)] {
+        if failing {
+            tree.test("c", "sleep 0.2; exit 1");
+        }
+        let file = tree.path("r.json");
+        let args = [
+            "--local-jobs=0",
+            "--variants=default",
+            "-pverbose",
+            "--explain",
+            "--peer",
+            &address,
+            "--peer",
+        ];
+        let more = ["127.0.0.1:1", "--json-test-results", file.to_str().unwrap()];
+        let ran = Ran(runner(&own, &tree.root(), &[&args[..], &more].concat())
+            .output()
+            .unwrap());
+        assert_eq!(ran.code(), Some(code), "{}", ran.all());
+        let results = support::json(&file);
+        assert_eq!(
+            results["results"].as_array().unwrap().len(),
+            usize::from(failing),
+            "{results:#}"
+        );
+        let slowest = results["slowest_tests"].as_array().unwrap();
+        for test in slowest {
+            assert_eq!(test["peer"], address.as_str());
+            let [queued, transfer, ran] =
+                ["queued", "transfer", "duration"].map(|part| test[part].as_f64().unwrap());
+            assert!(
+                queued > 0.0 && transfer > 0.0 && ran > 0.0 && queued + transfer + ran < 60.0,
+                "{test:#}"
+            );
+        }
+        let out = ran.stdout();
+        let count = slowest.len();
+        let line = out
+            .lines()
+            .find(|line| line.starts_with("0 tests ran on this machine, "))
+            .unwrap();
+        assert!(
+            line.starts_with(&format!(
+                "0 tests ran on this machine, {count} on {address} ("
+            )),
+            "{line}"
+        );
+        assert!(line.ends_with(" sent)."), "{line}");
+        assert!(out.contains("\n127.0.0.1:1 was not used: "), "{out}");
+        assert!(
+            out.contains(&format!("scheduled mjsunit/a (default) on {address}: ")),
+            "{out}"
+        );
+        assert!(
+            out.contains(&format!("mjsunit/a default: pass (on {address})")),
+            "{out}"
+        );
+        assert_eq!(
+            out.contains(&format!("Ran on {address}. Queued ")),
+            failing,
+            "{out}"
+        );
+    }
+}
+
+#[test]
+fn the_output_of_a_peers_tests_is_shown_as_if_they_had_run_here() {
+    let (peer, own) = two();
+    let address = peer.ports().unwrap().work.to_string();
+    let run = |tree: &Fixture, args: &[&str]| {
+        let args = [&["--local-jobs=0", "--peer", &address], args].concat();
+        Ran(runner(&own, &tree.root(), &args).output().unwrap())
+    };
+    let tree = Fixture::with(&[("a", "echo I pass")]);
+    let ran = run(&tree, &["--show-output=passed"]);
+    assert!(
+        ran.stdout()
+            .contains("=== mjsunit/a (default): PASS ===\n--- stdout ---\nI pass\n"),
+        "{}",
+        ran.all()
+    );
+    let tree = support::test262::checkout();
+    let ran = run(&tree, &["built-ins/Array/fail"]);
+    let file = tree.root().join("test/built-ins/Array/fail.js");
+    assert!(
+        ran.stdout().contains(&format!("{}:", file.display())),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        !ran.stdout().contains(".flotilla-compiled"),
+        "{}",
+        ran.all()
+    );
+}
+
+#[test]
+fn a_peer_that_is_killed_during_a_run_costs_no_verdict() {
+    let (peer, own) = two();
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::new();
+    for number in 0..40 {
+        tree.test(&format!("a{number}"), "sleep 0.1");
+    }
+    let mut command = runner(
+        &own,
+        &tree.root(),
+        &[
+            "-j1",
+            "--variants=default",
+            "--peer",
+            &address,
+            "-p",
+            "stream",
+        ],
+    );
+    command
+        .env("FIXTURE", tree.root())
+        .args(["--env", "FIXTURE"]);
+    let child = command
+        .stdout(std::process::Stdio::piped())
+        .stderr(std::process::Stdio::piped())
+        .spawn()
+        .unwrap();
+    support::until("the peer runs a test", || {
+        peer.log().contains("starting a job") && tree.processes().len() > 2
+    });
+    peer.send(rustix::process::Signal::KILL);
+    let ran = Ran(child.wait_with_output().unwrap());
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
+    assert!(ran.stdout().contains("40 tests: "), "{}", ran.all());
+    support::until("nothing is left", || tree.processes().is_empty());
+}
+
+#[test]
+fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
+    let (peer, own) = two();
+    own.start(&[]);
+    let address = peer.ports().unwrap().work.to_string();
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let shown_after_run = |code| {
+        let ran = Ran(
+            runner(&own, &tree.root(), &["--local-jobs=0", "--peer", &address])
+                .output()
+                .unwrap(),
+        );
+        assert_eq!(ran.code(), Some(code), "{}", ran.all());
+        let shown = own.done(&["peers"]);
+        let is_refusal =
+            |line: &str| line.starts_with("  last refused a run on ") && line.contains("blobs");
+        assert!(shown.lines().any(is_refusal), "{shown}");
+        own.done(&["peers", "--json"])
+            .contains(r#""refuses_every_run":true"#)
+    };
+    std::fs::write(peer.path("blobs"), "in the way of the store").unwrap();
+    assert_eq!([5, 5].map(shown_after_run), [false, true]);
+    std::fs::remove_file(peer.path("blobs")).unwrap();
+    assert!(!shown_after_run(0));
+}
+
+#[test]
+fn peers_leave_the_descriptors_that_local_tests_need() {
+    let (_peer, own) = two();
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let mut command = Command::new("sh");
+    command.args([
+        "-c",
+        "ulimit -n 80 && exec \"$@\"",
+        "sh",
+        runner_path(),
+        "--no-config",
+        "-j1",
+        "--root",
+    ]);
+    command
+        .arg(tree.root())
+        .args((1..=30).map(|host| format!("--peer=127.0.0.{host}:1")));
+    command.env_remove("LD_LIBRARY_PATH");
+    let ran = Ran(command
+        .env("FLOTILLA_HOME", own.path(""))
+        .env("XDG_CACHE_HOME", own.path("cache"))
+        .output()
+        .unwrap());
+    assert!(
+        ran.code() == Some(0) && ran.stderr().contains("too low for 30 peers: using 11"),
+        "{}",
+        ran.all()
+    );
+}

@@ -1,0 +1,340 @@
+//! One machine with its own home, where the real binary `peerd` runs.
+
+use std::fs;
+use std::net::UdpSocket;
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use flotilla_actors::trust::identity::{Home, Ports};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
+
+/// Settings of a daemon that meets no others.
+const ALONE: [&str; 7] = [
+    "--allow-root",
+    "--set",
+    "work.address=127.0.0.1:0",
+    "--set",
+    "status.address=127.0.0.1:0",
+    "--set",
+    "discovery.enabled=false",
+];
+
+/// The section of `peerd.toml` that serves the page on any port.
+pub const WEB: &str = "[web]\nenabled = true\naddress = \"127.0.0.1:0\"\n";
+
+/// A home in a temporary directory. A daemon that still runs there is killed when this is dropped.
+pub struct Machine {
+    /// The directory that holds the home.
+    pub dir: tempfile::TempDir,
+    /// The words that start `peerd`; the last one is its path.
+    words: Vec<PathBuf>,
+    /// The user and group id of its processes, if not those of the test.
+    user: Option<u32>,
+}
+
+impl Machine {
+    /// Creates a machine without a home.
+    pub fn bare() -> Self {
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            words: vec![crate::peerd_path().into()],
+            user: None,
+        }
+    }
+
+    /// Creates a machine whose home is set up.
+    pub fn new() -> Self {
+        let machine = Self::bare();
+        machine.done(&["setup"]);
+        machine
+    }
+
+    /// The same with this name, two job slots and a page.
+    pub fn with_page(name: &str) -> Self {
+        let machine = Self::new();
+        let settings = format!("{WEB}[discovery]\nname = {name:?}\n[work]\njobs = 2\n");
+        fs::write(machine.path("peerd.toml"), settings).unwrap();
+        machine
+    }
+
+    /// The same for a user other than root.
+    pub fn unprivileged() -> Self {
+        if geteuid().is_root() {
+            Self::of_user(54320)
+        } else {
+            Self::new()
+        }
+    }
+
+    /// The same for this user, with a `peerd` that all users can reach. Needs root.
+    pub fn of_user(id: u32) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("peerd");
+        if fs::hard_link(crate::peerd_path(), &program).is_err() {
+            // Not by this process: a child that another test starts meanwhile would keep the file busy.
+            assert!(
+                Command::new("cp")
+                    .arg(crate::peerd_path())
+                    .arg(&program)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+        chown(dir.path(), Some(id), Some(id)).unwrap();
+        let machine = Self {
+            dir,
+            words: vec![program],
+            user: Some(id),
+        };
+        machine.done(&["setup"]);
+        machine
+    }
+
+    /// From now on, starts `peerd` through a program with this first argument.
+    pub fn wrap(&mut self, program: &Path, argument: &str) {
+        self.words.splice(..0, [program.into(), argument.into()]);
+    }
+
+    /// Returns the path of this machine's `peerd`.
+    pub fn program(&self) -> &Path {
+        self.words.last().unwrap()
+    }
+
+    /// Creates a machine whose home is set up and whose daemon runs.
+    pub fn running() -> Self {
+        let machine = Self::new();
+        machine.start(&[]);
+        machine
+    }
+
+    /// Returns a path below the home.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join("home").join(name)
+    }
+
+    /// Returns the home, as the programs see it.
+    pub fn home(&self) -> Home {
+        Home::at(self.path(""))
+    }
+
+    /// Returns the command `peerd` with these arguments and only the settings of its home.
+    pub fn command(&self, args: &[&str]) -> Command {
+        let mut command = Command::new(&self.words[0]);
+        command.args(&self.words[1..]);
+        if let Some(id) = self.user {
+            command.uid(id).gid(id).current_dir(self.dir.path());
+        }
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("FLOTILLA_") {
+                command.env_remove(name);
+            }
+        }
+        command
+            .args(args)
+            .env("FLOTILLA_HOME", self.path(""))
+            .env_remove("NOTIFY_SOCKET")
+            .stdin(Stdio::null());
+        command
+    }
+
+    /// Returns the command `start`, `run` or `restart` with these arguments, for a daemon that meets no others.
+    pub fn serving(&self, word: &str, args: &[&str]) -> Command {
+        let mut command = self.command(&[word]);
+        command.args(ALONE).args(args);
+        command
+    }
+
+    /// Runs `peerd` to its end.
+    pub fn run(&self, args: &[&str]) -> Output {
+        self.command(args).output().unwrap()
+    }
+
+    /// Runs `peerd` and returns its output. Panics if it fails or prints an error.
+    pub fn done(&self, args: &[&str]) -> String {
+        succeeded(self.run(args))
+    }
+
+    /// Asserts that `peerd` fails with this code and prints all of `parts`.
+    pub fn refused(&self, args: &[&str], code: i32, parts: &[&str]) {
+        failed(self.run(args), code, parts);
+    }
+
+    /// Starts a daemon in the background and returns the output.
+    pub fn start(&self, args: &[&str]) -> String {
+        succeeded(self.serving("start", args).output().unwrap())
+    }
+
+    /// Starts a daemon in the foreground and waits until its ports answer. Its log goes to standard error as well.
+    pub fn foreground(&self, change: impl FnOnce(&mut Command)) -> Child {
+        let mut command = self.serving("run", &[]);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        change(&mut command);
+        let child = command.spawn().unwrap();
+        until("the ports answer", || self.ports().is_some());
+        child
+    }
+
+    /// Waits until `peer` is usable, then starts a run of this tree without local jobs.
+    pub fn run_on(&self, peer: &Self, root: &Path) -> KilledOnDrop {
+        let key = peer.name();
+        until("the peer is usable", || self.peer(&key)["usable"] == true);
+        let mut runner = Command::new(crate::runner_path());
+        runner.args([
+            "--no-config",
+            "--no-history",
+            "--variants=default",
+            "--local-jobs=0",
+            "--timeout=600",
+        ]);
+        runner
+            .arg("--root")
+            .arg(root)
+            .env("FLOTILLA_HOME", self.path(""))
+            .env("XDG_CACHE_HOME", self.path("cache"));
+        runner
+            .env_remove("GITHUB_ACTIONS")
+            .env_remove("LD_LIBRARY_PATH");
+        KilledOnDrop(
+            runner
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap(),
+        )
+    }
+
+    /// Returns the machine's fingerprint.
+    pub fn name(&self) -> String {
+        self.done(&["fingerprint"]).trim_end().to_owned()
+    }
+
+    /// Returns the path of the public key that is passed on to others.
+    pub fn pem(&self) -> String {
+        let name = fs::read_to_string(self.path("data/mypubkey")).unwrap();
+        self.path(&format!("trusted/{}.pem", name.trim_end()))
+            .to_str()
+            .unwrap()
+            .to_owned()
+    }
+
+    /// Returns the entry of one other machine in `peers --json`.
+    pub fn peer(&self, name: &str) -> serde_json::Value {
+        let lines = self.done(&["peers", "--json"]);
+        let mut values = lines
+            .lines()
+            .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        values
+            .find(|value| value["fingerprint"] == name)
+            .unwrap_or_default()
+    }
+
+    /// Returns the process id of the running daemon.
+    pub fn pid(&self) -> Option<u32> {
+        self.home().daemon().unwrap()
+    }
+
+    /// Returns the ports of the running daemon.
+    pub fn ports(&self) -> Option<Ports> {
+        self.home().ports().unwrap()
+    }
+
+    /// Sends the daemon a signal.
+    pub fn send(&self, signal: Signal) {
+        let pid = Pid::from_raw(self.pid().unwrap().cast_signed()).unwrap();
+        kill_process(pid, signal).unwrap();
+    }
+
+    /// Returns the content of the log.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.path("log/peerd.log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        if let Ok(Some(pid)) = self.home().daemon()
+            && let Some(pid) = Pid::from_raw(pid.cast_signed())
+        {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+    }
+}
+
+/// A process that does not outlive its test, even if that panics.
+pub struct KilledOnDrop(Child);
+
+impl Drop for KilledOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The UDP port on loopback by which the daemons of one test find each other.
+pub struct Lan(pub u16);
+
+impl Lan {
+    /// Chooses a port that is free.
+    pub fn new() -> Self {
+        Self(
+            UdpSocket::bind("127.0.0.1:0")
+                .unwrap()
+                .local_addr()
+                .unwrap()
+                .port(),
+        )
+    }
+
+    /// Starts a daemon on this network.
+    pub fn start(&self, machine: &Machine) {
+        self.start_on(machine, "127.0.0.1");
+    }
+
+    /// Starts a daemon whose Work port listens on this host.
+    pub fn start_on(&self, machine: &Machine, host: &str) {
+        let port = format!("discovery.port={}", self.0);
+        let work = format!("work.address={host}:0");
+        let settings = [
+            "discovery.enabled=true",
+            r#"discovery.interfaces=["lo"]"#,
+            &port,
+            &work,
+        ];
+        machine.start(&settings.map(|setting| ["--set", setting]).concat());
+    }
+}
+
+/// Makes two machines approve each other.
+pub fn befriend(one: &Machine, other: &Machine) {
+    one.done(&["approve", &other.pem()]);
+    other.done(&["approve", &one.pem()]);
+}
+
+/// Returns the output of a command. Panics if it failed or printed an error.
+pub fn succeeded(output: Output) -> String {
+    let complaints = String::from_utf8_lossy(&output.stderr);
+    assert_eq!((output.status.code(), &*complaints), (Some(0), ""));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Asserts that a command failed with this code and printed all of `parts`.
+pub fn failed(output: Output, code: i32, parts: &[&str]) {
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    for part in parts {
+        assert!(said.contains(part), "{part:?} is not in {said}");
+    }
+}
+
+/// Waits until `holds` returns true; panics after 20 s.
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let end = Instant::now() + Duration::from_secs(20);
+    while !holds() {
+        assert!(Instant::now() < end, "timed out: {what}");
+        std::thread::park_timeout(Duration::from_millis(5));
+    }
+}
