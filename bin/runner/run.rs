@@ -328,7 +328,6 @@ fn options(
     RunOptions {
         root: ReadRoot::clone(run.root),
         jobs,
-        is_empty: !tree.has_tests(),
         builtin: helper_process::shell_command(program),
         env: match settings.sandbox {
             true => environment::of_sandbox(&settings.env, tree.keeps_lang()),

@@ -62,7 +62,6 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
         output_cap: 10_000,
         memory: false,
         writes_expected: false,
-        is_empty: false,
         max_heavy: 1,
         isolates_serial: false,
         temp_dir: None,

@@ -31,7 +31,7 @@ use crate::kit::DeathWatch;
 use crate::run::aggregator::{AggregatorMsg, Reporter, ResultAggregator, VerdictPolicy};
 use crate::run::proxy::Reach;
 use crate::run::scheduler::{
-    FailureLimit, History, INFRA_RETRIES, Join, Listing, NoHistory, Scheduler, Stop,
+    FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop,
 };
 
 /// The executor number of this machine.
@@ -82,7 +82,7 @@ pub async fn drive(
     if jobs.is_none() && options.peers.is_none() {
         return Err(RunError::Nowhere);
     }
-    options.is_empty = options.is_empty && cases.entries().next().is_none();
+
     let (events, mut incoming) = mpsc::unbounded_channel();
     let suspend_signal = stop
         .listen(events.clone())
@@ -94,18 +94,7 @@ pub async fn drive(
         events: events.clone(),
         paused: Rc::default(),
     };
-    if options.is_empty {
-        let (scheduler, aggregator) = start_actors(&mut options, cases, reporters, &events)?;
-        scheduler.do_send(Nobody::join(LOCAL));
-        let terminal = RunTerminal {
-            suspend_signal,
-            control: None,
-            sandbox: None,
-            reaper: None,
-            aggregator,
-        };
-        return until_over(&mut incoming, &timer, &scheduler, terminal).await;
-    }
+
     #[cfg(target_os = "linux")]
     crate::execution::process::keep_child_status().map_err(|source| RunError::Prepare {
         what: "learn how processes end",
@@ -363,10 +352,7 @@ fn start_actors(
                     .map_or(INFRA_RETRIES, |peers| peers.infra_retries),
             )
             .unsorted(options.unsorted);
-        match options.is_empty {
-            true => context.address().do_send(Listing::Ended),
-            false => listing = scheduler.list(context.address().recipient()),
-        }
+        listing = scheduler.list(context.address().recipient());
         scheduler
     });
     listing.map_err(|source| RunError::Prepare {

@@ -33,9 +33,6 @@ pub struct RunOptions {
     pub root: ReadRoot,
     /// Number of tests that run at a time on this machine. 0: all tests run on peers.
     pub jobs: usize,
-    /// Whether no test is expected. The run then lists at once, which counts the skipped tests, and only makes its reports.
-    /// If a file has just changed and a test turns up, it runs as usual.
-    pub is_empty: bool,
     /// The command of the built-in shell. The test's arguments are appended to it; its program is an absolute path.
     pub builtin: Vec<OsString>,
     /// The environment of the tests. Nothing else is passed on.

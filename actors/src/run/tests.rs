@@ -28,7 +28,6 @@ fn options() -> RunOptions {
         output_cap: RunOptions::OUTPUT_CAP,
         memory: false,
         writes_expected: false,
-        is_empty: false,
         max_heavy: 1,
         isolates_serial: false,
         temp_dir: None,
@@ -154,19 +153,6 @@ fn an_empty_run_ends_at_once() {
         assert_eq!(RunEnd::of(summary).conclusion().exit_code, 2);
         assert_eq!(incoming.len(), 3, "{incoming:?}");
     }
-}
-
-/// Regression: the run waited for ever if a skipped test was edited between two listings.
-#[test]
-fn a_test_that_was_not_expected_still_runs() {
-    let (summary, _) = run_quietly(
-        RunOptions {
-            is_empty: true,
-            ..options()
-        },
-        Fake::scripts(1, "exit 0"),
-    );
-    assert_eq!(summary.counts.expected, 1);
 }
 
 #[test]

@@ -72,7 +72,6 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         output_cap: RunOptions::OUTPUT_CAP,
         memory: false,
         writes_expected: false,
-        is_empty: false,
         max_heavy: 1,
         isolates_serial: false,
         temp_dir: None,

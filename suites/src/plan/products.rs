@@ -341,11 +341,6 @@ impl Products {
             .map_or(Ok(()), Err)
     }
 
-    /// Returns whether any test is to run. Lists tests up to the first one.
-    pub fn has_tests(&self) -> bool {
-        self.trees().any(|tree| tree.has_tests())
-    }
-
     /// Returns a test's stable id without making its case, or `None` if there is no such test.
     pub fn stable_id(&self, id: CaseId) -> Option<String> {
         let (product, _, own) = self.parts(id);

@@ -93,15 +93,6 @@ impl Tree {
         self.run.dialect.passes_seed
     }
 
-    /// Returns whether any test is to run.
-    pub(crate) fn has_tests(&self) -> bool {
-        let mut all = self
-            .test_files()
-            .iter()
-            .flat_map(|(index, test_file)| self.sorted_out(index, test_file));
-        all.any(|(_, _, why)| why.is_none())
-    }
-
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> Description {
         let suites = self.suites.iter().map(|suite| suite.name.as_str());
