@@ -33,5 +33,4 @@ pub mod net;
 pub mod run;
 pub mod trust;
 
-pub use run::aggregator::Reporter;
 pub use run::{RunError, RunOptions, StopRequest, StopSource, run};

@@ -11,8 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_actors::run::aggregator::{Moment, Progress};
-use flotilla_messages::{CaseId, Event, EventKind, RunEnd, RunHeader, RunStatus};
+use flotilla_messages::{CaseId, Event, EventKind, Moment, Progress, RunEnd, RunHeader, RunStatus};
 
 use super::cases::RecordedCases;
 use super::error::RecordError;

@@ -12,8 +12,7 @@ use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, SystemTime};
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, RunEnd, RunStats};
+use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats};
 use tokio::sync::oneshot;
 
 use super::encoder::Encoder;

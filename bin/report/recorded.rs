@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_actors::Reporter;
-use flotilla_actors::run::aggregator::{Moment, Progress};
 use flotilla_messages::{
-    Arg, BuildHeader, Captured, CaseId, EventKind, Exit, Forecast, LeftBehind, Memory, Outcome,
-    Output, PeerNews, PeerPart, Place, Placement, Program, Rounds, RunHeader, StopReason, Summary,
-    TestCase, TestName, TestReport, Times, Why,
+    Arg, BuildHeader, Captured, CaseId, EventKind, Exit, Forecast, LeftBehind, Memory, Moment,
+    Outcome, Output, PeerNews, PeerPart, Place, Placement, Program, Progress, Reporter, Rounds,
+    RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
 };
 
 /// The run's start: 2023-11-14 22:13:20 UTC.

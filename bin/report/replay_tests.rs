@@ -5,13 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_actors::Reporter;
-use flotilla_actors::run::aggregator::{Moment, Progress};
 use flotilla_messages::{
     Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
-    InfraError, LeftBehind, Memory, Outcome, Output, Part, PeerNews, PeerPart, Place, Placement,
-    Program, Recipe, RunEnd, RunningTest, StopReason, Summary, TestCase, TestName, TestReport,
-    Times, Why,
+    InfraError, LeftBehind, Memory, Moment, Outcome, Output, Part, PeerNews, PeerPart, Place,
+    Placement, Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary,
+    TestCase, TestName, TestReport, Times, Why,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::{of as maybe, weighted};

@@ -4,9 +4,8 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use flotilla_actors::Reporter;
 use flotilla_messages::{
-    CaseId, Cases, Entry, Skip, SkippedTest, StopReason, TestCase, TestName, Unrunnable,
+    CaseId, Cases, Entry, Reporter, Skip, SkippedTest, StopReason, TestCase, TestName, Unrunnable,
 };
 use insta::assert_snapshot;
 

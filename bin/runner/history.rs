@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::Reporter;
 use flotilla_actors::content::engine::with_files_beside;
 use flotilla_actors::history::{
     BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest,
@@ -14,7 +13,7 @@ use flotilla_actors::history::{
 use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
-use flotilla_messages::{Cases, RunEnd, history_key};
+use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
 use flotilla_roots::ReadRoot;
 use flotilla_suites::{Description, Products, Repeats};
 

@@ -6,8 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Omission, SkippedTest, shell_words};
+use flotilla_messages::{Event, EventKind, Omission, Reporter, SkippedTest, shell_words};
 use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Unmatched};
 

@@ -5,28 +5,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
 use flotilla_actors::content::engine::survey;
 use flotilla_actors::content::inputs::{Placed, Selection};
 use flotilla_actors::execution::pool::Permits;
 use flotilla_actors::kit::{Endpoint, unix_seconds};
 use flotilla_actors::net::link::Timing;
+use flotilla_actors::run::PeersOptions;
 use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession, ProgressReporter};
 use flotilla_actors::run::history::DurationEstimates;
+use flotilla_actors::run::proxy::{PeerNames, Reach, Target};
 use flotilla_actors::run::scheduler::INFRA_RETRIES;
 use flotilla_actors::trust::identity::{Home, Identity};
-use flotilla_roots::ReadRoot;
-
-use flotilla_actors::run::PeersOptions;
-use flotilla_actors::run::proxy::{PeerNames, Reach, Target};
 use flotilla_actors::trust::{Ledger, Policy};
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::NODE_VERSION;
-use flotilla_messages::{Fingerprint, PeerNews, PeerPart};
+use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
+use flotilla_roots::ReadRoot;
 use flotilla_suites::{Inputs, Outside, Products, RESERVED, is_node};
-
 use tokio::task::JoinHandle;
 
 use crate::host;

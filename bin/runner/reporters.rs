@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use actix_rt::signal::unix::{SignalKind, signal};
-use flotilla_actors::Reporter;
 use flotilla_actors::run::TypedKeys;
-use flotilla_messages::Cases;
+use flotilla_messages::{Cases, Reporter};
 use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 

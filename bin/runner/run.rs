@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::execution::process::OutputViewer;
 use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
 use flotilla_actors::run::{WatchOptions, drive};
-use flotilla_actors::{Reporter, RunError, RunOptions, StopSource};
-use flotilla_messages::{Cases, Omission, Program, RunHeader};
+use flotilla_actors::{RunError, RunOptions, StopSource};
+use flotilla_messages::{Cases, Omission, OutputViewer, Program, Reporter, RunHeader};
 use flotilla_roots::ReadRoot;
 use flotilla_suites::{Framework, Products, Shard, has_suite, is_node};
 

@@ -1,7 +1,6 @@
 //! Ends warm running on all machines at the first difference, and warns if it had no effect.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Warmth};
+use flotilla_messages::{Event, EventKind, Reporter, Warmth};
 use flotilla_suites::Warming;
 
 /// The reporter that does so.

@@ -8,7 +8,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
 use flotilla_actors::content::inputs::{Placed, Selection};
 use flotilla_actors::net::link::Timing;
 use flotilla_actors::run::proxy::{Reach, Target};
@@ -16,12 +15,14 @@ use flotilla_actors::run::scheduler::ConfirmFailures;
 use flotilla_actors::run::{PeersOptions, RunError, RunOptions, StopRequest, StopSource, drive};
 use flotilla_actors::trust::identity::Ports;
 use flotilla_messages::packet::{Engine, Native};
-use flotilla_messages::{Counts, Event, EventKind, RunEnd, RunHeader, Summary, TestReport};
+use flotilla_messages::{
+    Counts, Event, EventKind, Reporter, RunEnd, RunHeader, Summary, TestReport,
+};
 use flotilla_suites::{Options, Tree};
+use support::Fixture;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::harness::{Cluster, Polls};
-use support::Fixture;
 
 /// Creates a tree with tests that pass, fail, crash, hang and flood.
 pub fn tree() -> Fixture {

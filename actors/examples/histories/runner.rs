@@ -10,7 +10,7 @@ use flotilla_actors::execution::executor::{
 };
 use flotilla_actors::execution::pool::LocalPool;
 use flotilla_actors::net::link::{Admission, LinkId};
-use flotilla_actors::run::aggregator::{self, AggregatorMsg, Moment, VerdictPolicy};
+use flotilla_actors::run::aggregator::{self, AggregatorMsg, VerdictPolicy};
 use flotilla_actors::run::daemon_client::{KnownPeers, PeerChange};
 use flotilla_actors::run::peers;
 use flotilla_actors::run::proxy::{self, PeerLimits, PeerNames, Reach, Target};
@@ -20,7 +20,7 @@ use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{CaseId, EventKind, Fingerprint, PeerNews, Place};
+use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerNews, Place};
 
 use crate::audit::Audit;
 use crate::daemon::{Daemon, stored_trust};

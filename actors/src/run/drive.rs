@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext};
-use flotilla_messages::{Cases, EventKind, Place, RunEnd, RunHeader};
+use flotilla_messages::{Cases, EventKind, Place, Reporter, RunEnd, RunHeader};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -28,7 +28,7 @@ use crate::execution::process::Launcher;
 use crate::execution::reaper::{ReaperError, ReaperGuard};
 use crate::execution::scratch;
 use crate::kit::DeathWatch;
-use crate::run::aggregator::{AggregatorMsg, Reporter, ResultAggregator, VerdictPolicy};
+use crate::run::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
 use crate::run::proxy::Reach;
 use crate::run::scheduler::{
     FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop,

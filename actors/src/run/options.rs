@@ -8,12 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::packet::Engine;
-use flotilla_messages::{Fingerprint, Omission, PeerNews, RunHeader, Trial};
+use flotilla_messages::{Fingerprint, Omission, OutputViewer, PeerNews, RunHeader, Trial};
 use flotilla_roots::ReadRoot;
 
 use crate::content::inputs::Selection;
 use crate::execution::pool::Permits;
-use crate::execution::process::OutputViewer;
 use crate::net::link::Timing;
 use crate::run::changes::WatchOptions;
 use crate::run::daemon_client::DaemonSession;
@@ -21,10 +20,9 @@ use crate::run::history::DurationEstimates;
 use crate::run::launch::LaunchOptions;
 use crate::run::proxy::{Gateway, Target};
 use crate::run::sandbox::SandboxOptions;
+use crate::run::scheduler::{ConfirmFailures, Reruns};
 use crate::run::terminal::TypedKeys;
 use crate::trust::identity::Identity;
-
-use crate::run::scheduler::{ConfirmFailures, Reruns};
 
 /// The options of a run on this machine.
 #[derive(Clone, Debug)]

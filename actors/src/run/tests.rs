@@ -1,23 +1,21 @@
 //! Whole runs in this process.
 
 use std::cell::RefCell;
-use std::env;
-use std::fs;
 use std::num::NonZeroU64;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
 use flotilla_messages::{
-    Arg, CaseId, Event, EventKind, Outcome, PeerNews, PeerPart, RunEnd, RunHeader, StopReason,
-    Summary, TestReport, Unrunnable,
+    Arg, CaseId, Event, EventKind, Outcome, PeerNews, PeerPart, Reporter, RunEnd, RunHeader,
+    StopReason, Summary, TestReport, Unrunnable,
 };
 use tokio::sync::mpsc;
 
 use super::fake::{Fake, case, name};
 use super::{RunError, RunEvent, RunOptions, StopRequest, StopSource, run};
 use crate::kit::DeathWatch;
-use crate::run::aggregator::Reporter;
 
 fn options() -> RunOptions {
     RunOptions {

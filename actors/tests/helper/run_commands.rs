@@ -19,9 +19,10 @@ use std::{env, fs};
 
 use flotilla_actors::execution::reaper;
 use flotilla_actors::run::{TypedKeys, drive};
-use flotilla_actors::{Reporter, RunOptions, StopSource};
+use flotilla_actors::{RunOptions, StopSource};
 use flotilla_messages::{
-    Arg, CaseId, Cases, Entry, Event, EventKind, Program, RunHeader, TestCase, TestName, Unrunnable,
+    Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, RunHeader, TestCase, TestName,
+    Unrunnable,
 };
 use tokio::sync::Notify;
 

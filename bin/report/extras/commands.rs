@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind};
+use flotilla_messages::{Cases, Event, EventKind, Reporter};
 
 use crate::report::shared::console::Console;
 use crate::report::shared::context::Context;

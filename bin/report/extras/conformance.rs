@@ -1,8 +1,7 @@
 //! How many tests an engine passes, by area and edition, or by module. Printed at the end, and written by
 //! `--conformance`.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Conclusion, Event, EventKind};
+use flotilla_messages::{Conclusion, Event, EventKind, Reporter};
 
 use crate::format::sentence;
 use crate::printable::on_one_line;

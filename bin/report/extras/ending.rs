@@ -4,8 +4,9 @@
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, FlakyTest, RunEnd, StopReason, Summary, Warmth};
+use flotilla_messages::{
+    Cases, Event, EventKind, FlakyTest, Reporter, RunEnd, StopReason, Summary, Warmth,
+};
 
 use crate::printable::on_one_line;
 use crate::record::RerunForm;

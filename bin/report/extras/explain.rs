@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, Placement};
+use flotilla_messages::{Cases, Event, EventKind, Placement, Reporter};
 
 use crate::report::shared::console::Console;
 use crate::report::why::sheet::Sheet;

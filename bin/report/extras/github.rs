@@ -2,8 +2,7 @@
 
 use std::path::PathBuf;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, RunEnd, TestReport};
+use flotilla_messages::{Event, EventKind, Reporter, RunEnd, TestReport};
 
 use crate::format::sentence;
 use crate::printable::printable;

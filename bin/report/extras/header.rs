@@ -1,7 +1,6 @@
 //! The first lines of a run: what will run, `--report` and `--warn-unused`.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Rounds, RunHeader};
+use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Reporter, Rounds, RunHeader};
 
 use crate::report::shared::console::Console;
 

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use flotilla_actors::Reporter;
-use flotilla_actors::execution::process::{OutputViewer, PrintedTo};
-use flotilla_messages::{Captured, Event, EventKind, RunStatus, TestName, TestReport};
+use flotilla_messages::{
+    Captured, Event, EventKind, OutputViewer, PrintedTo, Reporter, RunStatus, TestName, TestReport,
+};
 
 use crate::printable::{CommandBreaker, is_in_github_actions, printable};
 

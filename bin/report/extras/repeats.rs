@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 use flotilla_suites::Repeats as Repeating;
 
 use crate::report::shared::console::Console;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, TestReport};
+use flotilla_messages::{Event, EventKind, Reporter, TestReport};
 
 use crate::format;
 use crate::report::files::top::Top;

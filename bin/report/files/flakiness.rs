@@ -5,8 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 use serde::Serialize;
 
 use super::file::ReportFile;

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
 use flotilla_messages::{
-    Cases, Conclusion, Event, EventKind, RunEnd, Skip, SkippedTest, Summary, Verdict,
+    Cases, Conclusion, Event, EventKind, Reporter, RunEnd, Skip, SkippedTest, Summary, Verdict,
 };
 use serde::Serialize;
 

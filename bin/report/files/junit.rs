@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Captured, Cases, Event, EventKind, Outcome, RunEnd, TestName, TestReport};
+use flotilla_messages::{
+    Captured, Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
+};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
 
 use super::file::ReportFile;

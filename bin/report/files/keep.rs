@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind};
+use flotilla_messages::{Event, EventKind, Reporter};
 
 use super::file::{ReportError, refuse_links};
 use crate::report::shared::compiled;

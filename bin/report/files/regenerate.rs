@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_actors::Reporter;
 use flotilla_judge::{judge, node};
 use flotilla_messages::{
-    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Stream, TestCase,
-    TestReport,
+    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, Stream,
+    TestCase, TestReport,
 };
 
 use super::delivery::Delivery;

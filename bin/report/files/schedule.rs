@@ -4,8 +4,7 @@
 use std::io::Write;
 use std::time::{Duration, SystemTime};
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 
 use super::report_files::ReportLog;
 use crate::printable::on_one_line;

@@ -8,8 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind};
+use flotilla_messages::{Event, EventKind, Reporter};
 
 use super::report_files::ReportLog;
 

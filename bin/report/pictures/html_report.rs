@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{
-    CaseId, Cases, Event, EventKind, Outcome, RunEnd, RunHeader, Summary, TestReport,
+    CaseId, Cases, Event, EventKind, Outcome, Reporter, RunEnd, RunHeader, Summary, TestReport,
 };
 use serde_json::{Value, json};
 

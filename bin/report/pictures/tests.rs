@@ -2,9 +2,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use flotilla_actors::Reporter;
 use flotilla_messages::{
-    CaseId, Event, EventKind, Outcome, PeerPart, Place, Placement, RunStats, StopReason, Why,
+    CaseId, Event, EventKind, Outcome, PeerPart, Place, Placement, Reporter, RunStats, StopReason,
+    Why,
 };
 use insta::assert_snapshot;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
 use flotilla_messages::{
-    CaseId, Event, EventKind, PeerNews, PeerPart, Place, Placement, TestReport, Times, Why,
+    CaseId, Event, EventKind, PeerNews, PeerPart, Place, Placement, Reporter, TestReport, Times,
+    Why,
 };
 use serde::Serialize;
 

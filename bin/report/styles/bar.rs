@@ -1,7 +1,6 @@
 //! The default style on a terminal: a bar with counts and the time left, and below it the running tests.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, RunStatus};
+use flotilla_messages::{Event, EventKind, Reporter, RunStatus};
 
 use super::bar_lines::{BarState, bar_lines};
 use crate::report::shared::console::Console;

@@ -1,7 +1,6 @@
 //! V8's `mono` and `color`: one status line, rewritten for every test.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind};
+use flotilla_messages::{Event, EventKind, Reporter};
 
 use crate::format;
 use crate::printable::{on_one_line, printable};

@@ -1,7 +1,6 @@
 //! V8's `dots`: one character per test, fifty per line, failures at the end.
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter};
 
 use crate::report::shared::console::Console;
 use crate::report::shared::context::Context;

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, RunStatus};
+use flotilla_messages::{Event, EventKind, Reporter, RunStatus};
 
 use crate::report::shared::console::Console;
 use crate::report::shared::context::Context;

@@ -1,7 +1,6 @@
 //! V8's `stream`: one line per test with verdict and name (without the stray `s` that V8 prints after the name).
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter};
 
 use crate::printable::on_one_line;
 use crate::report::shared::console::Console;

@@ -3,8 +3,7 @@
 use std::fmt::Write as _;
 use std::io::Write;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, RunEnd, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
 use crate::printable::{on_one_line, printable};
 use crate::report::shared::console::Console;

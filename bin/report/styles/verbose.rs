@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use flotilla_actors::Reporter;
-use flotilla_messages::{Event, EventKind, Outcome, RunStatus, RunningTest, TestReport, Verdict};
+use flotilla_messages::{
+    Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport, Verdict,
+};
 
 use crate::format;
 use crate::printable::on_one_line;

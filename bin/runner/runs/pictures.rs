@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use flotilla_actors::Reporter;
-use flotilla_messages::shell_words;
+use flotilla_messages::{Reporter, shell_words};
 
 use super::error::RunsError;
 use super::output::{title, write_file};

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use flotilla_actors::Reporter;
-use flotilla_messages::{Cases, Event, EventKind, Rounds};
+use flotilla_messages::{Cases, Event, EventKind, Reporter, Rounds};
 use flotilla_suites::Repeats;
 
 use super::error::RunsError;

@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::wire::Codec;
-use flotilla_messages::{TestCase, untrusted_lines};
+use flotilla_messages::{OutputViewer, TestCase, untrusted_lines};
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
@@ -26,7 +26,6 @@ use tokio::time::timeout;
 use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE, PIPE, UNFIT};
 use crate::execution::executor::{Death, ExecutorEventKind, LeaseId, LeaseResult};
 use crate::execution::pool::LocalPool;
-use crate::execution::process::OutputViewer;
 
 /// The maximum time for the processes of a job to end once they are killed.
 const END_TIMEOUT: Duration = Duration::from_secs(8);

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use bytes::BytesMut;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
-use flotilla_messages::{CaseId, TestName, Trial};
+use flotilla_messages::{CaseId, PrintedTo, TestName, Trial};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -18,7 +18,7 @@ use crate::execution::confine::Confinement;
 use crate::execution::limits::{Cgroup, JobLimits};
 use crate::execution::marker::RunId;
 use crate::execution::pool::ClientPaths;
-use crate::execution::process::{Launcher, PrintedTo};
+use crate::execution::process::Launcher;
 
 /// The capacity of a pipe in bytes.
 pub(super) const PIPE: usize = 64 << 10;

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flotilla_messages::TestName;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
+use flotilla_messages::{OutputViewer, PrintedTo, TestName};
 use flotilla_roots::ReadRoot;
 use tokio::sync::Notify;
 
@@ -22,7 +22,7 @@ use crate::execution::executor::{
 use crate::execution::limits::Excess;
 use crate::execution::orphans::Orphans;
 use crate::execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
-use crate::execution::process::{Launcher, OutputViewer, PrintedTo};
+use crate::execution::process::Launcher;
 use crate::kit::DiskSpace;
 
 /// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::CaseId;
+use flotilla_messages::{CaseId, OutputViewer};
 
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
@@ -20,7 +20,7 @@ use super::trials::Trials;
 use crate::execution::executor::{LeaseId, LeaseResult};
 use crate::execution::marker::RunId;
 use crate::execution::orphans::Orphans;
-use crate::execution::process::{Launcher, OutputViewer, PausedProcess, StopSignal, StopStage};
+use crate::execution::process::{Launcher, PausedProcess, StopSignal, StopStage};
 
 /// Amends the result of a test that has just ended. It may block.
 pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;

@@ -4,10 +4,10 @@ use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 
-use flotilla_messages::Captured;
+use flotilla_messages::{Captured, PrintedTo};
 use rustix::io::{Errno, ioctl_fionbio, read};
 
-use super::live_output::{LiveOutput, PrintedTo};
+use super::live_output::LiveOutput;
 
 /// How many bytes beyond the cap are read from a file at once.
 const MAX_BEHIND: u64 = 4 << 20;

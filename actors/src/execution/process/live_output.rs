@@ -1,35 +1,11 @@
 //! What tests print while they run.
 
-use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flotilla_messages::{CaseId, TestName};
-use serde::{Deserialize, Serialize};
+use flotilla_messages::{CaseId, OutputViewer, PrintedTo, TestName};
 
 /// How much of a process's latest output can be looked at while it runs, in bytes.
 const KEPT: usize = 4 << 10;
-
-/// A standard stream that tests print to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PrintedTo {
-    /// Standard output.
-    Stdout,
-    /// Standard error.
-    Stderr,
-}
-
-/// Shows what tests print at once (`--no-capture`). It is captured and judged all the same. Called on the threads that
-/// run the tests.
-pub trait OutputViewer: Debug + Send + Sync {
-    /// The process of this test is about to be started.
-    fn starts(&self, test: &TestName);
-
-    /// The process has printed these bytes.
-    fn prints(&self, to: PrintedTo, bytes: &[u8]);
-
-    /// The process has ended, and its verdict is about to be reported.
-    fn ends(&self);
-}
 
 /// The latest output of one worker's process, which other threads can look at.
 #[derive(Default)]

@@ -58,7 +58,7 @@ pub use forks::{FORK_SERVER, ForkServer};
 pub use launch::{Launch, Launcher, ProcessError, Wiring, has_execute_bit};
 #[cfg(target_os = "linux")]
 pub use linux::keep_child_status;
-pub use live_output::{LiveOutput, OutputViewer, PrintedTo};
+pub use live_output::LiveOutput;
 pub use resident::Resident;
 pub use stop_signal::{StopSignal, StopStage};
 pub use worker::{Ended, Limits, Worker};

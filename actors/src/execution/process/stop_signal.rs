@@ -4,8 +4,10 @@ use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use flotilla_messages::OutputViewer;
+
 use super::clock::{PausedProcess, ProcessClock};
-use super::live_output::{LiveOutput, OutputViewer};
+use super::live_output::LiveOutput;
 use crate::execution::executor::LeaseId;
 
 /// How urgently a process should end.

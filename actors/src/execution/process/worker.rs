@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{Exit, Output};
+use flotilla_messages::{Exit, Output, PrintedTo};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
 use super::capture::{LongReader, OutputSource, Stream};
@@ -16,7 +16,6 @@ use super::clock::{self, ProcessClock, Suspension};
 use super::end_watch::EndWatch;
 use super::forks::ForkEnd;
 use super::launch::{Launch, Launcher, ProcessError, Wiring};
-use super::live_output::PrintedTo;
 use super::memory::Meter;
 use super::portable::WaitThread;
 use super::resident::Resident;

@@ -1,15 +1,14 @@
 //! The aggregator's actor.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, WrapFuture};
-use flotilla_messages::{Cases, Event, EventKind};
+use flotilla_messages::{Cases, Event, EventKind, Moment, Reporter};
 
 use super::core::{AggregatorCore, VerdictPolicy};
 use super::message::{AggregatorMsg, Pause};
-use super::progress::Moment;
-use super::reporter::{Reporter, Reporters};
+use super::reporter::Reporters;
 use crate::kit::DeathWatch;
 use crate::run::RunEvent;
 
@@ -56,7 +55,7 @@ impl Actor for ResultAggregator {
                 if this.is_paused {
                     return;
                 }
-                let now = Moment::now();
+                let now = now();
                 let mut events = Vec::new();
                 this.core.tick(now, &mut events);
                 events.iter().for_each(|event| this.reporters.event(event));
@@ -88,7 +87,7 @@ impl Handler<AggregatorMsg> for ResultAggregator {
             self.core.set_skipped(self.cases.skipped());
         }
         let mut events = std::mem::take(&mut self.events);
-        self.core.handle(Moment::now(), message, &mut events);
+        self.core.handle(now(), message, &mut events);
         for event in events.drain(..) {
             self.reporters.event(&event);
             if let EventKind::RunFinished(end) = event.kind {
@@ -96,6 +95,14 @@ impl Handler<AggregatorMsg> for ResultAggregator {
             }
         }
         self.events = events;
+    }
+}
+
+/// Reads both clocks.
+pub(super) fn now() -> Moment {
+    Moment {
+        instant: Instant::now(),
+        at: SystemTime::now(),
     }
 }
 

@@ -3,12 +3,11 @@
 use std::time::Instant;
 
 use flotilla_messages::{
-    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Omission, RunEnd, RunStatus,
-    StopReason, Summary, TestReport,
+    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Moment, Omission, Progress,
+    RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
 use super::message::{AggregatorMsg, Attempt};
-use super::progress::{Moment, Progress};
 use crate::execution::executor::LeaseResult;
 
 /// What a run does with verdicts.
@@ -249,7 +248,16 @@ mod tests {
 
     use flotilla_messages::{Counts, Expectation, Judgement, Outcome, Output, Place, Times};
 
+    use super::super::actor::now;
     use super::*;
+
+    fn after(moment: Moment, seconds: u64) -> Moment {
+        let since = std::time::Duration::from_secs(seconds);
+        Moment {
+            instant: moment.instant + since,
+            at: moment.at + since,
+        }
+    }
     use crate::execution::executor::{Failed, Judged};
     use crate::run::fake;
 
@@ -273,7 +281,7 @@ mod tests {
 
     fn handled(core: &mut AggregatorCore, message: AggregatorMsg) -> Vec<Event> {
         let mut events = Vec::new();
-        core.handle(Moment::now(), message, &mut events);
+        core.handle(now(), message, &mut events);
         events
     }
 
@@ -340,7 +348,7 @@ mod tests {
                 timeout,
             };
             core.handle(
-                begun.after(2 * (test - 1)),
+                after(begun, 2 * (test - 1)),
                 AggregatorMsg::Event(kind),
                 &mut Vec::new(),
             );
@@ -359,19 +367,19 @@ mod tests {
 
     #[test]
     fn a_test_is_reported_once_after_a_third_of_its_deadline() {
-        let begun = Moment::now();
+        let begun = now();
         let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
-        assert_eq!(slow(&mut core, begun.after(9)), [""; 0]);
-        assert_eq!(slow(&mut core, begun.after(10)), ["1"]);
-        assert_eq!(slow(&mut core, begun.after(20)), ["2"]);
-        assert_eq!(slow(&mut core, begun.after(30)), [""; 0]);
+        assert_eq!(slow(&mut core, after(begun, 9)), [""; 0]);
+        assert_eq!(slow(&mut core, after(begun, 10)), ["1"]);
+        assert_eq!(slow(&mut core, after(begun, 20)), ["2"]);
+        assert_eq!(slow(&mut core, after(begun, 30)), [""; 0]);
     }
 
     /// Regression: a test was reported as slow on a peer that had shut down.
     #[test]
     fn a_test_that_has_left_its_peer_is_not_slow_there() {
-        let begun = Moment::now();
+        let begun = now();
         for (runs_on, slow_on) in [(None, None), (Some(Place::Local), Some(Place::Local))] {
             let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
             started(&mut core, begun);
@@ -382,9 +390,9 @@ mod tests {
                     runs_on,
                 },
             );
-            assert_eq!(slow(&mut core, begun.after(10)), ["1"]);
+            assert_eq!(slow(&mut core, after(begun, 10)), ["1"]);
             let mut events = Vec::new();
-            core.tick(begun.after(20), &mut events);
+            core.tick(after(begun, 20), &mut events);
             let mut place = events.into_iter().map(|event| match event.kind {
                 EventKind::Slow(test) => test.place,
                 other => panic!("{other:?}"),
@@ -395,21 +403,21 @@ mod tests {
 
     #[test]
     fn the_time_of_a_pause_does_not_count_on_this_machine() {
-        let begun = Moment::now();
+        let begun = now();
         let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
         core.handle(
-            begun.after(8),
+            after(begun, 8),
             AggregatorMsg::Resumed(Duration::from_secs(5)),
             &mut Vec::new(),
         );
-        assert_eq!(slow(&mut core, begun.after(14)), ["2"]);
-        assert_eq!(slow(&mut core, begun.after(15)), ["1"]);
+        assert_eq!(slow(&mut core, after(begun, 14)), ["2"]);
+        assert_eq!(slow(&mut core, after(begun, 15)), ["1"]);
     }
 
     #[test]
     fn the_output_so_far_is_shown_of_tests_on_this_machine() {
-        let begun = Moment::now();
+        let begun = now();
         let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
         started(&mut core, begun);
         // Number 7 has ended meanwhile.

@@ -1,26 +1,10 @@
-//! The trait of reporters, which show or record a run.
+//! Passes events to the reporters, so that a panicking one cannot break the run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use flotilla_messages::{Event, EventKind, RunStatus};
+use flotilla_messages::{Event, EventKind, Reporter, RunStatus};
 
 use crate::execution::pool::panic_text;
-
-/// A consumer of a run's events that shows or records them, such as the progress bar, JSON or JUnit. Called on the main
-/// thread: a slow reporter delays the run.
-pub trait Reporter {
-    /// Handles one event. [`EventKind::RunStarted`] comes first, [`EventKind::RunFinished`] last: neither an event nor a
-    /// tick follows it. The only exception is the notice that another reporter failed on that very event.
-    fn event(&mut self, event: &Event);
-
-    /// Returns true if [`Reporter::tick`] should be called. Asked at the start and before each tick.
-    fn wants_ticks(&self) -> bool {
-        false
-    }
-
-    /// Handles a tick, about ten times a second; `_status` is the state of the run at that moment.
-    fn tick(&mut self, _status: &RunStatus) {}
-}
 
 /// The reporters of a run. One that panics is removed: reporting never fails the run.
 pub(super) struct Reporters {
@@ -95,8 +79,8 @@ mod tests {
 
     use flotilla_messages::{Counts, RunEnd, RunStats, Summary};
 
-    use super::super::progress::{Moment, Progress};
     use super::*;
+    use flotilla_messages::Progress;
 
     fn of(kind: EventKind) -> Event {
         let at = SystemTime::UNIX_EPOCH;
@@ -148,7 +132,7 @@ mod tests {
         let calls = Rc::default();
         let mut reporters = Reporters::new(vec![Box::new(Counting(Rc::clone(&calls)))]);
         let progress = Progress::new(Instant::now());
-        let now = Moment::now();
+        let now = super::super::actor::now();
         let status = progress.status(now);
         reporters.tick(&status);
         let summary = Summary {

@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use flotilla_messages::port::activity::{RunProgress, Subject};
-use flotilla_messages::{Event, EventKind, Place, RunStats, RunStatus};
+use flotilla_messages::{Event, EventKind, Place, Reporter, RunStats, RunStatus};
 
 use super::daemon_session::DaemonSession;
-use crate::run::aggregator::Reporter;
 
 /// Reports once a second, and at the end.
 pub struct ProgressReporter {

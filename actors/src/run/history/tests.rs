@@ -6,14 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 use std::time::Duration;
 
-use flotilla_messages::{Outcome, TestName, Verdict, history_key};
+use flotilla_messages::{Outcome, Reporter, TestName, Verdict, history_key};
 use rusqlite::Connection;
 use rustix::process::{Uid, geteuid};
 use rustix::thread::set_thread_uid;
 
 use super::*;
 use crate::history::{EngineFiles, HistoryDb, HistoryReader, NewVerdict, UnrunTest};
-use crate::run::aggregator::Reporter;
 use crate::run::scheduler::History;
 
 const CONFIGURATION: &str = "x64.release with d8";

@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::port::local::TestDuration;
 use flotilla_messages::{
-    Event, EventKind, Outcome, RunEnd, RunStatus, TestContent, TestName, Warmth, history_key,
+    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
+    history_key,
 };
 
 use super::estimates::{DurationEstimates, Means};
 use crate::history::{DatabaseError, EngineFiles, HistoryDb, NewVerdict, TestDigests, UnrunTest};
 use crate::kit::unix_seconds;
-use crate::run::aggregator::Reporter;
 
 /// Verdicts are handed to the thread when there are this many ...
 const BATCH: usize = 1024;

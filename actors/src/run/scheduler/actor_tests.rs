@@ -5,7 +5,7 @@ use std::env;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 
-use flotilla_messages::{Event, EventKind, Outcome, Summary, TestReport};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, Summary, TestReport};
 use tokio::sync::mpsc;
 
 use super::*;
@@ -15,7 +15,7 @@ use crate::execution::pool::{LocalPool, Setup};
 use crate::execution::process::Launcher;
 use crate::kit::DeathWatch;
 use crate::run::RunEvent;
-use crate::run::aggregator::{Reporter, ResultAggregator, VerdictPolicy};
+use crate::run::aggregator::{ResultAggregator, VerdictPolicy};
 use crate::run::fake::{Fake, case, started};
 
 const HERE: ExecutorId = ExecutorId(0);

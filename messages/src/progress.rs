@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::{
+use crate::{
     CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd,
     RunStats, RunStatus, RunningTest, Summary, TestReport, Warmth,
 };
@@ -15,25 +15,6 @@ pub struct Moment {
     pub instant: Instant,
     /// The wall clock, for dates.
     pub at: SystemTime,
-}
-
-impl Moment {
-    /// Returns the current moment.
-    pub fn now() -> Self {
-        Self {
-            instant: Instant::now(),
-            at: SystemTime::now(),
-        }
-    }
-
-    #[cfg(test)]
-    pub(super) fn after(self, seconds: u64) -> Self {
-        let since = Duration::from_secs(seconds);
-        Self {
-            instant: self.instant + since,
-            at: self.at + since,
-        }
-    }
 }
 
 /// A running test.
@@ -62,13 +43,11 @@ pub struct Progress {
 impl Progress {
     /// Creates the progress of a run that began at `begun`.
     pub fn new(begun: Instant) -> Self {
-        let running = BTreeMap::new();
-        let flaky = Vec::new();
         Self {
             begun,
             stats: RunStats::default(),
-            running,
-            flaky,
+            running: BTreeMap::new(),
+            flaky: Vec::new(),
             peers: BTreeMap::new(),
         }
     }
@@ -113,7 +92,9 @@ impl Progress {
                     },
                 );
             }
-            EventKind::Rerun(report) => drop(self.running.remove(&report.test)),
+            EventKind::Rerun(report) => {
+                self.running.remove(&report.test);
+            }
             EventKind::Finished(report) => {
                 self.running.remove(&report.test);
                 self.count(report);
@@ -206,7 +187,9 @@ impl Progress {
                     running.test.place = place;
                 }
             }
-            None => drop(self.running.remove(&test)),
+            None => {
+                self.running.remove(&test);
+            }
         }
     }
 
@@ -235,16 +218,7 @@ impl Progress {
 
     fn count(&mut self, report: &TestReport) {
         if let Some(name) = report.place.peer() {
-            match self.peers.get_mut(name) {
-                Some(peer) => peer.tests += 1,
-                None => drop(self.peers.insert(
-                    name.into(),
-                    PeerShare {
-                        tests: 1,
-                        ..PeerShare::default()
-                    },
-                )),
-            }
+            self.peers.entry(name.into()).or_default().tests += 1;
         }
         let counts = &mut self.stats.counts;
         counts.leaked += u64::from(report.leftovers().is_some());
