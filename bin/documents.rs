@@ -10,8 +10,7 @@ use serde_json::Value;
 
 use crate::manual::{CompletionsArgs, ManArgs};
 use crate::options::{Class, Declares, Item, all};
-use crate::peerd;
-use crate::runner;
+use crate::{peerd, runner};
 
 /// Fails unless the file's text is what `wanted` makes of it; with `UPDATE_DOCUMENTS`, writes that text instead.
 fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
@@ -38,28 +37,28 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
         ),
         (
             "runner history",
-            vec![runner::history_command::HistoryCommand::OPTIONS],
-            runner::history_command::HistoryCommand::command(),
+            vec![runner::commands::history::HistoryCommand::OPTIONS],
+            runner::commands::history::HistoryCommand::command(),
         ),
         (
             "runner why",
-            vec![runner::why::WhyCommand::OPTIONS],
-            runner::why::WhyCommand::command(),
+            vec![runner::commands::why::WhyCommand::OPTIONS],
+            runner::commands::why::WhyCommand::command(),
         ),
         (
             "runner worker",
-            vec![runner::worker::WorkerCommand::OPTIONS],
-            runner::worker::WorkerCommand::command(),
+            vec![runner::linux::worker::WorkerCommand::OPTIONS],
+            runner::linux::worker::WorkerCommand::command(),
         ),
         (
             "runner runs",
-            runner::runs::DECLARED.to_vec(),
-            runner::runs::command(),
+            runner::commands::runs::DECLARED.to_vec(),
+            runner::commands::runs::command(),
         ),
         (
             "runner diff",
-            vec![runner::diff::Diff::OPTIONS],
-            runner::diff::Diff::command(),
+            vec![runner::commands::diff::Diff::OPTIONS],
+            runner::commands::diff::Diff::command(),
         ),
         (
             "peerd",
@@ -287,7 +286,7 @@ fn without_null(schema: &mut Value) {
 #[test]
 fn the_schemas_are_those_of_the_types_that_read_the_files() {
     agrees("conf/schemas/runner.schema.json", |_| {
-        schema::<runner::settings::Settings>("runner.toml")
+        schema::<runner::config::settings::Settings>("runner.toml")
     });
     agrees("conf/schemas/peerd.schema.json", |_| {
         schema::<peerd::config::Settings>("peerd.toml")
@@ -296,7 +295,7 @@ fn the_schemas_are_those_of_the_types_that_read_the_files() {
 
 #[test]
 fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
-    let text = schema::<crate::record::form::line::EventLine>("A line of runner --events");
+    let text = schema::<flotilla_report::record::EventLine>("A line of runner --events");
     agrees("conf/schemas/events.schema.json", |_| text.clone());
     let schema: Value = serde_json::from_str(&text).unwrap();
     let row = |event: &Value| {

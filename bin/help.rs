@@ -18,31 +18,31 @@ fn help_of_runner() {
 
 #[test]
 fn help_of_runner_history() {
-    assert_snapshot!(help(runner::history_command::command()));
+    assert_snapshot!(help(runner::commands::history::command()));
 }
 
 #[test]
 fn help_of_runner_why() {
-    assert_snapshot!(help(runner::why::command()));
+    assert_snapshot!(help(runner::commands::why::command()));
 }
 
 #[test]
 fn help_of_runner_peers_and_of_worker() {
     let commands = [
         runner::commands::peers_command(),
-        runner::worker::WorkerCommand::command(),
+        runner::linux::worker::WorkerCommand::command(),
     ];
     assert_snapshot!(commands.map(help).join("\n----------\n\n"));
 }
 
 #[test]
 fn help_of_runner_diff() {
-    assert_snapshot!(help(runner::diff::command()));
+    assert_snapshot!(help(runner::commands::diff::command()));
 }
 
 #[test]
 fn help_of_runner_runs_and_of_replay() {
-    let runs = runner::runs::command();
+    let runs = runner::commands::runs::command();
     let replay = runs.find_subcommand("replay").unwrap().clone();
     assert_snapshot!([runs, replay].map(help).join("\n----------\n\n"));
 }

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use flotilla_actors::execution::{job_host, preparation, reaper};
-
-use crate::shell;
+use flotilla_shell;
 
 /// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.
 const SHELL: &str = "--subcommand=shell";
@@ -23,7 +22,7 @@ pub fn shell_command(program: &Path) -> Vec<OsString> {
 
 /// Runs the built-in shell with the words after `runner shell`.
 pub fn run_shell(words: &[OsString]) -> ExitCode {
-    ExitCode::from(shell::run(words))
+    ExitCode::from(flotilla_shell::run(words))
 }
 
 /// Returns the words that start `program` as the reaper, without the run's id, which follows them.

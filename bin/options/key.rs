@@ -5,7 +5,7 @@ use std::str::FromStr;
 use flotilla_messages::nearest::{hint, nearest};
 use toml::{Table, Value};
 
-use super::declare::{Declared, Item, all};
+use super::{Declared, Item, all};
 
 /// The prefix of our environment variables.
 pub const PREFIX: &str = "FLOTILLA_";

@@ -4,9 +4,8 @@ use flotilla_actors::run::proxy::shown_address;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView, RunRefusal};
 use flotilla_messages::port::status::Load;
+use flotilla_report::format::date;
 use serde::Serialize;
-
-use crate::format::date;
 
 /// One line of `peers --json`.
 #[derive(Serialize)]

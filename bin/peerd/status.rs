@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::local::{HeardView, Overview, PeerView, PortView, RefusalView};
+use flotilla_report::format::{date, span};
+use flotilla_report::terminal::is_capable;
 use serde::Serialize;
 
-use crate::format::{date, span};
 use crate::peerd::peers::{self, LoadLine, PeerJson};
-use crate::terminal::is_capable;
 
 /// The interval of `--watch`.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);

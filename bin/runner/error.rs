@@ -4,18 +4,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_actors::history::DatabaseError;
+use flotilla_report::record::RecordError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 
 use crate::options::ConfigError;
-use crate::record::RecordError;
-use crate::runner::builds::BuildsError;
-use crate::runner::debugger::DebuggerError;
-use crate::runner::node::NodeError;
-use crate::runner::owners::ForeignTree;
-use crate::runner::run;
-use crate::runner::special::SpecialError;
-use crate::runner::subcommand;
-use crate::runner::test_list::TestListError;
+use crate::runner::cli::builds::BuildsError;
+use crate::runner::cli::modes::SpecialError;
+use crate::runner::cli::node::NodeError;
+use crate::runner::cli::selection::TestListError;
+use crate::runner::commands;
+use crate::runner::session::debugger::DebuggerError;
+use crate::runner::session::run;
+use crate::runner::tree::ForeignTree;
 
 /// An error that ends the command before any test runs.
 #[derive(Debug, thiserror::Error)]
@@ -138,7 +138,7 @@ impl AppError {
         };
         match self {
             Self::Open(OpenError::UnknownSuite { name, .. })
-                if subcommand::NAMES.contains(&name.as_str()) =>
+                if commands::SUBCOMMANDS.contains(&name.as_str()) =>
             {
                 Self::LateSubcommand(name)
             }

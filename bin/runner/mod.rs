@@ -1,64 +1,96 @@
 //! `runner`: the command that runs tests. Options, configuration, wiring and presentation are here; the crate `suites` finds
 //! the tests, the crate `actors` runs them.
 
-mod again;
-mod app;
-mod build_flags;
-mod builds;
-mod choosing;
 pub(crate) mod cli;
-pub(crate) mod commands;
-mod commit;
-mod config;
-mod config_file;
-mod control;
-mod credentials;
-mod data;
-mod debugger;
-pub mod diff;
-mod directories;
-mod elsewhere;
-mod environment;
+pub mod commands;
+pub(crate) mod config;
 mod error;
-mod git;
-mod history;
-pub(crate) mod history_command;
-mod jobs;
-mod left_out;
-mod legacy;
-mod list;
-mod list_commands;
-mod logging;
-mod main;
-mod network;
-mod node;
-mod opening;
-mod overview;
-mod owners;
-mod peers;
-mod printed_names;
-mod quiet;
-mod recording;
-mod reporters;
-mod rerun;
-mod run;
-pub(crate) mod runs;
-mod sandbox;
-pub(crate) mod settings;
-mod signals;
-mod special;
-#[cfg(test)]
-mod spellings;
-mod subcommand;
-mod test262;
-mod test_id;
-mod test_list;
-mod tree_config;
-mod tree_root;
-mod unstarted;
-mod verify;
-mod warm_watch;
-pub(crate) mod why;
-pub(crate) mod worker;
+pub(crate) mod linux;
+mod session;
+mod tree;
 
-pub use main::main;
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
+use flotilla_actors::kit::explain_thread_panics;
+use flotilla_os::keep_descriptors;
+use log::LevelFilter;
+
+use self::cli::{Cli, command_line, rerun_command};
+use crate::helper_process;
+
+/// Runs a command line, given without the program's name.
+pub fn main(words: Vec<OsString>) -> ExitCode {
+    keep_descriptors();
+    explain_thread_panics();
+    if let Some(code) = helper_process::run(&words) {
+        return code;
+    }
+    match commands::find(&words, &std::env::current_dir().unwrap_or_default()) {
+        Ok(Some(words)) => return commands::run_subcommand(words),
+        Ok(None) => {}
+        Err(error) => {
+            notice!("runner: {error}");
+            return ExitCode::from(2);
+        }
+    }
+    match parse() {
+        Ok(cli) => {
+            start_logging();
+            ExitCode::from(session::main(cli))
+        }
+        // clap does not tell -h from --help, which may be abbreviated.
+        Err(error) if error.kind() == ErrorKind::DisplayHelp && !words.iter().any(is_long_help) => {
+            commands::print_brief();
+            ExitCode::SUCCESS
+        }
+        Err(error) => error.exit(),
+    }
+}
+
+/// Parses the command line of a run.
+fn parse() -> Result<Cli, clap::Error> {
+    let mut command = Cli::command();
+    let words = command_line();
+    let mut matches = command.try_get_matches_from_mut(&words)?;
+    let rerun = words
+        .into_iter()
+        .next()
+        .map(|program| rerun_command::command(program, &command, &matches));
+    let cli =
+        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
+    Ok(Cli { rerun, ..cli })
+}
+
+fn is_long_help(word: &OsString) -> bool {
+    word.to_str().is_some_and(|word| word.starts_with("--h"))
+}
+
+/// Starts logging. Warns of an invalid level and ignores it.
+pub fn start_logging() {
+    let given = std::env::var("FLOTILLA_LOG").ok();
+    let level = match given.as_deref().map(str::parse) {
+        None => LevelFilter::Warn,
+        Some(Ok(level)) => level,
+        Some(Err(_)) => {
+            notice!(
+                "runner: warning: invalid FLOTILLA_LOG: expected off, error, warn, info, debug or trace"
+            );
+            LevelFilter::Warn
+        }
+    };
+    let started = fern::Dispatch::new()
+        .format(|out, message, record| {
+            let level = record.level().as_str().to_lowercase();
+            out.finish(format_args!("runner: {level}: {message}"));
+        })
+        .level(level)
+        // fern itself panics if writing to standard error fails.
+        .chain(fern::Output::call(|record| notice!("{}", record.args())))
+        .apply();
+    if let Err(error) = started {
+        notice!("runner: cannot start logging: {error}");
+    }
+}

@@ -5,7 +5,7 @@
 
 use std::io::Cursor;
 
-use flotilla::record::RunReader;
+use flotilla_report::record::RunReader;
 use flotilla_messages::EventKind;
 use libfuzzer_sys::fuzz_target;
 

@@ -7,8 +7,8 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::{Activities, Activity, JobActivity, RunProgress};
 use flotilla_messages::port::local::{Overview, PeerView};
 use flotilla_messages::port::status::Load;
+use flotilla_report::format::span;
 
-use crate::format::span;
 use crate::peerd::peers;
 use crate::peerd::status::MAX_REFUSALS;
 

@@ -3,9 +3,9 @@
 use flotilla_messages::port::activity::{
     Activity, JobActivity, JobStage, RunProgress, SAMPLE_SECONDS, Sample, Subject,
 };
+use flotilla_report::format::span;
 
 use super::snapshot::{Cluster, Member};
-use crate::format::span;
 
 /// The headings of [`numbers`].
 pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];

@@ -1,10 +1,4 @@
 //! The daemon's configuration.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `settings` | the sections and their keys, with the defaults |
-//! | `layers` | merging the file, the environment and options |
-//! | `network` | addresses of peers and interfaces for discovery |
 
 mod layers;
 mod network;

@@ -9,6 +9,7 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_actors::kit::unix_seconds;
 use flotilla_actors::run::daemon_client::{AskError, Client};
 use flotilla_actors::trust::identity::Home;
+use flotilla_report::terminal::is_capable;
 use ratatui::Terminal;
 use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
@@ -19,7 +20,6 @@ use crate::peerd::cluster::Cluster;
 use crate::peerd::error::{CommandError, ServeError};
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::status::WATCH_INTERVAL;
-use crate::terminal::is_capable;
 
 /// How long the daemon may take to answer before the screen is marked as out of date.
 const STALE_AFTER: Duration = Duration::from_secs(2);

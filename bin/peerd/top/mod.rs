@@ -1,9 +1,4 @@
 //! `peerd top`: the cluster in a terminal.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `command` | the terminal, its keys, and the questions to the daemon |
-//! | `screen` | what is drawn |
 
 mod command;
 mod screen;

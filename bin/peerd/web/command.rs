@@ -6,16 +6,16 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use flotilla_actors::trust::identity::Home;
+use flotilla_report::format::span;
+use flotilla_report::terminal::is_capable;
 
 use super::access::{LOGIN_TIME, new_login};
 use super::page;
-use crate::format::span;
 use crate::peerd::cli::WebArgs;
 use crate::peerd::config;
 use crate::peerd::error::CommandError;
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::out::print;
-use crate::terminal::is_capable;
 
 /// Prints the URL of a new login, and opens it if there is a desktop.
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {

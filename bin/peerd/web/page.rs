@@ -3,9 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::activity::RunProgress;
+use flotilla_report::format::time;
 use maud::{DOCTYPE, Markup, html};
 
-use crate::format::time;
 use crate::peerd::cluster::words::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 

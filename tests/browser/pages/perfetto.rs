@@ -14,7 +14,7 @@ use support::runs::runner;
 
 /// The trace of a run with peers, a transfer and a loss.
 const SNAPSHOT: &str = include_str!(
-    "../../../bin/report/pictures/snapshots/flotilla__report__pictures__tests__the_trace_of_a_run.snap"
+    "../../../bin/report/src/html/snapshots/flotilla_report__html__tests__the_trace_of_a_run.snap"
 );
 
 /// Answers one request for a file below `root`.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use flotilla::record::{RecordStore, RunRef};
+use flotilla_report::record::{RecordStore, RunRef};
 
 use support::runs::{command, ended, listed, mixed, runner, says, text};
 use support::{Fixture, json};

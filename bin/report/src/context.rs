@@ -1,0 +1,240 @@
+//! The reporters' data about the machine that runs the tests.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use flotilla_messages::{TestCase, TestReport, shell_words};
+use flotilla_roots::ReadRoot;
+use flotilla_suites::Framework;
+
+use crate::compiled::{FailedFiles, kept_path};
+use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
+
+/// Of which tests the output is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShownOutput {
+    /// Of those whose outcome was not expected.
+    pub failed: bool,
+    /// Of the others.
+    pub passed: bool,
+}
+
+impl Default for ShownOutput {
+    fn default() -> Self {
+        Self {
+            failed: true,
+            passed: false,
+        }
+    }
+}
+
+/// The data that reporters need to show failures.
+#[derive(Clone, Debug)]
+pub struct Context {
+    /// The root of the tree on this machine.
+    pub root: ReadRoot,
+    /// The command words that start the built-in shell.
+    pub builtin: Vec<OsString>,
+    /// Of which tests the output is shown.
+    pub shows: ShownOutput,
+    /// Which failures were already reported in full.
+    pub reported: Reported,
+    /// The directory for the files that are put together for tests, if all are kept.
+    pub kept: Option<PathBuf>,
+    /// Those files of tests that failed.
+    pub failed_files: FailedFiles,
+    /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
+    pub again: Vec<OsString>,
+    /// What chose the tests, apart from the shard: [`RunInfo::selection`].
+    pub selection: String,
+    /// The shard that the run executes, from 0, and the number of shards.
+    pub shard: (u32, u32),
+    /// The name of the V8 framework that the run follows (`--framework`), such as `standard_runner`.
+    pub framework: &'static str,
+}
+
+impl Context {
+    /// The [selection](Self::selection) of a run without TESTS and filters.
+    pub const ALL_TESTS: &str = "all tests";
+
+    /// Returns `info` with what [`Self::of_record`] needs.
+    pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
+        let (index, count) = self.shard;
+        RunInfo {
+            root: text_of(self.root.as_os_str()),
+            builtin_argv: self.builtin.iter().map(text_of).collect(),
+            compiled_dir: self.kept.as_ref().map(text_of),
+            again_argv: self.again.iter().map(text_of).collect(),
+            shard: (count > 1).then_some(ShardForm {
+                number: index + 1,
+                count,
+            }),
+            selection: self.selection.clone(),
+            framework: self.framework.into(),
+            ..info
+        }
+    }
+
+    /// Returns the context of a recorded run. Its paths are only to be shown.
+    pub fn of_record(reader: &RunReader) -> Self {
+        let info = reader.info();
+        let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
+        let is_repeated = reader
+            .header()
+            .rounds
+            .is_some_and(|rounds| rounds.count != Some(1));
+        let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
+        Self {
+            root: os_string(&info.root).into(),
+            builtin: words(&info.builtin_argv),
+            shows: ShownOutput::default(),
+            reported: Reported::new(is_repeated, usize::MAX),
+            kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
+            failed_files: FailedFiles::recorded(reader.cases()),
+            selection: info.selection.clone(),
+            again: words(&info.again_argv),
+            shard: info.shard.as_ref().map_or((0, 1), |shard| {
+                (shard.number.saturating_sub(1), shard.count)
+            }),
+            framework: frameworks
+                .into_iter()
+                .find(|name| *name == info.framework)
+                .unwrap_or_default(),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_tests() -> Self {
+        Self {
+            root: "/root-of-tree".into(),
+            builtin: vec!["runner".into(), "shell".into()],
+            shows: ShownOutput::default(),
+            reported: Reported::default(),
+            kept: None,
+            failed_files: FailedFiles::default(),
+            again: vec!["runner".into()],
+            selection: String::new(),
+            shard: (0, 1),
+            framework: "standard_runner",
+        }
+    }
+
+    /// Returns all that chose the tests. Runs for which it is equal differ in their tests only if the tree does.
+    pub fn selection_with_shard(&self) -> String {
+        match self.shard {
+            (_, 0 | 1) => self.selection.clone(),
+            (index, count) => format!("{} (shard {} of {count})", self.selection, index + 1),
+        }
+    }
+
+    /// Returns the command words of a test's process. Files that were put together for it and are not kept have the names
+    /// that `--keep-compiled` would give them.
+    pub fn argv(&self, case: &TestCase) -> Vec<OsString> {
+        let dir = self.kept.as_deref().unwrap_or(Path::new(""));
+        self.argv_with(case, &kept_path(dir, case))
+    }
+
+    fn argv_with(&self, case: &TestCase, compiled: &Path) -> Vec<OsString> {
+        case.argv(&self.root, &self.builtin, Some(compiled))
+    }
+
+    /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, the command
+    /// runs this test again, and nothing else.
+    pub fn command(&self, case: &TestCase) -> Vec<u8> {
+        if case.recipe.is_none() || self.kept.is_some() {
+            return self.direct(case, &self.argv(case));
+        }
+        // The runs of a repeated test have names that no command line knows.
+        let name = if self.reported.is_repeated() {
+            case.name.path()
+        } else {
+            case.name.to_string()
+        };
+        shell_words::words(self.again.iter().cloned().chain([name.into()]))
+    }
+
+    /// Returns the command of a test that failed: its own, if its file can be kept.
+    pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
+        let recipe = case.recipe.as_ref().filter(|_| self.kept.is_none());
+        match recipe.and_then(|recipe| self.failed_files.path(&self.root, case, recipe)) {
+            Some(path) => self.direct(case, &self.argv_with(case, &path)),
+            None => self.command(case),
+        }
+    }
+
+    fn direct(&self, case: &TestCase, argv: &[OsString]) -> Vec<u8> {
+        shell_words::command_in(&self.root, &case.env, &case.unset_env, argv)
+    }
+}
+
+/// How much is shown of a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of it.
+    Full,
+    /// Nothing: it is the first one above the limit.
+    FirstLeftOut,
+    /// The failure is not shown.
+    Nothing,
+}
+
+/// The failures that were already reported. Clones share their content.
+#[derive(Clone, Debug)]
+pub struct Reported {
+    /// Whether each test runs several times.
+    repeated: bool,
+    /// The maximum number of failures that are reported in full.
+    limit: usize,
+    state: Arc<Mutex<ReportedState>>,
+}
+
+#[derive(Debug, Default)]
+struct ReportedState {
+    /// The test's id and outcome of each failure, if tests run several times.
+    seen: BTreeSet<String>,
+    count: usize,
+}
+
+impl Default for Reported {
+    /// Creates the set for a run that reports every failure in full, and in which each test runs once.
+    fn default() -> Self {
+        Self::new(false, usize::MAX)
+    }
+}
+
+impl Reported {
+    /// Creates the set for a run that reports at most `limit` failures in full. `repeated` tells whether each test runs
+    /// several times.
+    pub fn new(repeated: bool, limit: usize) -> Self {
+        Self {
+            repeated,
+            limit,
+            state: Arc::default(),
+        }
+    }
+
+    /// Returns whether each test runs several times, so that runs of one test have names of their own.
+    pub fn is_repeated(&self) -> bool {
+        self.repeated
+    }
+
+    /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in the same way before.
+    pub fn add(&self, report: &TestReport) -> Extent {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.repeated
+            && !state
+                .seen
+                .insert(format!("{} {}", report.id, report.outcome))
+        {
+            return Extent::Nothing;
+        }
+        state.count = state.count.saturating_add(1);
+        match state.count.checked_sub(self.limit) {
+            None | Some(0) => Extent::Full,
+            Some(1) => Extent::FirstLeftOut,
+            Some(_) => Extent::Nothing,
+        }
+    }
+}

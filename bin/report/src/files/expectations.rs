@@ -1,0 +1,386 @@
+//! `--write-expectations`: a plain list of the tests that did not pass, for `--expectations` of later runs.
+//!
+//! If the run had the same list as its expectations, the list is updated: lines stay as they are unless an outcome was
+//! unexpected. Then a line changes only if all variants and modes that it covers ran and ended alike. Otherwise, a line for
+//! each variant is added, which overrides the other.
+//!
+//! A new list replaces what the file has, but loses nothing about tests that did not run to their end.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
+use flotilla_suites::expectations::list_lines::ListLines;
+use flotilla_suites::expectations::plain::{name_in, with_new_outcomes, written};
+use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
+
+use super::ReportFile;
+use crate::context::Context;
+
+/// Finds tests in the tree by their full names, with the entries of the known list that match them.
+pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
+
+/// A reporter that collects outcomes and writes the list.
+pub struct Expectations {
+    file: ReportFile,
+    old: OldList,
+    find: Box<FindListed>,
+    cases: Arc<dyn Cases>,
+    /// The full names of the tests that skipped themselves.
+    skipped: BTreeSet<String>,
+    tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
+}
+
+/// What the file of a list has before the run.
+pub enum OldList {
+    /// The run has it as its expectations, and updates it.
+    Updated(Vec<u8>),
+    /// The run does not read it.
+    Replaced {
+        /// Its text; empty if there is no such file.
+        text: String,
+        /// Whether options chose some of the tests, so that it may be about others.
+        is_narrowed: bool,
+    },
+}
+
+impl OldList {
+    /// Reads a file that a run with this context replaces.
+    pub fn replaced(path: &Path, context: &Context) -> Self {
+        // Even to open a pipe would disturb its writer.
+        let bytes = if path.is_file() {
+            flotilla_roots::read(path).unwrap_or_default()
+        } else {
+            Vec::new()
+        };
+        let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
+        Self::Replaced {
+            text: String::from_utf8_lossy(&bytes).into_owned(),
+            is_narrowed,
+        }
+    }
+}
+
+/// How a test ended in one variant and mode.
+#[derive(Default)]
+struct Ended {
+    outcomes: BTreeSet<Outcome>,
+    is_unexpected: bool,
+    /// The outcomes of all attempts, if it was flaky.
+    flaky: BTreeSet<Outcome>,
+    /// Why it could not run. Only a list that skips it helps then.
+    not_run: Option<String>,
+}
+
+impl Expectations {
+    /// Creates a reporter that writes to `file` at the run's end. `cases` names the tests that are skipped.
+    pub fn new(
+        file: ReportFile,
+        old: OldList,
+        find: Box<FindListed>,
+        cases: Arc<dyn Cases>,
+    ) -> Self {
+        Self {
+            file,
+            old,
+            find,
+            cases,
+            skipped: BTreeSet::new(),
+            tests: BTreeMap::new(),
+        }
+    }
+
+    fn add(&mut self, report: &TestReport) {
+        if report.outcome == Outcome::Skip {
+            self.skipped.insert(key_of(&report.name));
+            return;
+        }
+        let strict = report
+            .name
+            .detail
+            .as_deref()
+            .is_some_and(|detail| detail.starts_with("strict"));
+        let part = TestPart {
+            variant: report.name.variant.clone(),
+            strict,
+        };
+        let ended = self
+            .tests
+            .entry(key_of(&report.name))
+            .or_default()
+            .entry(part)
+            .or_default();
+        ended.is_unexpected |= !report.as_expected;
+        let all = report.attempts().map(|attempt| attempt.outcome);
+        if report.output.is_none() {
+            let why = report
+                .why
+                .as_deref()
+                .and_then(|why| why.lines().next())
+                .unwrap_or_default();
+            ended.not_run = Some(why.to_owned());
+        } else if report.flaky() {
+            ended.outcomes.insert(report.outcome);
+            ended.flaky.extend(all);
+        } else {
+            ended.outcomes.extend(all);
+        }
+    }
+
+    /// Returns the new content of the file; `None` if it stays as it is.
+    fn text(&mut self, end: &RunEnd) -> Option<Vec<u8>> {
+        if end.summary.flaky_fails {
+            for ended in self.tests.values_mut().flat_map(BTreeMap::values_mut) {
+                ended.is_unexpected |= !ended.flaky.is_empty();
+                ended.outcomes.append(&mut ended.flaky);
+            }
+        }
+        let is_complete = end.conclusion().gaps.is_empty();
+        match &self.old {
+            OldList::Updated(known) => Some(self.updated(known)),
+            // A test may have ended in some variants only, and of those that were never listed nothing is known.
+            OldList::Replaced { text, .. }
+                if !is_complete && text.lines().any(|line| name_in(line).is_some()) =>
+            {
+                None
+            }
+            OldList::Replaced { text, is_narrowed } => {
+                let mut lines = self.new_list(is_complete);
+                lines.extend(self.about_others(text, *is_narrowed));
+                Some((lines.join("\n") + "\n").into_bytes())
+            }
+        }
+    }
+
+    /// Returns the lines of an old list that a complete run does not replace.
+    fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
+        let Some(mut lines) = ListLines::read(old) else {
+            return Vec::new();
+        };
+        for (test, parts) in &self.tests {
+            for part in parts.keys() {
+                lines.ran(test, &part.variant, part.strict);
+            }
+        }
+        for test in self
+            .cases
+            .skipped_tests()
+            .map(|test| key_of(&test.name))
+            .chain(self.skipped.clone())
+        {
+            lines.skipped(&test);
+        }
+        let remaining = lines.remaining(is_narrowed);
+        let numbered = old.lines().zip(1..);
+        numbered
+            .filter(|(_, number)| remaining.contains(number))
+            .map(|(line, _)| line.to_owned())
+            .collect()
+    }
+
+    fn new_list(&self, is_complete: bool) -> Vec<String> {
+        let mut lines =
+            vec!["# Tests that did not pass, written by runner --write-expectations.".to_owned()];
+        if !is_complete {
+            lines.push(
+                "# The run ended early or left suites out, so this list may be incomplete."
+                    .to_owned(),
+            );
+        }
+        let is_listed = |parts: &BTreeMap<TestPart, Ended>| parts.values().any(Ended::is_notable);
+        let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
+        let in_one_mode = |parts: &BTreeMap<TestPart, Ended>| {
+            parts.keys().all(|part| part.strict) || parts.keys().all(|part| !part.strict)
+        };
+        let halves = listed()
+            .filter(|(_, parts)| in_one_mode(parts))
+            .map(|(name, _)| name.clone());
+        let halves = (self.find)(&halves.collect());
+        for (name, parts) in listed() {
+            let ran_in = |strict: bool| parts.keys().any(|part| part.strict == strict);
+            let in_tree = halves.get(name).map(|test| &test.parts);
+            let has_other = in_tree.is_some_and(|all| all.iter().any(|part| !ran_in(part.strict)));
+            lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
+        }
+        lines
+    }
+
+    /// Returns the known list with what was unexpected.
+    fn updated(&self, known: &[u8]) -> Vec<u8> {
+        let changed = self
+            .tests
+            .iter()
+            .filter(|(_, parts)| parts.values().any(|ended| ended.is_unexpected));
+        let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
+        let mut lines: Vec<Vec<u8>> = known
+            .split(|byte| *byte == b'\n')
+            .map(<[u8]>::to_vec)
+            .collect();
+        // After the last line's end comes nothing.
+        lines.pop_if(|last| last.is_empty());
+        let mut added = Vec::new();
+        for (name, parts) in changed {
+            let listed = found.get(name).cloned().unwrap_or_default();
+            let mut new = Vec::new();
+            for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
+                let covering: Vec<&ListedEntry> = listed
+                    .entries
+                    .iter()
+                    .filter(|entry| entry.parts.contains(part))
+                    .collect();
+                // --run-skipped has run it. The list goes on to skip it.
+                if covering.iter().any(|entry| entry.skips) {
+                    continue;
+                }
+                let own = covering
+                    .iter()
+                    .find(|entry| entry.names_test && entry.names_variant);
+                let only = match covering[..] {
+                    [entry] if entry.names_test && all_ended(parts, &entry.parts, ended) => {
+                        Some(entry)
+                    }
+                    _ => None,
+                };
+                let line = own
+                    .copied()
+                    .or(only)
+                    .and_then(|entry| lines.get_mut(entry.line.checked_sub(1)?));
+                let text = line
+                    .as_ref()
+                    .and_then(|line| std::str::from_utf8(line).ok());
+                match (
+                    text.and_then(|text| with_new_outcomes(text, &ended.words())),
+                    line,
+                ) {
+                    (Some(text), Some(line)) => *line = text.into_bytes(),
+                    _ => new.push((part, ended)),
+                }
+            }
+            let name = listed_name(name, &found);
+            match new[..] {
+                [(_, first), ..]
+                    if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) =>
+                {
+                    added.push(format!("{name} {}", first.noted()));
+                }
+                _ => {
+                    added.extend(
+                        new.iter()
+                            .map(|(part, ended)| format!("{name} ({part}) {}", ended.noted())),
+                    );
+                }
+            }
+        }
+        lines.extend(added.into_iter().map(String::into_bytes));
+        lines
+            .iter()
+            .flat_map(|line| [line.as_slice(), b"\n"])
+            .collect::<Vec<_>>()
+            .concat()
+    }
+}
+
+/// Returns how a list names the test with this key.
+fn listed_name(key: &str, found: &BTreeMap<String, ListedTest>) -> String {
+    match (found.get(key), key.strip_suffix(".mjs")) {
+        (Some(test), _) => test.name.clone(),
+        // A replay has no tree. In quotes, the extension would be part of the name.
+        (None, Some(stem)) if written(stem) == stem => key.to_owned(),
+        (None, _) => written(key).into_owned(),
+    }
+}
+
+fn key_of(name: &TestName) -> String {
+    listed_key(&name.path(), name.detail.as_deref())
+}
+
+/// Returns whether a test ran in all of these variants and modes, and ended in each as in this one.
+fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: &Ended) -> bool {
+    let is_alike = |part| {
+        ran.get(part)
+            .is_some_and(|ended: &Ended| ended.words() == like.words())
+    };
+    !parts.is_empty() && parts.iter().all(is_alike)
+}
+
+/// Returns the lines of a test in a new list: one for each mode if the modes differ, or if only one of them ran.
+fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool) -> Vec<String> {
+    let of_mode = |strict: Option<bool>| {
+        let mut all = Ended::default();
+        for (_, ended) in parts
+            .iter()
+            .filter(|(part, _)| strict.is_none_or(|strict| strict == part.strict))
+        {
+            all.outcomes.extend(&ended.outcomes);
+            all.is_unexpected |= ended.is_unexpected;
+            all.not_run = all.not_run.or_else(|| ended.not_run.clone());
+        }
+        all
+    };
+    let modes = [
+        (" default", of_mode(Some(false))),
+        (" strict", of_mode(Some(true))),
+    ];
+    let [(_, sloppy), (_, strict)] = &modes;
+    let ran = |ended: &Ended| !ended.outcomes.is_empty() || ended.not_run.is_some();
+    let differ = ran(sloppy) && ran(strict) && sloppy.words() != strict.words();
+    let listed = if differ || has_other_mode {
+        Vec::from(modes)
+    } else {
+        vec![("", of_mode(None))]
+    };
+    let listed = listed.into_iter().filter(|(_, ended)| ended.is_notable());
+    listed
+        .map(|(mode, ended)| format!("{name}{mode} {}", ended.noted()))
+        .collect()
+}
+
+impl Ended {
+    /// True unless it only passed, as expected.
+    fn is_notable(&self) -> bool {
+        self.is_unexpected
+            || self.not_run.is_some()
+            || self
+                .outcomes
+                .iter()
+                .any(|outcome| *outcome != Outcome::Pass)
+    }
+
+    /// Returns the outcomes as a list has them.
+    fn words(&self) -> String {
+        if self.not_run.is_some() {
+            return Outcome::Skip.to_string();
+        }
+        self.outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// Returns the outcomes, and why the test is skipped if it could not run.
+    fn noted(&self) -> String {
+        let why = self.not_run.iter().map(|why| format!(" # {why}"));
+        self.words() + &why.collect::<String>()
+    }
+}
+
+impl Reporter for Expectations {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => self.add(report),
+            EventKind::RunFinished(end) => {
+                match self.text(end).map(|text| self.file.write(&text)) {
+                    Some(Ok(())) => {}
+                    Some(Err(error)) => notice!("runner: {error}"),
+                    None => notice!(
+                        "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
+                     with what has run, name it with --expectations too"
+                    ),
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,615 @@
+//! `--json-test-results`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones.
+//! Readers of older versions' files find the fields that they need. Fields of our own tell what V8's leave out.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_messages::{
+    Captured, Cases, Conclusion, Event, EventKind, Output, Reporter, RunEnd, Skip, SkippedTest,
+    Summary, TestCase, TestName, TestReport, Verdict, shell_words,
+};
+use serde::{Deserialize, Serialize};
+
+use super::ReportFile;
+use crate::context::Context;
+use crate::slowest::Top;
+
+/// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
+const LARGEST: usize = 20;
+
+/// A reporter that collects and writes the results.
+pub struct Json {
+    file: ReportFile,
+    context: Context,
+    cases: Arc<dyn Cases>,
+    results: Vec<Record>,
+    refuted: Vec<Record>,
+    resident: Top<Record>,
+    addresses: Top<Record>,
+    slowest: Top<Record>,
+    verdicts: BTreeMap<Verdict, TestNames>,
+    /// The tests that skipped themselves, by reason.
+    skips: BTreeMap<Skip, TestNames>,
+    leaks: Vec<Leak>,
+    changed: BTreeMap<String, TestNames>,
+    shortcuts: BTreeMap<&'static str, TestNames>,
+    durations: f64,
+    /// Number of runs, which `test_total` contains as in V8.
+    tests: u64,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    results: &'a [Record],
+    max_rss_tests: Vec<&'a Record>,
+    max_vms_tests: Vec<&'a Record>,
+    slowest_tests: Vec<&'a Record>,
+    duration_mean: Option<f64>,
+    test_total: u64,
+    // V8 does not have the fields below; its readers ignore them.
+    conclusion: Conclusion,
+    /// What chose the tests, for `runner diff`.
+    selection: String,
+    counts: JsonCounts,
+    /// Whether flaky tests count as failures.
+    flaky_fails: bool,
+    /// Why the run ended early; `None` if it did not.
+    stopped: Option<String>,
+    /// The tests by verdict.
+    verdicts: BTreeMap<&'static str, &'a TestNames>,
+    /// The tests that were skipped, or skipped themselves.
+    skipped: Vec<SkippedBy>,
+    /// The attempts on peers that failed or were skipped, although their tests did neither here.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    refuted: &'a [Record],
+    /// The tests that left processes behind.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    left_behind: &'a [Leak],
+    /// The tests that rest on changed files, by the note that says so.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    changed_inputs: &'a BTreeMap<String, TestNames>,
+    /// The tests whose result is `cached`, and those whose result is `warm`.
+    #[serde(flatten)]
+    shortcuts: &'a BTreeMap<&'static str, TestNames>,
+    /// Listed tests without a verdict, because the run ended early.
+    not_run: TestNames,
+    /// Those of them that no executor could finish.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    infrastructure_errors: Vec<UnfinishedTest<'a>>,
+}
+
+/// A test that no executor could finish.
+#[derive(Serialize)]
+struct UnfinishedTest<'a> {
+    name: String,
+    variant: String,
+    reason: &'a str,
+}
+
+/// A test that left processes behind.
+#[derive(Serialize)]
+struct Leak {
+    name: String,
+    variant: String,
+    /// The processes: `sleep (pid 4711)`.
+    processes: String,
+}
+
+/// The counts of the summary. `failed` includes `crashed` and `timed_out`.
+#[derive(Serialize)]
+pub struct JsonCounts {
+    passed: u64,
+    failed: u64,
+    crashed: u64,
+    timed_out: u64,
+    passed_unexpectedly: u64,
+    flaky: u64,
+    failed_as_expected: u64,
+    skipped: u64,
+    /// Tests that left processes behind, which are counted by their verdicts as well.
+    leaked: u64,
+    /// Those of `passed` whose result is from the action cache of `--remote`.
+    cached: u64,
+    /// Those of `passed` whose result is from a warm engine.
+    warm: u64,
+    not_run: u64,
+    /// False if the run ended before all tests were listed.
+    all_listed: bool,
+}
+
+impl From<&Summary> for JsonCounts {
+    fn from(summary: &Summary) -> Self {
+        let Summary {
+            counts,
+            skipped,
+            not_run,
+            listing_complete,
+            ..
+        } = summary;
+        Self {
+            passed: counts.passed(),
+            failed: counts.failed(),
+            crashed: counts.crashed,
+            timed_out: counts.timed_out,
+            passed_unexpectedly: counts.passed_unexpectedly,
+            flaky: counts.flaky,
+            failed_as_expected: counts.failed_as_expected,
+            skipped: *skipped,
+            leaked: counts.leaked,
+            cached: counts.cached,
+            warm: counts.warm,
+            not_run: *not_run,
+            all_listed: *listing_complete,
+        }
+    }
+}
+
+/// The tests that are skipped for the same reason.
+#[derive(Serialize)]
+struct SkippedBy {
+    rule: String,
+    condition: String,
+    file: Option<String>,
+    line: Option<usize>,
+    /// The reason that the file's author gives.
+    reason: Option<String>,
+    tests: TestNames,
+}
+
+impl SkippedBy {
+    fn new(
+        Skip {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        }: Skip,
+        tests: TestNames,
+    ) -> Self {
+        let (file, line) = place.unzip();
+        let file = file.map(|file| Path::display(&file).to_string());
+        Self {
+            rule,
+            condition,
+            file,
+            line,
+            reason,
+            tests,
+        }
+    }
+}
+
+/// Groups skipped tests by their reason. `groups` has those that skipped themselves.
+fn skipped(cases: &dyn Cases, mut groups: BTreeMap<Skip, TestNames>) -> Vec<SkippedBy> {
+    for SkippedTest { name, skip, .. } in cases.skipped_tests() {
+        groups
+            .entry(Skip {
+                variant: None,
+                ..skip
+            })
+            .or_default()
+            .add(&name);
+    }
+    groups
+        .into_iter()
+        .map(|(skip, tests)| SkippedBy::new(skip, tests))
+        .collect()
+}
+
+impl Json {
+    /// Creates a reporter that writes to `file` at the run's end, with the `cutoff` slowest tests in it. `cases` names
+    /// the tests that did not run.
+    pub fn new(file: ReportFile, context: Context, cases: Arc<dyn Cases>, cutoff: usize) -> Self {
+        Self {
+            file,
+            context,
+            cases,
+            results: Vec::new(),
+            refuted: Vec::new(),
+            resident: Top::resident(LARGEST, Record::top),
+            addresses: Top::addresses(LARGEST, Record::top),
+            slowest: Top::slowest(cutoff, Record::top),
+            verdicts: BTreeMap::new(),
+            skips: BTreeMap::new(),
+            leaks: Vec::new(),
+            changed: BTreeMap::new(),
+            shortcuts: BTreeMap::new(),
+            durations: 0.0,
+            tests: 0,
+        }
+    }
+
+    fn write(&self, end: &RunEnd) {
+        let mut not_run = TestNames::default();
+        end.not_run
+            .iter()
+            .for_each(|id| not_run.add(&self.cases.name(*id)));
+        let unfinished = end.infra_errors.iter().map(|error| {
+            let name = self.cases.name(error.test);
+            UnfinishedTest {
+                name: name.path(),
+                variant: name.variation(),
+                reason: &error.reason,
+            }
+        });
+        let cause = end
+            .cause
+            .as_ref()
+            .map(|cause| format!(": {cause}"))
+            .unwrap_or_default();
+        let document = Document {
+            results: &self.results,
+            max_rss_tests: self.resident.records(),
+            max_vms_tests: self.addresses.records(),
+            slowest_tests: self.slowest.records(),
+            duration_mean: (self.tests > 0).then(|| self.durations / self.tests as f64),
+            test_total: self.tests,
+            counts: JsonCounts::from(&end.summary),
+            flaky_fails: end.summary.flaky_fails,
+            stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
+            conclusion: end.conclusion(),
+            selection: self.context.selection_with_shard(),
+            verdicts: self
+                .verdicts
+                .iter()
+                .map(|(verdict, names)| (verdict.as_str(), names))
+                .collect(),
+            skipped: skipped(&*self.cases, self.skips.clone()),
+            refuted: &self.refuted,
+            left_behind: &self.leaks,
+            changed_inputs: &self.changed,
+            shortcuts: &self.shortcuts,
+            not_run,
+            infrastructure_errors: unfinished.collect(),
+        };
+        match serde_json::to_vec(&document) {
+            Ok(bytes) => {
+                if let Err(error) = self.file.write(&bytes) {
+                    notice!("runner: {error}");
+                }
+            }
+            Err(error) => notice!("runner: cannot create the JSON results: {error}"),
+        }
+    }
+}
+
+impl Reporter for Json {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => {
+                match report.skip_reason() {
+                    Some(reason) => {
+                        let skip = Skip {
+                            rule: reason.to_owned(),
+                            ..Skip::default()
+                        };
+                        self.skips.entry(skip).or_default().add(&report.name);
+                    }
+                    None => self
+                        .verdicts
+                        .entry(report.verdict())
+                        .or_default()
+                        .add(&report.name),
+                }
+                if let Some(processes) = report.leftovers() {
+                    let name = report.name.path();
+                    let variant = report.name.variation();
+                    self.leaks.push(Leak {
+                        name,
+                        variant,
+                        processes,
+                    });
+                }
+                if let Some(note) = report.changed_note() {
+                    self.changed.entry(note).or_default().add(&report.name);
+                }
+                if let Some(shortcut) = report.shortcut() {
+                    self.shortcuts
+                        .entry(shortcut.as_str())
+                        .or_default()
+                        .add(&report.name);
+                }
+                self.refuted.extend(
+                    report
+                        .refuted
+                        .iter()
+                        .map(|it| Record::failure(it, &self.context, false)),
+                );
+                for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
+                    top.note(report, &self.context);
+                }
+                for attempt in report.attempts() {
+                    self.durations += attempt.duration().as_secs_f64();
+                    self.tests += 1;
+                    // As in V8: the failed attempts, and the attempts after them.
+                    if !report.as_expected || report.flaky() {
+                        self.results
+                            .push(Record::failure(attempt, &self.context, report.flaky()));
+                    }
+                }
+            }
+            EventKind::RunFinished(end) => self.write(end),
+            _ => {}
+        }
+    }
+}
+
+/// One run of a test.
+#[derive(Clone, Debug, Serialize)]
+pub struct Record {
+    pub expected: Vec<&'static str>,
+    pub flags: Vec<String>,
+    pub framework_name: &'static str,
+    pub name: String,
+    pub random_seed: Option<i64>,
+    /// The number of the attempt, from 1.
+    pub run: u32,
+    /// The shard that the run executes, from 0.
+    pub shard_id: u32,
+    /// Number of shards.
+    pub shard_count: u32,
+    pub target_name: String,
+    pub variant: String,
+    /// What else distinguishes runs of one test: test262's half, the build, the seed or the number of a repeated run.
+    /// V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subtest: Option<String>,
+    pub variant_flags: Vec<String>,
+    pub exit_code: Option<i32>,
+    /// How long the process ran, in seconds.
+    pub duration: f64,
+    /// Maximum resident memory that was observed for the process, in bytes; 0 if it was not observed.
+    pub max_rss: u64,
+    /// Maximum address space that was observed for the process, in bytes; 0 if it was not observed.
+    pub max_vms: u64,
+    /// The command, to be pasted into a shell in the root of the tree.
+    pub command: String,
+    /// The outcome, with XPASS for an unexpected pass and XFAIL for an expected failure. V8 does not have this field.
+    pub verdict: &'static str,
+    /// The peer that the test ran on. V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer: Option<String>,
+    /// Seconds from the lease to the process's start, on the machine where it ran. V8 does not have this field.
+    pub queued: f64,
+    /// The rest of the time from the lease to the verdict, in seconds, if a peer ran the test; otherwise 0. V8 does not
+    /// have this field.
+    pub transfer: f64,
+    /// The peer on which the test ended unexpectedly, if it ended as expected here. V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub differs_on: Option<String>,
+    /// The note on files that changed under the run. V8 does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_inputs: Option<String>,
+    #[serde(flatten)]
+    pub detail: Detail,
+}
+
+/// The fields of a failed run, or of one of the slowest or largest runs.
+#[derive(Clone, Debug, Serialize)]
+#[serde(untagged)]
+pub enum Detail {
+    /// A run with an unexpected outcome, or one after it.
+    Failure {
+        /// The outcome.
+        result: &'static str,
+        /// Standard output as UTF-8, with replacement characters for invalid bytes.
+        stdout: String,
+        /// Standard error, converted in the same way.
+        stderr: String,
+        /// How the output differs from the expected file, if it was compared with one.
+        error_details: Option<String>,
+        /// The explanation of the judge or the runner. V8 does not have this field.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        why: Option<String>,
+        /// Why the outcome is doubtful, in a tree newer than the known versions. V8 does not have this field.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        doubt: Option<String>,
+        /// True for each run of a flaky test. V8 does not have this field.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        flaky: bool,
+    },
+    /// One of the slowest or largest runs.
+    Top {
+        /// The outcome; empty if it is as expected.
+        result: String,
+        /// Whether a status file marks the test SLOW.
+        marked_slow: bool,
+        /// Whether a status file marks the test HEAVY.
+        marked_heavy: bool,
+    },
+}
+
+impl Record {
+    /// Creates the record of a run that failed, or of one after it. `flaky` is true if the test passed in the end.
+    pub fn failure(report: &TestReport, context: &Context, flaky: bool) -> Self {
+        let text = |pick: fn(&Output) -> &Captured| {
+            report
+                .output
+                .as_ref()
+                .map(|output| pick(output).text().into_owned())
+                .unwrap_or_default()
+        };
+        let detail = Detail::Failure {
+            result: report.outcome.as_str(),
+            stdout: text(|output| &output.stdout),
+            stderr: text(|output| &output.stderr),
+            error_details: report.difference.clone(),
+            why: report.why.clone(),
+            doubt: report.doubt().map(String::from),
+            flaky,
+        };
+        Self::new(report, context, detail)
+    }
+
+    /// Creates the record of one of the slowest or largest runs.
+    pub fn top(report: &TestReport, context: &Context) -> Self {
+        let case = report.case.as_ref();
+        let detail = Detail::Top {
+            result: if report.as_expected {
+                String::new()
+            } else {
+                report.outcome.as_str().into()
+            },
+            marked_slow: case.is_some_and(|case| case.slow),
+            marked_heavy: case.is_some_and(|case| case.heavy),
+        };
+        Self::new(report, context, detail)
+    }
+
+    fn new(report: &TestReport, context: &Context, detail: Detail) -> Self {
+        let case = report.case.as_ref();
+        let argv = case.map(|case| context.argv(case)).unwrap_or_default();
+        let words: Vec<String> = argv
+            .iter()
+            .map(|word| word.to_string_lossy().into_owned())
+            .collect();
+        let program = case.map_or(0, |case| argv.len() - case.args.len());
+        let memory = report
+            .output
+            .as_ref()
+            .map(|output| output.memory)
+            .unwrap_or_default();
+        let (shard_id, shard_count) = context.shard;
+        Self {
+            expected: case
+                .map(|case| {
+                    case.expectation
+                        .outcomes
+                        .iter()
+                        .map(|outcome| outcome.as_str())
+                        .collect()
+                })
+                .unwrap_or_default(),
+            flags: words[program..].to_vec(),
+            framework_name: context.framework,
+            name: report.name.path(),
+            random_seed: case.and_then(|case| case.random_seed),
+            run: report.attempt,
+            shard_id,
+            shard_count,
+            target_name: program
+                .checked_sub(1)
+                .and_then(|last| words.get(last))
+                .and_then(|shell| shell.rsplit('/').next())
+                .unwrap_or_default()
+                .to_owned(),
+            variant: report.name.variant.clone(),
+            subtest: report.name.detail.clone(),
+            variant_flags: case
+                .map(|case| case.variant_flags.clone())
+                .unwrap_or_default(),
+            exit_code: report
+                .output
+                .as_ref()
+                .map(|output| output.exit.returncode()),
+            duration: report.duration().as_secs_f64(),
+            max_rss: memory.max_rss,
+            max_vms: memory.max_vms,
+            command: case.map(|case| command(case, context)).unwrap_or_default(),
+            verdict: report.verdict().as_str(),
+            peer: report.place.peer().map(str::to_owned),
+            queued: report.times.queued.as_secs_f64(),
+            transfer: report.times.transfer.as_secs_f64(),
+            differs_on: report.differs_on().map(String::from),
+            changed_inputs: report.changed.note(),
+            detail,
+        }
+    }
+}
+
+/// Returns the command with paths relative to the root, as V8 has it. V8 quotes only words with a space, and loses the
+/// environment.
+fn command(case: &TestCase, context: &Context) -> String {
+    let line = match case.recipe {
+        // Its file is not kept.
+        Some(_) => context.command(case),
+        None => shell_words::command(&case.env, &case.unset_env, &case.relative_argv()),
+    };
+    String::from_utf8_lossy(&line).into_owned()
+}
+
+/// Tests by variation ([`TestName::variation`]), then by suite and directory: the last parts of their names. Names that
+/// share both are written once: 100,000 tests (80,000 of test262, 20,000 of mjsunit) take 3.1 MB, and 8.2 MB with full
+/// names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestNames(BTreeMap<String, BTreeMap<String, Vec<String>>>);
+
+impl TestNames {
+    /// Adds a test.
+    pub fn add(&mut self, name: &TestName) {
+        let path = name.path();
+        let (directory, last) = path.rsplit_once('/').unwrap_or(("", &path));
+        let variation = match self.0.get_mut(&name.variant) {
+            Some(variation) if name.detail.is_none() => variation,
+            _ => self.0.entry(name.variation()).or_default(),
+        };
+        match variation.get_mut(directory) {
+            Some(names) => names.push(last.to_owned()),
+            None => drop(variation.insert(directory.to_owned(), vec![last.to_owned()])),
+        }
+    }
+
+    /// Returns the variation and the full name of each test, in no particular order.
+    pub fn tests(&self) -> impl Iterator<Item = (&str, String)> {
+        self.0.iter().flat_map(|(variation, directories)| {
+            directories.iter().flat_map(move |(directory, names)| {
+                let path = move |last: &String| {
+                    let path = if directory.is_empty() {
+                        last.clone()
+                    } else {
+                        format!("{directory}/{last}")
+                    };
+                    (variation.as_str(), path)
+                };
+                names.iter().map(path)
+            })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(name: &str, variant: &str, detail: Option<&str>) -> TestName {
+        let name = name.into();
+        let variant = variant.into();
+        let detail = detail.map(str::to_owned);
+        TestName {
+            suite: "s".into(),
+            name,
+            variant,
+            detail,
+        }
+    }
+
+    #[test]
+    fn what_was_added_is_written_compactly_and_read_again() {
+        let mut names = TestNames::default();
+        for one in [
+            name("a", "default", None),
+            name("d/e/b", "default", None),
+            name("a", "stress", None),
+        ] {
+            names.add(&one);
+        }
+        names.add(&name("a", "default", Some("strict")));
+        let text = serde_json::to_string(&names).unwrap();
+        let expected = r#"{"default":{"s":["a"],"s/d/e":["b"]},"default, strict":{"s":["a"]},"stress":{"s":["a"]}}"#;
+        assert_eq!(text, expected);
+        let read: TestNames = serde_json::from_str(&text).unwrap();
+        let all: Vec<(&str, String)> = read.tests().collect();
+        let expected = [
+            ("default", "s/a"),
+            ("default", "s/d/e/b"),
+            ("default, strict", "s/a"),
+            ("stress", "s/a"),
+        ];
+        assert_eq!(
+            all,
+            expected.map(|(variation, path)| (variation, path.to_owned()))
+        );
+    }
+}

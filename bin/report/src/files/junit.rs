@@ -1,0 +1,237 @@
+//! `--junitout`: JUnit XML with every test, also those that did not run.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_messages::{
+    Captured, Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport,
+};
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
+
+use super::ReportFile;
+use crate::context::Context;
+use crate::failure;
+use crate::printable::printable;
+
+/// A reporter that collects and writes the results.
+pub struct Junit {
+    file: ReportFile,
+    context: Context,
+    cases: Arc<dyn Cases>,
+    suite: TestSuite,
+    flaky_fails: bool,
+}
+
+impl Junit {
+    /// Creates a reporter that writes to `file` at the run's end; `name` is the name of the test suite, and `cases`
+    /// names the tests that did not run.
+    pub fn new(file: ReportFile, name: &str, context: Context, cases: Arc<dyn Cases>) -> Self {
+        Self {
+            file,
+            context,
+            cases,
+            suite: TestSuite::new(name),
+            flaky_fails: false,
+        }
+    }
+
+    fn case(&self, report: &TestReport) -> TestCase {
+        let mut case = named(&report.name, self.status(report));
+        case.set_time(report.duration());
+        // JUnit has no word for a failure that was expected.
+        if report.as_expected && report.verdict().is_failure() {
+            case.add_property(("verdict", report.verdict().as_str()));
+        }
+        if let Some(peer) = report.place.peer() {
+            case.add_property(("peer", peer));
+        }
+        // The attribute `time` is only the time of the process.
+        let seconds = |duration: Duration| format!("{:.6}", duration.as_secs_f64());
+        if let Some(left) = report.leftovers() {
+            case.add_property(("left_behind", left.as_str()));
+        }
+        if let Some(note) = report.changed_note() {
+            case.add_property(("changed_inputs", note.as_str()));
+        }
+        if let Some(shortcut) = report.shortcut() {
+            case.add_property((shortcut.as_str(), "true"));
+        }
+        if report.flaky() && self.flaky_fails {
+            case.add_property(("verdict", "FLAKY"));
+        }
+        case.add_property(("attempt", report.attempt.to_string().as_str()));
+        case.add_property(("queued", seconds(report.times.queued).as_str()));
+        case.add_property(("transfer", seconds(report.times.transfer).as_str()));
+        if let Some(peer) = report.differs_on() {
+            case.add_property(("differs_on", peer));
+        }
+        // Of a failure, the streams of the first attempt; the others are its reruns. Those of other tests are kept only if
+        // that was requested.
+        let is_failure = report.counts_as_failure(self.flaky_fails);
+        let shown = if is_failure {
+            report.attempts().next()
+        } else {
+            Some(report)
+        };
+        if let Some((out, err)) = shown.and_then(streams)
+            && (is_failure || !out.is_empty() || !err.is_empty())
+        {
+            case.set_system_out(out).set_system_err(err);
+        }
+        case
+    }
+
+    /// Follows Maven's Surefire: a test that passed in the end has `flakyFailure`s; a test that never passed has the
+    /// first `failure` and its `rerunFailure`s. So has a flaky test that counts as a failure.
+    fn status(&self, report: &TestReport) -> TestCaseStatus {
+        if let Some(reason) = report.skip_reason() {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(reason);
+            return status;
+        }
+        let mut failed = report.failed_attempts();
+        if !report.counts_as_failure(self.flaky_fails) {
+            let mut status = TestCaseStatus::success();
+            status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
+            return status;
+        }
+        let first = failed.next().unwrap_or(report);
+        let mut status = TestCaseStatus::non_success(kind(first));
+        let text = failure::expectation(first);
+        status
+            .set_type(first.verdict().as_str())
+            .set_message(text.as_str());
+        if let Some(described) = self.described(first, &text) {
+            status.set_description(described);
+        }
+        status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
+        status
+    }
+
+    fn rerun(&self, attempt: &TestReport) -> TestRerun {
+        let mut rerun = TestRerun::new(kind(attempt));
+        let place = attempt
+            .place
+            .peer()
+            .map(|peer| format!("on {peer}: "))
+            .unwrap_or_default();
+        let text = place + &failure::expectation(attempt);
+        rerun
+            .set_type(attempt.verdict().as_str())
+            .set_message(text.as_str())
+            .set_time(attempt.duration());
+        rerun.set_stack_trace(self.described(attempt, &text).unwrap_or(text));
+        if let Some((out, err)) = streams(attempt) {
+            rerun.set_system_out(out).set_system_err(err);
+        }
+        rerun
+    }
+
+    /// Describes the failure, with the difference from the expected file and the command that reproduces it.
+    fn described(&self, report: &TestReport, text: &str) -> Option<String> {
+        let command = self.context.command(report.case.as_ref()?);
+        let difference = report
+            .difference
+            .as_deref()
+            .map(|text| format!("\n{}", text.trim_end()));
+        let difference = difference.unwrap_or_default();
+        Some(format!(
+            "{text}{difference}\nCommand: {}",
+            String::from_utf8_lossy(&command)
+        ))
+    }
+
+    fn write(&mut self, end: &RunEnd) {
+        let name = self.suite.name.clone();
+        let mut suite = std::mem::replace(&mut self.suite, TestSuite::new(name.clone()));
+        for skipped in self.cases.skipped_tests() {
+            let mut status = TestCaseStatus::skipped();
+            status.set_message(skipped.skip.to_string());
+            suite.add_test_case(named(&skipped.name, status));
+        }
+        if let Some(reason) = end.summary.stopped {
+            for test in &end.not_run {
+                let mut status = TestCaseStatus::skipped();
+                if let Some(error) = end.infra_error(*test) {
+                    status = TestCaseStatus::non_success(NonSuccessKind::Error);
+                    status.set_type("infrastructure").set_message(error);
+                } else {
+                    status.set_message(format!("not run: {reason}"));
+                }
+                suite.add_test_case(named(&self.cases.name(*test), status));
+            }
+        }
+        if let Some(gaps) = end.conclusion().incomplete_because() {
+            suite.add_test_case(incomplete(gaps));
+        }
+        suite.set_time(end.summary.elapsed);
+        let mut report = Report::new(name);
+        report.set_time(end.summary.elapsed).add_test_suite(suite);
+        let mut bytes = Vec::new();
+        match report.serialize(&mut bytes) {
+            Ok(()) => {
+                replace_noncharacters(&mut bytes);
+                if let Err(error) = self.file.write(&bytes) {
+                    notice!("runner: {error}");
+                }
+            }
+            Err(error) => notice!("runner: cannot create the JUnit report: {error}"),
+        }
+    }
+}
+
+fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
+    let mut case = TestCase::new(name.to_string(), status);
+    case.set_classname(name.suite.as_str());
+    case
+}
+
+/// Returns a case that fails because the run is incomplete. Without it, readers would take the report of a run without
+/// failures for that of a green run.
+fn incomplete(gaps: String) -> TestCase {
+    let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
+    status.set_type("incomplete").set_message(gaps);
+    let mut case = TestCase::new("every test has a verdict", status);
+    case.set_classname("runner");
+    case
+}
+
+fn kind(report: &TestReport) -> NonSuccessKind {
+    match (report.outcome, &report.output) {
+        (Outcome::Crash | Outcome::Timeout, _) | (_, None) => NonSuccessKind::Error,
+        (Outcome::Fail | Outcome::Pass | Outcome::Skip, _) => NonSuccessKind::Failure,
+    }
+}
+
+/// Returns the texts of standard output and standard error.
+fn streams(report: &TestReport) -> Option<(String, String)> {
+    // The crate would drop what follows an unfinished control sequence.
+    let text = |captured: &Captured| printable(captured.text().as_bytes(), false).into_owned();
+    report
+        .output
+        .as_ref()
+        .map(|output| (text(&output.stdout), text(&output.stderr)))
+}
+
+/// Replaces U+FFFE and U+FFFF, which XML cannot have in any form, with U+FFFD.
+fn replace_noncharacters(xml: &mut [u8]) {
+    for at in 2..xml.len() {
+        if matches!(xml[at - 2..=at], [0xef, 0xbf, 0xbe | 0xbf]) {
+            xml[at] = 0xbd;
+        }
+    }
+}
+
+impl Reporter for Junit {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
+            EventKind::Finished(report) => {
+                let case = self.case(report);
+                self.suite.add_test_case(case);
+            }
+            EventKind::RunFinished(end) => self.write(end),
+            _ => {}
+        }
+    }
+}

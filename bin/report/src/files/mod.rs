@@ -1,0 +1,732 @@
+//! Reports that are written to files.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "reports may go to pipes and devices"
+)]
+
+pub mod expectations;
+pub mod json;
+pub mod junit;
+pub mod regenerate;
+pub mod v8_logs;
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use flotilla_roots::{Draft, ReadRoot, WriteRoot};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::OFlags;
+use rustix::io::Errno;
+use tokio::io::AsyncWriteExt;
+use tokio::net::unix::pipe;
+
+/// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
+#[derive(Debug, Default)]
+pub struct ReportFiles {
+    /// The path of each report, as it was named and with all links followed.
+    taken: Vec<(PathBuf, PathBuf)>,
+    root: ReadRoot,
+    delivery: Arc<Delivery>,
+}
+
+impl ReportFiles {
+    /// Returns the files of a run in the tree at `root`. If that is confined, none may be reached by a link in the tree.
+    pub fn for_tree(root: &ReadRoot) -> Self {
+        Self {
+            root: root.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// Takes the file of a report that is written at the run's end.
+    ///
+    /// # Errors
+    /// [`ReportError`] if another report goes to the same file, or the file cannot be written.
+    pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+        self.take(path)?;
+        ReportFile::delivered(path, Arc::clone(&self.delivery))
+    }
+
+    /// Takes and opens the file of a report that is written during the run: after what it contains if `append` is
+    /// set, and otherwise emptied.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
+        self.log_with(path, append, Draft::USUAL_MODE)
+    }
+
+    fn log_with(&mut self, path: &Path, append: bool, mode: u32) -> Result<ReportLog, ReportError> {
+        self.take(path)?;
+        let open = || match standard_stream(path)? {
+            Some(stream) => Ok(stream),
+            None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => {
+                open_pipe(path)
+            }
+            None => OpenOptions::new()
+                .write(true)
+                .create(true)
+                .append(append)
+                .truncate(!append)
+                .mode(mode)
+                .open(path),
+        };
+        let file = open().map_err(|source| ReportError::new(path, source))?;
+        Ok(ReportLog {
+            file,
+            stalled: false,
+            delivery: Arc::clone(&self.delivery),
+        })
+    }
+
+    /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
+    /// locked, which tells its readers that more may come. Only its owner can read it.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn lasting_log(
+        &mut self,
+        path: &Path,
+        opened: &mut Option<File>,
+    ) -> Result<ReportLog, ReportError> {
+        let file = match opened {
+            Some(file) => {
+                self.taken.push((path.to_owned(), followed(path)));
+                file
+            }
+            None => {
+                let file = opened.insert(self.log_with(path, false, PRIVATE_MODE)?.file);
+                if file.metadata().is_ok_and(|file| file.is_file()) {
+                    let _ = file.try_lock();
+                    // The file may be older than this run. Some file systems have no modes.
+                    if matches!(standard_stream(path), Ok(None)) {
+                        let _ = file.set_permissions(Permissions::from_mode(PRIVATE_MODE));
+                    }
+                }
+                file
+            }
+        };
+        let file = file
+            .try_clone()
+            .map_err(|source| ReportError::new(path, source))?;
+        Ok(ReportLog {
+            file,
+            stalled: false,
+            delivery: self.delivery(),
+        })
+    }
+
+    /// Returns a file to which a report is added at the run's end. It is not checked before.
+    pub fn added_to(&self, path: &Path) -> AddedReport {
+        AddedReport {
+            path: path.to_owned(),
+            delivery: Arc::clone(&self.delivery),
+        }
+    }
+
+    /// Returns the delivery of these reports, for files that are written besides them.
+    pub(crate) fn delivery(&self) -> Arc<Delivery> {
+        Arc::clone(&self.delivery)
+    }
+
+    /// Returns the paths of the reports.
+    pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        self.taken.iter().map(|(_, followed)| followed.clone())
+    }
+
+    /// Returns true if no report goes to a file: standard output then shows everything that the run produces.
+    pub fn is_empty(&self) -> bool {
+        self.taken
+            .iter()
+            .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
+    }
+
+    /// Waits until the reports that go to pipes are read, or `interrupted` ends. Returns whether all reports were
+    /// written. Must be called in a tokio runtime, after the run.
+    pub async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
+        self.delivery.finish(interrupted).await
+    }
+
+    fn take(&mut self, path: &Path) -> Result<(), ReportError> {
+        // A terminal or /dev/null takes any number of reports.
+        if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_char_device()) {
+            return Ok(());
+        }
+        refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
+        let new = followed(path);
+        if let Some((first, _)) = self.taken.iter().find(|(_, taken)| *taken == new) {
+            return Err(ReportError::Shared {
+                first: first.clone(),
+                second: path.to_owned(),
+            });
+        }
+        self.taken.push((path.to_owned(), new));
+        Ok(())
+    }
+}
+
+/// A file to which a report is added at the run's end, after what others have written there.
+#[derive(Debug)]
+pub struct AddedReport {
+    path: PathBuf,
+    delivery: Arc<Delivery>,
+}
+
+impl AddedReport {
+    /// Adds the report. Creates the file if it is missing.
+    ///
+    /// # Errors
+    /// [`ReportError`] with the system's error.
+    pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
+        let opened = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(&self.path);
+        opened
+            .and_then(|mut file| file.write_all(bytes))
+            .map_err(|source| {
+                self.delivery.lose();
+                ReportError::new(&self.path, source)
+            })
+    }
+}
+
+/// The file of a report that is written during the run.
+#[derive(Debug)]
+pub struct ReportLog {
+    file: File,
+    /// Whether the file is a pipe whose reader was given up.
+    stalled: bool,
+    delivery: Arc<Delivery>,
+}
+
+impl ReportLog {
+    fn write_patiently(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        while !self.stalled {
+            match self.file.write(bytes) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let limit = Timespec::try_from(STALL).ok();
+                    self.stalled = poll(
+                        &mut [PollFd::new(&self.file, PollFlags::OUT)],
+                        limit.as_ref(),
+                    )? == 0;
+                }
+                written => return written,
+            }
+        }
+        Err(no_reader())
+    }
+}
+
+impl Write for ReportLog {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_patiently(bytes).inspect_err(|error| {
+            if error.kind() != io::ErrorKind::Interrupted {
+                self.delivery.lose();
+            }
+        })
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
+    }
+}
+
+/// The number of links that the kernel follows in one path.
+const MAX_LINKS: u32 = 40;
+
+/// The mode of a file that only its owner may read.
+pub(crate) const PRIVATE_MODE: u32 = 0o600;
+
+/// Why a report cannot be written.
+#[derive(Debug, thiserror::Error)]
+pub enum ReportError {
+    /// The system does not allow it.
+    #[error("cannot write {}: {source}", path.display())]
+    System {
+        /// The file, as it was named.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// Another report goes to the same file.
+    #[error("cannot write two reports to one file: {} and {}", first.display(), second.display())]
+    Shared {
+        /// The file, as it was named for the first report ...
+        first: PathBuf,
+        /// ... and for the second one.
+        second: PathBuf,
+    },
+    /// The file of `--write-expectations` is one of `--expectations`, in another form than the list that is written.
+    #[error(
+        "cannot write a plain list to {}: --expectations would read it in another format; choose another \
+         name, such as known.txt",
+        .0.display()
+    )]
+    OtherForm(PathBuf),
+}
+
+impl ReportError {
+    /// Creates an error from the system's error for this file or directory.
+    pub fn new(path: &Path, source: io::Error) -> Self {
+        Self::System {
+            path: path.to_owned(),
+            source,
+        }
+    }
+}
+
+/// A file that is written at the run's end.
+#[derive(Debug)]
+pub struct ReportFile {
+    /// The file, as it was named.
+    path: PathBuf,
+    target: Target,
+    delivery: Arc<Delivery>,
+}
+
+/// Where the bytes of a report go.
+#[derive(Debug)]
+enum Target {
+    /// A file at this path, which is no link, or none yet. It is replaced as a whole.
+    Replaced(PathBuf),
+    /// Standard output, standard error or a device.
+    Open(File),
+    /// A pipe. If it had a reader when it was checked, it stays open: otherwise the reader would take the check for the
+    /// whole report.
+    Pipe(Option<File>),
+}
+
+impl ReportFile {
+    /// Checks a file without observing its delivery.
+    ///
+    /// # Errors
+    /// As for `delivered`.
+    #[cfg(test)]
+    pub fn check(path: &Path) -> Result<Self, ReportError> {
+        Self::delivered(path, Arc::default())
+    }
+
+    /// Checks, as far as possible now, that the file can be written later. Its `delivery` is observed.
+    ///
+    /// # Errors
+    /// [`ReportError`] if its directory is missing or not writable, or the file itself is not writable.
+    pub(crate) fn delivered(path: &Path, delivery: Arc<Delivery>) -> Result<Self, ReportError> {
+        let target = Target::of(path).map_err(|source| ReportError::new(path, source))?;
+        Ok(Self {
+            path: path.to_owned(),
+            target,
+            delivery,
+        })
+    }
+
+    /// Writes the whole file. It is written under another name and then renamed, so that nobody sees half a report. If
+    /// it is a pipe, it is written when the run is over: its reader may take its time.
+    ///
+    /// # Errors
+    /// [`ReportError`] with the system's error.
+    pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
+        self.write_with(bytes, None)
+    }
+
+    /// As [`Self::write`], but only its owner can read the file.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
+        self.write_with(bytes, Some(Permissions::from_mode(PRIVATE_MODE)))
+    }
+
+    fn write_with(
+        &self,
+        bytes: &[u8],
+        permissions: Option<Permissions>,
+    ) -> Result<(), ReportError> {
+        let written = match &self.target {
+            Target::Replaced(path) => replace(path, bytes, permissions),
+            Target::Open(file) => match (&*file).write_all(bytes) {
+                // The reader of standard output has closed the pipe.
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+                written => written,
+            },
+            Target::Pipe(held) => {
+                let held = held.as_ref().and_then(|pipe| pipe.try_clone().ok());
+                self.delivery.add(PipeReport {
+                    path: self.path.clone(),
+                    held,
+                    bytes: bytes.to_vec(),
+                });
+                Ok(())
+            }
+        };
+        written.map_err(|source| {
+            self.delivery.lose();
+            ReportError::new(&self.path, source)
+        })
+    }
+
+    /// Removes what the file has now. One that is mounted in its place, as containers do, is emptied.
+    pub fn discard_old(&self) {
+        if let Target::Replaced(path) = &self.target
+            && fs::remove_file(path).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy)
+        {
+            // If this fails, so does writing the report, which says why.
+            let _ = fs::write(path, "");
+        }
+    }
+
+    /// Returns true if the file's name ends in `.EXTENSION`.
+    pub fn is_called(&self, extension: &str) -> bool {
+        self.path
+            .extension()
+            .is_some_and(|own| own.eq_ignore_ascii_case(extension))
+    }
+}
+
+impl Target {
+    fn of(path: &Path) -> io::Result<Self> {
+        if let Some(file) = standard_stream(path)? {
+            return Ok(Self::Open(file));
+        }
+        match fs::metadata(path).map(|meta| meta.file_type()) {
+            Ok(kind) if kind.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+            Ok(kind) if kind.is_fifo() => PipeReport::open(path).map(Self::Pipe),
+            Ok(kind) if !kind.is_file() => {
+                OpenOptions::new().write(true).open(path).map(Self::Open)
+            }
+            _ => {
+                let path = followed(path);
+                let (dir, name) = directory_and_name(&path)?;
+                dir.draft(name, Draft::USUAL_MODE)?;
+                Ok(Self::Replaced(path))
+            }
+        }
+    }
+}
+
+/// Returns standard output or standard error, if the path leads to the same file (`/dev/stdout`). Opened once more, a
+/// file would be written from its beginning.
+pub(crate) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
+    let Ok(wanted) = fs::metadata(path) else {
+        return Ok(None);
+    };
+    let output = io::stdout();
+    let errors = io::stderr();
+    for stream in [output.as_fd(), errors.as_fd()] {
+        let file = File::from(BorrowedFd::try_clone_to_owned(&stream)?);
+        let own = file.metadata()?;
+        if (own.dev(), own.ino()) == (wanted.dev(), wanted.ino()) {
+            return Ok(Some(file));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the path that a path leads to when all links are followed, whether a file is there or not.
+pub(crate) fn followed(path: &Path) -> PathBuf {
+    let mut path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    for _ in 0..MAX_LINKS {
+        let Ok(target) = fs::read_link(&path) else {
+            break;
+        };
+        path.pop();
+        path.push(target);
+    }
+    match (path.parent().map(fs::canonicalize), path.file_name()) {
+        (Some(Ok(parent)), Some(name)) => parent.join(name),
+        _ => path,
+    }
+}
+
+/// Writes a file under another name and renames it, so that nobody sees half of it. `permissions` are those of the new
+/// file, if they are not the usual ones. `path` must be [`followed`] already.
+pub(crate) fn replace(
+    path: &Path,
+    bytes: &[u8],
+    permissions: Option<Permissions>,
+) -> io::Result<()> {
+    let (dir, name) = directory_and_name(path)?;
+    let mut draft = dir.draft(
+        name,
+        permissions
+            .as_ref()
+            .map_or(Draft::USUAL_MODE, Permissions::mode),
+    )?;
+    draft.file.write_all(bytes)?;
+    permissions.map_or(Ok(()), |permissions| {
+        draft.file.set_permissions(permissions)
+    })?;
+    draft.replace()
+}
+
+/// Opens the directory of a path that is [`followed`]. A test may have replaced it by a link since, and may still run.
+fn directory_and_name(path: &Path) -> io::Result<(WriteRoot, &Path)> {
+    let name = Path::new(path.file_name().unwrap_or_default());
+    Ok((
+        WriteRoot::open_without_links(path.parent().unwrap_or(path))?,
+        name,
+    ))
+}
+
+/// Whether a tree may have nothing written to this path below its root: commands would be run from there.
+pub fn is_protected(path: &Path) -> bool {
+    path.iter().any(|name| {
+        [".git", ".hg", ".jj", "runner.toml"]
+            .iter()
+            .any(|own| name.eq_ignore_ascii_case(own))
+    })
+}
+
+/// Checks a path to which the user wants something written.
+///
+/// # Errors
+/// The root is confined, and a link in the tree decides where the path leads.
+pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
+    let is_in_tree = |link: &Path| {
+        link.parent()
+            .and_then(|dir| dir.canonicalize().ok())
+            .is_some_and(|dir| dir.starts_with(root))
+    };
+    if root.is_confined()
+        && std::path::absolute(path)?
+            .ancestors()
+            .any(|part| part.is_symlink() && is_in_tree(part))
+    {
+        return Err(io::Error::other(
+            "with --sandbox or --untrusted-tree, reports follow no links in the tree",
+        ));
+    }
+    Ok(())
+}
+
+/// How long a report waits for a process that opens its pipe for reading, once the run is over.
+const READER: Duration = Duration::from_secs(3);
+/// How long the reader of a pipe may leave it full.
+pub(crate) const STALL: Duration = Duration::from_secs(10);
+/// The time between two looks whether there is one.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// The delivery of a run's reports.
+#[derive(Debug, Default)]
+pub(crate) struct Delivery {
+    lost: AtomicBool,
+    waiting: Mutex<Vec<PipeReport>>,
+}
+
+impl Delivery {
+    /// Records that a report was not written, or not as a whole.
+    pub(crate) fn lose(&self) {
+        self.lost.store(true, Ordering::Relaxed);
+    }
+
+    /// Keeps a report until [`Delivery::finish`].
+    pub(crate) fn add(&self, report: PipeReport) {
+        self.waiting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(report);
+    }
+
+    /// Writes the reports that were kept, all at a time, until `interrupted` ends. Returns whether all reports of the
+    /// run were written.
+    pub(crate) async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
+        let waiting =
+            std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
+        let reports: Vec<_> = waiting
+            .into_iter()
+            .map(|report| tokio::spawn(report.write()))
+            .collect();
+        let all = async {
+            for report in reports {
+                if !report.await.unwrap_or(false) {
+                    self.lose();
+                }
+            }
+        };
+        tokio::select! {
+            () = all => {}
+            () = interrupted => {
+                notice!("runner: interrupted before all reports were read");
+                self.lose();
+            }
+        }
+        !self.lost.load(Ordering::Relaxed)
+    }
+}
+
+/// A report for the reader of a pipe.
+#[derive(Debug)]
+pub(crate) struct PipeReport {
+    pub(crate) path: PathBuf,
+    /// The pipe, if it had a reader when it was checked.
+    pub(crate) held: Option<File>,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl PipeReport {
+    /// Opens a pipe for writing without waiting; `None` if it has no reader yet.
+    pub(crate) fn open(path: &Path) -> io::Result<Option<File>> {
+        let flags = OFlags::NONBLOCK.bits().cast_signed();
+        match OpenOptions::new()
+            .write(true)
+            .custom_flags(flags)
+            .open(path)
+        {
+            Ok(pipe) => Ok(Some(pipe)),
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NXIO) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes the report; returns false after printing why that failed.
+    async fn write(self) -> bool {
+        let path = self.path.clone();
+        self.try_write()
+            .await
+            .inspect_err(|error| notice!("runner: cannot write {}: {error}", path.display()))
+            .is_ok()
+    }
+
+    async fn try_write(self) -> io::Result<()> {
+        let until = Instant::now() + READER;
+        let mut opened = self.held;
+        let pipe = loop {
+            match opened {
+                Some(pipe) => break pipe,
+                None if Instant::now() >= until => return Err(no_reader()),
+                None => tokio::time::sleep(LOOK).await,
+            }
+            opened = Self::open(&self.path)?;
+        };
+        let mut pipe = pipe::Sender::from_file(pipe)?;
+        let mut rest = &self.bytes[..];
+        while !rest.is_empty() {
+            tokio::time::timeout(STALL, pipe.write_buf(&mut rest))
+                .await
+                .map_err(|_| no_reader())??;
+        }
+        Ok(())
+    }
+}
+
+/// Opens a pipe for writing without blocking. Waits a few seconds for its reader.
+pub(crate) fn open_pipe(path: &Path) -> io::Result<File> {
+    let until = Instant::now() + READER;
+    while Instant::now() < until {
+        match PipeReport::open(path)? {
+            Some(pipe) => return Ok(pipe),
+            None => std::thread::sleep(LOOK),
+        }
+    }
+    Err(no_reader())
+}
+
+/// The error of a pipe whose reader is missing or has stalled.
+pub(crate) fn no_reader() -> io::Error {
+    io::Error::other("no process is reading this pipe")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_report_has_a_file_of_its_own_however_it_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("sub")).unwrap();
+        std::os::unix::fs::symlink("a", path("link")).unwrap();
+        let mut files = ReportFiles::default();
+        files.log(&path("a"), true).unwrap();
+        for same in ["a", "./a", "sub/../a", "link"] {
+            let error = files.file(&path(same)).unwrap_err().to_string();
+            assert!(
+                error.starts_with("cannot write two reports to one file: "),
+                "{same}: {error}"
+            );
+        }
+        files.file(&path("sub/a")).unwrap();
+        for _ in 0..2 {
+            files.file(Path::new("/dev/null")).unwrap();
+        }
+    }
+
+    #[test]
+    fn the_target_of_a_link_is_known_before_it_exists() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        std::os::unix::fs::symlink("later", path("link")).unwrap();
+        let mut files = ReportFiles::default();
+        files.file(&path("link")).unwrap();
+        assert!(files.file(&path("later")).is_err());
+    }
+
+    #[test]
+    fn a_report_that_was_not_written_is_remembered() {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap()
+            .block_on(async {
+                let dir = tempfile::tempdir().unwrap();
+                let mut files = ReportFiles::default();
+                let file = files.file(&dir.path().join("r")).unwrap();
+                assert!(files.finish(std::future::pending()).await);
+                drop(dir);
+                file.write(b"x").unwrap_err();
+                assert!(!files.finish(std::future::pending()).await);
+            });
+    }
+
+    #[test]
+    fn a_report_replaces_the_file_whole() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("r.json");
+        let file = ReportFile::check(&path).unwrap();
+        assert!(!path.exists(), "checking leaves nothing behind");
+        file.write(b"one").unwrap();
+        file.write(b"two").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"two");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_link_stays_and_its_target_is_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let link = dir.path().join("link");
+        let target = dir.path().join("target");
+        std::os::unix::fs::symlink("target", &link).unwrap();
+        for text in ["made", "replaced"] {
+            ReportFile::check(&link)
+                .unwrap()
+                .write(text.as_bytes())
+                .unwrap();
+            assert_eq!(fs::read_to_string(&target).unwrap(), text);
+            assert!(link.is_symlink());
+        }
+    }
+
+    #[test]
+    fn unwritable_files_are_reported_in_advance() {
+        let dir = tempfile::tempdir().unwrap();
+        let missing = ReportFile::check(&dir.path().join("no/such/r.json")).unwrap_err();
+        assert!(
+            missing.to_string().starts_with("cannot write "),
+            "{missing}"
+        );
+        assert!(ReportFile::check(dir.path()).is_err(), "a directory");
+        assert!(
+            ReportFile::check(Path::new("/dev/null"))
+                .unwrap()
+                .write(b"x")
+                .is_ok()
+        );
+    }
+}

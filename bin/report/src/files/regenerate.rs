@@ -1,0 +1,620 @@
+//! `--regenerate-expected-files`: writes the output of tests to the files it is compared with.
+//!
+//! As in V8, unexpected output replaces the content of the file. Unlike V8, a file is written only if the test passes
+//! with it and all runs of the test agree, the comments at its head are kept, `%` is doubled in templates, and the
+//! test's own path is written as templates have it.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_judge::{judge, node};
+use flotilla_messages::{
+    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, Stream,
+    TestCase, TestReport,
+};
+use flotilla_roots::WriteRoot;
+
+use super::{Delivery, ReportError, ReportFiles, followed, is_protected, replace};
+use crate::console::Console;
+use crate::context::Context;
+
+/// A reporter that writes the files at the run's end, when all runs of their tests are known, and names them.
+pub struct Regenerate {
+    console: Console,
+    context: Context,
+    /// The directory of `--test-root`, which may be outside the tree.
+    test_root: Option<PathBuf>,
+    delivery: Arc<Delivery>,
+    /// What the tests' runs say about each file.
+    files: BTreeMap<PathBuf, Wanted>,
+    /// One line per file that will not be written, with the reason.
+    left: Vec<String>,
+    /// The files that could not be read, and cannot be written either.
+    refused: BTreeMap<PathBuf, ReportError>,
+}
+
+/// What the runs of its tests say about a file.
+#[derive(Debug, PartialEq)]
+enum Wanted {
+    /// It is right as it is.
+    AsItIs,
+    /// It should have this content.
+    New(Vec<u8>),
+    /// They contradict each other.
+    Unclear,
+}
+
+/// Why the file of a test that fails as expected stays unchanged, although the test prints something else.
+const FAILS: &str = "it is expected to fail";
+
+/// The decision about an expected file after one run.
+#[derive(Debug, PartialEq)]
+enum Fate {
+    /// The file has no influence on the verdict.
+    None,
+    /// The new content of the file.
+    New(Vec<u8>),
+    /// The file stays unchanged, for this reason.
+    Left(String),
+}
+
+impl Regenerate {
+    /// Creates a reporter that prints the names of the written files on `console`. A file that cannot be written counts
+    /// as one of the run's reports in `files`.
+    pub fn new(
+        console: Console,
+        context: Context,
+        test_root: Option<PathBuf>,
+        files: &ReportFiles,
+    ) -> Self {
+        let delivery = files.delivery();
+        Self {
+            console,
+            context,
+            test_root,
+            delivery,
+            files: BTreeMap::new(),
+            left: Vec::new(),
+            refused: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the directory that an expected file may not leave.
+    fn root_of(&self, path: &Path) -> &Path {
+        let is_its_own =
+            |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
+        self.test_root
+            .as_deref()
+            .filter(is_its_own)
+            .unwrap_or(&self.context.root)
+    }
+
+    fn note(&mut self, report: &TestReport) {
+        let Some(file) = report
+            .case
+            .as_ref()
+            .and_then(|case| case.expected_file.as_ref())
+        else {
+            return;
+        };
+        let path = PathBuf::from(file.resolve(&self.context.root));
+        for attempt in report.attempts() {
+            let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
+                // The test did not run, perhaps because the file is none.
+                match check_expected(self.root_of(&path), &path) {
+                    Err(error) => drop(self.refused.insert(path.clone(), error)),
+                    Ok(_) => self.leave(
+                        &report.name,
+                        attempt.why.as_deref().unwrap_or("it did not run"),
+                    ),
+                }
+                continue;
+            };
+            if let Some(note) = attempt.changed.note().filter(|_| !attempt.as_expected) {
+                self.leave(&report.name, &format!("it {note}"));
+                continue;
+            }
+            let wanted = match (attempt.outcome, attempt.as_expected) {
+                // A missing file counted as an empty one.
+                (Outcome::Pass, true) if !path.is_file() => Wanted::New(Vec::new()),
+                (Outcome::Pass, true) => Wanted::AsItIs,
+                (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
+                (..) => {
+                    let old = self.context.root.read(&path).unwrap_or_default();
+                    match fate(case, output, &old, &self.context.root) {
+                        Fate::New(_) | Fate::Left(_) if attempt.as_expected => {
+                            self.leave(&report.name, FAILS);
+                            continue;
+                        }
+                        Fate::None => continue,
+                        Fate::New(new) => Wanted::New(new),
+                        Fate::Left(reason) => {
+                            self.leave(&report.name, &reason);
+                            continue;
+                        }
+                    }
+                }
+            };
+            match self.files.get_mut(&path) {
+                None => drop(self.files.insert(path.clone(), wanted)),
+                Some(known) if *known == wanted || *known == Wanted::Unclear => {}
+                Some(known) => {
+                    *known = Wanted::Unclear;
+                    self.leave(
+                        &report.name,
+                        "another run of the test printed something else",
+                    );
+                }
+            }
+        }
+    }
+
+    fn leave(&mut self, name: &impl std::fmt::Display, reason: &str) {
+        self.left.push(match reason.strip_prefix("it ") {
+            Some(predicate) => format!("Not updated: {name} {predicate}."),
+            None => format!("Not updated: {name}: {reason}."),
+        });
+    }
+
+    fn refuse(&self, error: &ReportError) {
+        self.delivery.lose();
+        notice!("runner: {error}");
+    }
+
+    fn write(&mut self) {
+        for line in std::mem::take(&mut self.left) {
+            self.console.line(&line);
+        }
+        for error in std::mem::take(&mut self.refused).into_values() {
+            self.refuse(&error);
+        }
+        let mut changed = 0;
+        for (path, wanted) in std::mem::take(&mut self.files) {
+            let Wanted::New(new) = wanted else { continue };
+            let verb = if path.exists() { "Updated" } else { "Created" };
+            match write_expected(self.root_of(&path), &path, &new) {
+                Ok(()) => {
+                    changed += 1;
+                    let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);
+                    self.console.line(&format!("{verb} {}", shown.display()));
+                }
+                Err(error) => self.refuse(&error),
+            }
+        }
+        self.console.line(&match changed {
+            0 => "No expected files changed.".to_owned(),
+            1 => "1 expected file changed.".to_owned(),
+            many => format!("{many} expected files changed."),
+        });
+    }
+}
+
+impl Reporter for Regenerate {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => self.note(report),
+            EventKind::RunFinished(_) => self.write(),
+            _ => {}
+        }
+    }
+}
+
+/// Decides about a test's expected file; `old` is its current content.
+fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
+    let stream = match &case.judge {
+        Judge::Template { .. }
+        | Judge::Lines { .. }
+        | Judge::Node(NodeJudge {
+            template: Some(_), ..
+        }) => &output.stdout,
+        Judge::Checks(checks) => match checks.compare.map(|compare| compare.stream) {
+            Some(Stream::Stdout) => &output.stdout,
+            Some(Stream::Stderr) => &output.stderr,
+            None => return Fate::None,
+        },
+        _ => return Fate::None,
+    };
+    if output.timed_out {
+        return Fate::Left("it timed out".into());
+    }
+    if case.judge.crashed(output) {
+        return Fate::Left("it crashed".into());
+    }
+    if stream.cut() > 0 {
+        return Fate::Left("its output is longer than --max-output".into());
+    }
+    let new = match &case.judge {
+        Judge::Template { .. } => template(case, output, old, root).into_bytes(),
+        Judge::Node(NodeJudge {
+            template: Some(rules),
+            ..
+        }) => match node::compared_text(rules, output) {
+            Some(text) => {
+                node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes()
+            }
+            None => return Fate::Left("its output is longer than --max-output".into()),
+        },
+        Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
+        Judge::Lines { .. } => lines(output).into_bytes(),
+        // The user's own files are compared as bytes.
+        _ => stream.bytes.clone(),
+    };
+    checked(case, output, old, new)
+}
+
+/// Returns the new content, if the test passes with it and is expected to pass.
+fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Fate {
+    if !case.expectation.allows(Outcome::Pass) {
+        return if new == old {
+            Fate::None
+        } else {
+            Fate::Left(FAILS.into())
+        };
+    }
+    let judged = judge(&case.judge, output, Some(&new));
+    match judged.outcome {
+        Outcome::Pass => Fate::New(new),
+        _ => Fate::Left(judged.why.unwrap_or_else(|| "it would still fail".into())),
+    }
+}
+
+/// Returns the comments at the beginning of a file.
+fn head(old: &[u8]) -> String {
+    let old = String::from_utf8_lossy(old);
+    let comments = old
+        .split_inclusive('\n')
+        .take_while(|line| line.starts_with('#') || line.trim().is_empty());
+    comments.collect()
+}
+
+/// Formats the output as a template of the message suite.
+fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String {
+    let stdout = output.stdout.text();
+    let mut text = stdout.replace('%', "%%");
+    let own = case.args.iter().rev().find_map(|arg| match arg {
+        Arg::Path(path) if path.ends_with(".js") || path.ends_with(".mjs") => Some(root.join(path)),
+        _ => None,
+    });
+    if let Some(own) = own {
+        text = text.replace(&own.to_string_lossy().replace('%', "%%"), "*%(basename)s");
+    }
+    head(old) + &ended(text)
+}
+
+/// Formats the output as one of Node's templates. Lines of the old one that still match stay, with their wildcards.
+fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> String {
+    let old = String::from_utf8_lossy(old);
+    let root = root.to_string_lossy();
+    let patterns: Vec<_> = old
+        .lines()
+        .filter_map(|line| Some((line, node::line_pattern(rules, line.trim_end()).ok()?)))
+        .collect();
+    let mut next = 0;
+    let mut template = |line: &str| match patterns[next..]
+        .iter()
+        .position(|(_, pattern)| pattern.is_match(line))
+    {
+        Some(skipped) if !line.trim().is_empty() => {
+            next += skipped + 1;
+            patterns[next - 1].0.to_owned()
+        }
+        _ => node::template_line(line, &root),
+    };
+    text.lines().map(|line| template(line) + "\n").collect()
+}
+
+/// Returns the lines of the output that are compared.
+fn lines(output: &Output) -> String {
+    let stdout = output.stdout.text();
+    let separators: Vec<usize> = stdout
+        .lines()
+        .enumerate()
+        .filter(|(_, line)| line.starts_with("=="))
+        .map(|(at, _)| at)
+        .collect();
+    let of_block = match separators[..] {
+        [first, second, ..] => first + 1..second,
+        _ => 0..usize::MAX,
+    };
+    let kept = stdout
+        .lines()
+        .enumerate()
+        .filter(|(at, _)| of_block.contains(at));
+    kept.map(|(_, line)| format!("{line}\n")).collect()
+}
+
+/// Adds a newline to the last line if it has none.
+fn ended(mut text: String) -> String {
+    if !text.is_empty() && !text.ends_with('\n') {
+        text.push('\n');
+    }
+    text
+}
+
+/// Writes a file as a whole, with the permissions that it has. Creates it, and its directory, if it is missing.
+///
+/// # Errors
+/// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
+/// `root` or [protected](is_protected), or if the system refuses.
+pub fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
+    check_expected(root, path)?;
+    let create = || match path
+        .parent()
+        .filter(|dir| !dir.is_dir())
+        .map(|dir| dir.strip_prefix(root))
+    {
+        Some(Ok(dir)) => WriteRoot::open(root)?.create_dirs(dir),
+        _ => Ok(()),
+    };
+    create().map_err(|source| ReportError::new(path, source))?;
+    let (target, permissions) = check_expected(root, path)?;
+    replace(&target, bytes, permissions).map_err(|source| ReportError::new(path, source))
+}
+
+/// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
+///
+/// # Errors
+/// The same as [`write`], as far as it is known before.
+pub fn check_expected(
+    root: &Path,
+    path: &Path,
+) -> Result<(PathBuf, Option<Permissions>), ReportError> {
+    try_check(root, path).map_err(|source| ReportError::new(path, source))
+}
+
+fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permissions>)> {
+    let target = followed(path);
+    let Ok(inside) = target.strip_prefix(fs::canonicalize(root)?) else {
+        return Err(io::Error::other(format!(
+            "it leads out of the tree, to {}",
+            target.display()
+        )));
+    };
+    if is_protected(inside) {
+        return Err(io::Error::other(
+            "it belongs to version control, or has the tree's settings",
+        ));
+    }
+    let permissions = match fs::metadata(&target) {
+        Ok(meta) if !meta.is_file() => return Err(io::Error::other("it is not a regular file")),
+        Ok(meta) if meta.permissions().readonly() => {
+            return Err(io::Error::other("it is read-only"));
+        }
+        Ok(meta) => Some(meta.permissions()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        Err(error) => return Err(error),
+    };
+    Ok((target, permissions))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
+    use flotilla_messages::{
+        Captured, Checks, Compare, Exit, ExitRule, Patterns, SkipRule, TemplateRules, TestName,
+    };
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn case(judge: Judge) -> TestCase {
+        let name = TestName {
+            suite: "message".into(),
+            ..TestCase::for_tests("a").name
+        };
+        TestCase {
+            name,
+            args: vec![
+                Arg::Text("--x".into()),
+                Arg::Path("test/message/a.js".into()),
+            ],
+            judge,
+            expected_file: Some(Arg::Path("test/message/a.out".into())),
+            ..TestCase::for_tests("a")
+        }
+    }
+
+    fn message(fails: bool) -> TestCase {
+        case(Judge::Template {
+            fails,
+            basename: "a.js".into(),
+            exit_code_counts: true,
+            rules: TemplateRules {
+                skip_linker_warnings: true,
+                ..TemplateRules::default()
+            },
+        })
+    }
+
+    fn inspector() -> TestCase {
+        case(Judge::Lines {
+            comments: false,
+            exit_code_counts: true,
+            skip_linker_warnings: true,
+            skip_hashes: true,
+            skip_unknown_flags: false,
+            every_block: false,
+            blank_passes: false,
+        })
+    }
+
+    fn printed(text: &str, code: i32) -> Output {
+        Output {
+            exit: Exit::Code(code),
+            stdout: Captured::whole(text),
+            ..Output::default()
+        }
+    }
+
+    fn after(case: &TestCase, output: &Output, old: &str) -> Fate {
+        fate(case, output, old.as_bytes(), Path::new("/v8"))
+    }
+
+    fn new(text: &str) -> Fate {
+        Fate::New(text.into())
+    }
+
+    #[test]
+    fn a_template_keeps_its_head_and_names_the_test_as_templates_do() {
+        let output = printed("/v8/test/message/a.js:7: Error: 100%\n  throw 1;", 1);
+        assert_eq!(
+            after(
+                &message(true),
+                &output,
+                "# Copyright\n# 2020\n\nold\n# not at the head\n"
+            ),
+            new("# Copyright\n# 2020\n\n*%(basename)s:7: Error: 100%%\n  throw 1;\n")
+        );
+    }
+
+    #[test]
+    fn lines_are_those_that_are_compared() {
+        assert_eq!(
+            after(&inspector(), &printed("one\ntwo\n", 0), "# one\n"),
+            new("one\ntwo\n")
+        );
+        let blocks = printed("before\n=== 1\none\n=== 2\nother\n", 0);
+        assert_eq!(after(&inspector(), &blocks, ""), new("one\n"));
+    }
+
+    fn own(stream: Stream) -> TestCase {
+        case(Judge::Checks(Checks {
+            exit: ExitRule::Code(0),
+            compare: Some(Compare {
+                stream,
+                by_line: true,
+            }),
+            stdout: Patterns::default(),
+            stderr: Patterns {
+                required: Vec::new(),
+                forbidden: vec!["WRONG".into()],
+            },
+            error: None,
+            skip: SkipRule::default(),
+            leaks_fail: false,
+            google_test: None,
+        }))
+    }
+
+    #[test]
+    fn files_of_own_suites_have_the_bytes_of_the_compared_stream() {
+        let mut output = printed("one \n# two\n\n", 0);
+        output.stderr = Captured::whole(b"\xff".to_vec());
+        assert_eq!(
+            after(&own(Stream::Stdout), &output, "# head\n"),
+            new("one \n# two\n\n")
+        );
+        assert_eq!(
+            after(&own(Stream::Stderr), &output, ""),
+            Fate::New(b"\xff".to_vec())
+        );
+        output.stderr = Captured::whole("WRONG");
+        assert!(
+            matches!(after(&own(Stream::Stdout), &output, ""), Fate::Left(why) if why.contains("WRONG"))
+        );
+        let wrong_exit = after(&own(Stream::Stdout), &printed("one\n", 3), "");
+        assert_eq!(wrong_exit, Fate::Left("ended with exit code 3".into()));
+    }
+
+    #[test]
+    fn what_no_file_would_help_is_left() {
+        let left = |fate: Fate| match fate {
+            Fate::Left(reason) => reason,
+            other => panic!("{other:?}"),
+        };
+        assert!(left(after(&message(false), &printed("x\n", 1), "")).contains("exit code 1"));
+        assert!(
+            left(after(
+                &message(false),
+                &printed("# no template says this\n", 0),
+                ""
+            ))
+            .contains("unexpected line")
+        );
+        let mut output = printed("x\n", 0);
+        output.stdout.total = 1000;
+        assert!(left(after(&message(false), &output, "")).contains("--max-output"));
+        let crashed = Output {
+            exit: Exit::Signal(11),
+            ..printed("x\n", 0)
+        };
+        assert_eq!(left(after(&message(false), &crashed, "")), "it crashed");
+        let late = Output {
+            timed_out: true,
+            ..printed("x\n", 0)
+        };
+        assert_eq!(left(after(&inspector(), &late, "")), "it timed out");
+        assert_eq!(
+            after(&case(Judge::ExitCode), &printed("x\n", 1), ""),
+            Fate::None
+        );
+        let mut failing = message(false);
+        failing.expectation.outcomes = vec![Outcome::Fail];
+        assert_eq!(after(&failing, &printed("x\n", 0), "x\n"), Fate::None);
+        assert_eq!(
+            left(after(&failing, &printed("x\n", 0), "old\n")),
+            "it is expected to fail"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn a_test_passes_with_what_was_written_for_it(text in "[ -~\n\t]{0,60}", fails: bool) {
+            let output = printed(&text, i32::from(fails));
+            if let Fate::New(new) = after(&message(fails), &output, "# head\n") {
+                prop_assert_eq!(judge(&message(fails).judge, &output, Some(&new)).outcome, Outcome::Pass);
+            }
+        }
+    }
+
+    #[test]
+    fn a_file_keeps_its_permissions_and_its_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("tree");
+        let outside = dir.path().join("outside");
+        let path = |name: &str| root.join(name);
+        fs::create_dir(&root).unwrap();
+        write_expected(&root, &path("new/a.out"), b"1").unwrap();
+        fs::set_permissions(path("new/a.out"), Permissions::from_mode(0o640)).unwrap();
+        symlink("new/a.out", path("link")).unwrap();
+        write_expected(&root, &path("link"), b"2").unwrap();
+        assert!(path("link").is_symlink());
+        assert_eq!(fs::read(path("new/a.out")).unwrap(), b"2");
+        assert_eq!(
+            fs::metadata(path("new/a.out"))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o640
+        );
+        fs::write(&outside, "3").unwrap();
+        symlink(&outside, path("out")).unwrap();
+        let refused = write_expected(&root, &path("out"), b"4")
+            .unwrap_err()
+            .to_string();
+        assert!(refused.contains("leads out of the tree"), "{refused}");
+        assert!(
+            write_expected(&root, &outside, b"4").is_err()
+                && write_expected(&root, &path("runner.toml"), b"4").is_err()
+        );
+        assert_eq!(fs::read(&outside).unwrap(), b"3");
+    }
+
+    #[test]
+    fn a_read_only_file_is_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.out");
+        fs::write(&path, "1").unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o444)).unwrap();
+        let refused = write_expected(dir.path(), &path, b"2")
+            .unwrap_err()
+            .to_string();
+        assert!(refused.ends_with("a.out: it is read-only"), "{refused}");
+        assert_eq!(fs::read(&path).unwrap(), b"1");
+    }
+}

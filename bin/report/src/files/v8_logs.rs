@@ -1,0 +1,477 @@
+//! `--ci-test-completion`: one line per test that has its verdict, written at once. So anybody who ends the run from
+//! outside sees how far it was.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, SystemTime};
+
+use chrono::{DateTime, Utc};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
+use serde::Serialize;
+
+use super::{ReportFile, ReportLog};
+use crate::failure;
+use crate::printable::on_one_line;
+
+/// A reporter that appends to a file. It stops writing after the first error.
+pub struct Completion {
+    file: Option<ReportLog>,
+}
+
+impl Completion {
+    /// Creates a reporter that appends to `file`.
+    pub fn new(file: ReportLog) -> Self {
+        Self { file: Some(file) }
+    }
+}
+
+impl Reporter for Completion {
+    fn event(&mut self, event: &Event) {
+        let EventKind::Finished(report) = &event.kind else {
+            return;
+        };
+        let line = format!("{}\n", completion_line(report));
+        if let Some(Err(error)) = self
+            .file
+            .as_mut()
+            .map(|file| file.write_all(line.as_bytes()))
+        {
+            self.file = None;
+            notice!(
+                "runner: cannot write the file of --ci-test-completion: {error}; the run continues"
+            );
+        }
+    }
+}
+
+/// Formats `mjsunit/a default: pass`, as V8 does. A test that ran several times has all attempts, as in V8 since 9.3:
+/// `mjsunit/a default: FAIL PASS`.
+fn completion_line(report: &TestReport) -> String {
+    let word = |attempt: &TestReport, pass| match attempt.outcome {
+        Outcome::Skip => "SKIP",
+        _ if attempt.as_expected => pass,
+        Outcome::Crash => "CRASH",
+        Outcome::Timeout => "TIMEOUT",
+        Outcome::Fail | Outcome::Pass => "FAIL",
+    };
+    let verdict = match report.earlier.is_empty() {
+        true => word(report, "pass").to_owned(),
+        false => report
+            .attempts()
+            .map(|attempt| word(attempt, "PASS"))
+            .collect::<Vec<_>>()
+            .join(" "),
+    };
+    let place = report
+        .place
+        .peer()
+        .map(|peer| format!(" (on {peer})"))
+        .unwrap_or_default();
+    format!(
+        "{} {}: {verdict}{place}",
+        on_one_line(&report.name.path()),
+        report.name.variant_and_detail()
+    )
+}
+
+/// A reporter that writes to a file. It stops writing after the first error.
+pub struct Schedule {
+    file: Option<ReportLog>,
+}
+
+impl Schedule {
+    /// Creates a reporter that writes to `file`.
+    pub fn new(file: ReportLog) -> Self {
+        Self { file: Some(file) }
+    }
+}
+
+impl Reporter for Schedule {
+    fn event(&mut self, event: &Event) {
+        let (EventKind::Finished(report) | EventKind::Rerun(report)) = &event.kind else {
+            return;
+        };
+        let Some(line) = schedule_line(report, event.at) else {
+            return;
+        };
+        if let Some(Err(error)) = self
+            .file
+            .as_mut()
+            .map(|file| file.write_all(line.as_bytes()))
+        {
+            self.file = None;
+            notice!(
+                "runner: cannot write the file of --log-test-schedule: {error}; the run continues"
+            );
+        }
+    }
+}
+
+/// Formats `mjsunit/a default: FAIL (1700000000.250000:1700000001.500000)`: V8's name of the outcome, and seconds since
+/// 1970. `None` if no process ran. A peer's clock is not used: a test on a peer ended when its result arrived.
+fn schedule_line(report: &TestReport, now: SystemTime) -> Option<String> {
+    let output = report.output.as_ref()?;
+    // No finer than in the event log.
+    let since_1970 = |time: SystemTime| {
+        let since = time
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        Duration::new(since.as_secs(), since.subsec_micros() * 1000)
+    };
+    let start = output.started.map_or_else(
+        || since_1970(now).saturating_sub(output.duration),
+        since_1970,
+    );
+    let word = match report.outcome {
+        Outcome::Skip => "SKIP",
+        _ if report.as_expected => "PASS",
+        Outcome::Crash => "CRASH",
+        Outcome::Fail | Outcome::Timeout | Outcome::Pass => "FAIL",
+    };
+    let path = report.name.path();
+    let variant = report.name.variant_and_detail();
+    let path = on_one_line(&path);
+    let (start, end) = (seconds(start), seconds(start + output.duration));
+    Some(format!("{path} {variant}: {word} ({start}:{end})\n"))
+}
+
+fn seconds(since: Duration) -> String {
+    format!("{}.{:06}", since.as_secs(), since.subsec_micros())
+}
+
+/// A reporter that collects and writes the results.
+pub struct Flakiness {
+    file: ReportFile,
+    /// When the run started.
+    begun: SystemTime,
+    tests: BTreeMap<String, Test>,
+    /// Number of tests by the outcome that counts.
+    summary: BTreeMap<&'static str, u64>,
+    interrupted: bool,
+}
+
+#[derive(Serialize)]
+struct Test {
+    /// The outcomes of all attempts, in order, separated by spaces.
+    actual: String,
+    /// The expected outcomes, separated by spaces.
+    expected: String,
+    /// The duration of each attempt, in seconds.
+    times: Vec<f64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_unexpected: bool,
+    /// A field that V8 does not have.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_flaky: bool,
+}
+
+#[derive(Serialize)]
+struct FlakinessJson<'a> {
+    interrupted: bool,
+    num_failures_by_type: &'a BTreeMap<&'static str, u64>,
+    path_delimiter: char,
+    seconds_since_epoch: f64,
+    tests: &'a BTreeMap<String, Test>,
+    version: u32,
+}
+
+impl Flakiness {
+    /// Creates a reporter that writes to `file` at the run's end.
+    pub fn new(file: ReportFile) -> Self {
+        let outcomes = [
+            Outcome::Pass,
+            Outcome::Fail,
+            Outcome::Crash,
+            Outcome::Timeout,
+        ];
+        let summary = outcomes.map(|outcome| (outcome.as_str(), 0)).into();
+        Self {
+            file,
+            begun: SystemTime::UNIX_EPOCH,
+            tests: BTreeMap::new(),
+            summary,
+            interrupted: false,
+        }
+    }
+
+    fn note(&mut self, report: &TestReport) {
+        let outcomes: Vec<&str> = report
+            .attempts()
+            .map(|attempt| attempt.outcome.as_str())
+            .collect();
+        *self.summary.entry(report.outcome.as_str()).or_default() += 1;
+        let test = Test {
+            actual: outcomes.join(" "),
+            expected: match &report.case {
+                Some(case) => failure::names(&case.expectation.outcomes).replace(" or ", " "),
+                None => Outcome::Pass.as_str().to_owned(),
+            },
+            times: report
+                .attempts()
+                .map(|attempt| attempt.duration().as_secs_f64())
+                .collect(),
+            is_unexpected: !report.as_expected,
+            is_flaky: report.flaky(),
+        };
+        self.tests.insert(
+            format!(
+                "{} {}",
+                report.name.path(),
+                report.name.variant_and_detail()
+            ),
+            test,
+        );
+    }
+
+    fn write(&self) {
+        let begun = self
+            .begun
+            .duration_since(SystemTime::UNIX_EPOCH)
+            .unwrap_or_default();
+        let document = FlakinessJson {
+            interrupted: self.interrupted,
+            num_failures_by_type: &self.summary,
+            path_delimiter: '/',
+            // No finer than in the event log.
+            seconds_since_epoch: begun.as_micros() as f64 / 1e6,
+            tests: &self.tests,
+            version: 3,
+        };
+        match serde_json::to_vec(&document) {
+            Ok(bytes) => {
+                if let Err(error) = self.file.write(&bytes) {
+                    notice!("runner: {error}");
+                }
+            }
+            Err(error) => notice!("runner: cannot create the flakiness results: {error}"),
+        }
+    }
+}
+
+impl Reporter for Flakiness {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::RunStarted(_) => self.begun = event.at,
+            EventKind::Finished(report) => self.note(report),
+            EventKind::RunFinished(end) => {
+                // The format's word for results that are incomplete, whatever the reason.
+                self.interrupted = !end.conclusion().gaps.is_empty();
+                for test in self.tests.values_mut() {
+                    test.is_unexpected |= test.is_flaky && end.summary.flaky_fails;
+                }
+                self.write();
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The kernel's file about memory.
+const MEMINFO: &str = "/proc/meminfo";
+/// The time between two samples.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// Number of samples per line.
+const SAMPLES_PER_LINE: usize = 10;
+
+/// A reporter that writes the log on a separate thread until the run ends.
+pub struct SystemMemory {
+    /// Dropping it ends the thread.
+    going: Option<Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl SystemMemory {
+    /// Returns true if this system reports its memory in use.
+    pub fn is_known() -> bool {
+        used().is_ok()
+    }
+
+    /// Starts to write to `file`.
+    ///
+    /// # Errors
+    /// The system does not report its memory, or no thread can be started.
+    pub fn start(file: ReportLog) -> io::Result<Self> {
+        used()?;
+        let (going, over) = mpsc::channel();
+        let log = move || {
+            let wait = || {
+                !matches!(
+                    over.recv_timeout(SAMPLE_INTERVAL),
+                    Err(RecvTimeoutError::Disconnected)
+                )
+            };
+            if let Err(error) = log_memory(file, wait) {
+                notice!(
+                    "runner: cannot write the file of --log-system-memory: {error}; the run continues"
+                );
+            }
+        };
+        let thread = thread::Builder::new().name("memory".into()).spawn(log)?;
+        Ok(Self {
+            going: Some(going),
+            thread: Some(thread),
+        })
+    }
+
+    fn end(&mut self) {
+        self.going = None;
+        if let Some(thread) = self.thread.take() {
+            // The thread has reported its errors itself.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl Reporter for SystemMemory {
+    fn event(&mut self, event: &Event) {
+        if matches!(event.kind, EventKind::RunFinished(_)) {
+            self.end();
+        }
+    }
+}
+
+impl Drop for SystemMemory {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+/// Samples and writes until `wait` returns false.
+fn log_memory(mut file: impl Write, mut wait: impl FnMut() -> bool) -> io::Result<()> {
+    let mut looks = Vec::with_capacity(SAMPLES_PER_LINE);
+    let mut going = true;
+    while going {
+        looks.push(used()?);
+        going = wait();
+        if looks.len() >= SAMPLES_PER_LINE || !going {
+            file.write_all(memory_line(Utc::now(), &looks).as_bytes())?;
+            looks.clear();
+        }
+    }
+    Ok(())
+}
+
+/// Formats `2026-11-30 18:07:00.123456 - 35.1%, 35.0%`.
+fn memory_line(now: DateTime<Utc>, looks: &[f64]) -> String {
+    let looks: Vec<String> = looks.iter().map(|used| format!("{used:.1}%")).collect();
+    format!(
+        "{} - {}\n",
+        now.format("%Y-%m-%d %H:%M:%S%.6f"),
+        looks.join(", ")
+    )
+}
+
+/// Returns the memory in use in percent: all memory that is not available (psutil's `virtual_memory().percent`).
+fn used() -> io::Result<f64> {
+    let text = fs::read_to_string(MEMINFO)
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot read {MEMINFO}: {error}")))?;
+    used_of(&text).ok_or_else(|| {
+        io::Error::other(format!(
+            "{MEMINFO} does not say how much memory is available"
+        ))
+    })
+}
+
+fn used_of(text: &str) -> Option<f64> {
+    let kib = |name: &str| -> Option<f64> {
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        line.trim().strip_suffix("kB")?.trim().parse().ok()
+    };
+    let total = kib("MemTotal")?;
+    let available = kib("MemAvailable")?;
+    (total > 0.0).then(|| (total - available) / total * 100.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::{Output, TestName};
+
+    use super::*;
+
+    fn report(outcome: Outcome, as_expected: bool, started: Option<SystemTime>) -> TestReport {
+        let name = TestName {
+            suite: "s".into(),
+            name: "d/n".into(),
+            variant: "default".into(),
+            detail: Some("strict".into()),
+        };
+        let output = Output {
+            duration: Duration::from_millis(1250),
+            started,
+            ..Output::default()
+        };
+        TestReport {
+            name,
+            id: String::new(),
+            outcome,
+            as_expected,
+            output: Some(output),
+            ..TestReport::for_tests("t")
+        }
+    }
+
+    #[test]
+    fn a_line_says_name_outcome_start_and_end() {
+        let at = |millis| SystemTime::UNIX_EPOCH + Duration::from_millis(millis);
+        let line = |outcome, as_expected, started| {
+            schedule_line(&report(outcome, as_expected, started), at(9_000_000))
+        };
+        let own = line(Outcome::Timeout, false, Some(at(1_700_000_000_250))).unwrap();
+        assert_eq!(
+            own,
+            "s/d/n default strict: FAIL (1700000000.250000:1700000001.500000)\n"
+        );
+        let peers = line(Outcome::Fail, true, None).unwrap();
+        assert_eq!(
+            peers,
+            "s/d/n default strict: PASS (8998.750000:9000.000000)\n"
+        );
+        assert!(
+            line(Outcome::Crash, false, None)
+                .unwrap()
+                .contains(": CRASH (")
+        );
+        let nothing = TestReport {
+            output: None,
+            ..report(Outcome::Fail, false, None)
+        };
+        assert_eq!(schedule_line(&nothing, at(0)), None);
+    }
+
+    #[test]
+    fn what_is_not_available_is_in_use() {
+        let text = "MemTotal:        8000000 kB\nMemFree:   1 kB\nMemAvailable:    5000000 kB\n";
+        assert_eq!(used_of(text), Some(37.5));
+        assert_eq!(used_of("MemTotal: 8000000 kB\n"), None);
+        assert_eq!(used_of("MemTotal: 0 kB\nMemAvailable: 0 kB\n"), None);
+    }
+
+    #[test]
+    fn a_line_has_the_time_and_each_look() {
+        let now = DateTime::from_timestamp(1_700_000_000, 5_000).unwrap();
+        assert_eq!(
+            memory_line(now, &[37.5, 9.0]),
+            "2023-11-14 22:13:20.000005 - 37.5%, 9.0%\n"
+        );
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn ten_looks_make_a_line_and_the_rest_one_at_the_end() {
+        let mut written = Vec::new();
+        let mut left = 25;
+        log_memory(&mut written, || {
+            left -= 1;
+            left > 0
+        })
+        .unwrap();
+        let text = String::from_utf8(written).unwrap();
+        let looks: Vec<usize> = text.lines().map(|line| line.matches('%').count()).collect();
+        assert_eq!(looks, [10, 10, 5]);
+    }
+}

@@ -1,0 +1,142 @@
+//! How sizes, durations and dates read, in what `runner` and `peerd` print for people.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+
+pub use flotilla_actors::kit::date;
+pub use flotilla_messages::amount::bytes;
+
+/// `0.42 s`, `12.3 s`, `3 min 20 s`.
+pub fn seconds(duration: Duration) -> String {
+    let secs = duration.as_secs_f64();
+    match secs {
+        secs if secs < 9.995 => format!("{secs:.2} s"),
+        secs if secs < 59.95 => format!("{secs:.1} s"),
+        _ => format!(
+            "{} min {} s",
+            duration.as_secs() / 60,
+            duration.as_secs() % 60
+        ),
+    }
+}
+
+/// Seconds in two units at most, for what is long ago: `59 s`, `1 h 1 min`, `1 d 1 h`.
+pub fn span(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3600 => format!("{} min", seconds / 60),
+        3600..86_400 => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
+        _ => format!("{} d {} h", seconds / 86_400, seconds / 3600 % 24),
+    }
+}
+
+/// `MM:SS`, as in V8's status lines.
+pub fn clock(duration: Duration) -> String {
+    format!(
+        "{:02}:{:02}",
+        duration.as_secs() / 60,
+        duration.as_secs() % 60
+    )
+}
+
+/// `2026-11-30 18:07:00`, in UTC.
+pub fn time(at: impl Into<DateTime<Utc>>) -> String {
+    at.into().format("%Y-%m-%d %H:%M:%S").to_string()
+}
+
+/// Ends a text with a full stop, unless it has one or is a question.
+pub fn sentence(text: &str) -> String {
+    if text.ends_with(['.', '?']) {
+        text.to_owned()
+    } else {
+        format!("{text}.")
+    }
+}
+
+/// Shortens a text to this many columns. A longer one has "…" in the middle; two thirds of what stays are its end, which
+/// tells the tests of a directory apart.
+pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
+    if text.width() <= columns {
+        return Cow::Borrowed(text);
+    }
+    let Some(room) = columns.checked_sub(1) else {
+        return Cow::Borrowed("");
+    };
+    let first = taken(text.chars(), room / 3);
+    let last = taken(text.chars().rev(), room - room / 3);
+    Cow::Owned(format!("{}…{}", &text[..first], &text[text.len() - last..]))
+}
+
+/// Returns how many bytes the first of these characters have that fit the columns.
+fn taken(chars: impl Iterator<Item = char>, columns: usize) -> usize {
+    let mut width = 0;
+    let fit = chars.take_while(|char| {
+        width += char.width().unwrap_or(0);
+        width <= columns
+    });
+    fit.map(char::len_utf8).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn sizes_and_durations_read_well() {
+        assert_eq!(
+            [980, 12_345, 4_000_000].map(bytes),
+            ["980 bytes", "12.3 kB", "4.0 MB"]
+        );
+        let durations = [5, 12_340, 200_000].map(|millis| seconds(Duration::from_millis(millis)));
+        assert_eq!(durations, ["0.01 s", "12.3 s", "3 min 20 s"]);
+        assert_eq!(
+            [59, 60, 3_661, 90_000].map(span),
+            ["59 s", "1 min", "1 h 1 min", "1 d 1 h"]
+        );
+    }
+
+    #[test]
+    fn clocks_are_v8s() {
+        assert_eq!(clock(Duration::from_secs(6125)), "102:05");
+    }
+
+    #[test]
+    fn dates_are_those_of_utc() {
+        let at = SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000);
+        assert_eq!(time(at), "2023-11-14 22:13:20");
+        assert_eq!(date(1_700_000_000), "2023-11-14 22:13 UTC");
+        assert_eq!(date(u64::MAX), u64::MAX.to_string());
+    }
+
+    #[test]
+    fn the_middle_is_left_out() {
+        assert_eq!(
+            shortened("own/parser/case-165 (default)", 29),
+            "own/parser/case-165 (default)"
+        );
+        assert_eq!(
+            shortened("own/parser/case-165 (default)", 22),
+            "own/par…-165 (default)"
+        );
+        assert_eq!(["abc"; 4].map(|text| shortened(text, 2)), ["…c"; 4]);
+        assert_eq!(
+            (shortened("abc", 1), shortened("abc", 0)),
+            ("…".into(), "".into())
+        );
+        assert_eq!(shortened("漢字漢字漢字", 6), "…漢字");
+    }
+
+    proptest! {
+        #[test]
+        fn it_fits(text in "[a-c漢é\u{301}]*", columns in 0..20_usize) {
+            prop_assert!(shortened(&text, columns).width() <= columns);
+        }
+    }
+}

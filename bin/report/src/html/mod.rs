@@ -1,0 +1,581 @@
+//! Pictures of a run that was recorded: a page for browsers, and a trace for Perfetto.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
+
+use base64ct::{Base64, Encoding};
+use flotilla_messages::untrusted::{untrusted_lines, untrusted_text};
+use flotilla_messages::{
+    Captured, CaseId, Cases, Event, EventKind, Outcome, Output, Reporter, RunEnd, RunHeader,
+    Summary, TestName, TestReport, Verdict,
+};
+use serde::Serialize;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::conformance::{Score, Scorer, Scores};
+use crate::context::Context;
+use crate::format::sentence;
+use crate::printable::{on_one_line, printable};
+use crate::record::RunState;
+use crate::timeline::{Span, Timeline, Track, TrackMark};
+use crate::{ending, failure};
+
+/// Bytes for the evidence of failures. With the next one, it keeps 80,000 tests below 15 MB even if all fail.
+const FOR_EVIDENCE: usize = 3_000_000;
+/// Bytes for the messages in lists; equal ones count once.
+const FOR_MESSAGES: usize = 1_000_000;
+/// The most characters of such a message.
+const LONGEST_MESSAGE: usize = 300;
+
+/// What the page says about a run besides its events.
+#[derive(Debug)]
+pub struct AboutRun {
+    /// Which run it is, such as `run 12 of 2026-11-30 18:07 UTC`.
+    pub title: String,
+    /// Names and values for the foot of the page.
+    pub facts: Vec<(&'static str, String)>,
+    /// How far it is. Unless it has finished, its last event is made up.
+    pub state: RunState,
+    /// The differences from an earlier run.
+    pub changes: Option<PageChanges>,
+}
+
+/// A reporter that collects what the page shows.
+pub struct HtmlReport {
+    context: Context,
+    timeline: Timeline,
+    scorer: Option<Scorer>,
+    header: RunHeader,
+    tests: Vec<PageTest>,
+    evidence: Vec<(CaseId, Vec<AttemptEvidence>)>,
+    evidence_budget: PageBudget,
+    messages: HashSet<String>,
+    message_budget: PageBudget,
+    end: Option<(RunEnd, Duration)>,
+}
+
+impl HtmlReport {
+    /// Creates a report with an empty timeline. Runs of test262 have a `scorer`.
+    pub fn new(context: Context, timeline: Timeline, scorer: Option<Scorer>) -> Self {
+        Self {
+            context,
+            timeline,
+            scorer,
+            header: RunHeader::default(),
+            tests: Vec::new(),
+            evidence: Vec::new(),
+            evidence_budget: PageBudget(FOR_EVIDENCE),
+            messages: HashSet::new(),
+            message_budget: PageBudget(FOR_MESSAGES),
+            end: None,
+        }
+    }
+
+    /// Returns the HTML file; `None` before the run's last event. `cases` names the tests without a verdict.
+    pub fn file(mut self, cases: &dyn Cases, about: AboutRun) -> Option<String> {
+        let (end, elapsed) = self.end?;
+        let tracks = self.timeline.tracks();
+        add_others(&mut self.tests, &end, &tracks, cases);
+        let mut rows = PageRows::new(self.tests);
+        let evidence = self
+            .evidence
+            .iter()
+            .filter_map(|(test, attempts)| Some((rows.by_id.get(test)?, attempts)));
+        let (tone, text) = headline(&end, &about);
+        let warning = warning(&end, &about);
+        let facts = builds(&self.header)
+            .chain(about.facts)
+            .filter(|(_, value)| !value.is_empty());
+        let mut data = json!({
+            "run": shown(&about.title),
+            "elapsed": micros(elapsed),
+            "headline": {"tone": tone, "text": text},
+            "warning": warning,
+            "counts": counts(&end.summary),
+            "facts": facts.map(|(name, value)| (name, shown(&value))).collect::<Vec<_>>(),
+            "evidence": evidence.collect::<BTreeMap<_, _>>(),
+            "conformance": self.scorer.as_ref().and_then(|scorer| conformance(scorer.scores())),
+            "changes": about.changes.map(|changes| rows.changes(&changes)),
+        });
+        data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
+        data["tests"] = json!(rows.tests);
+        data["texts"] = rows.texts.into();
+        Some(document(
+            &data,
+            (about.state == RunState::Finished).then_some(&end),
+        ))
+    }
+
+    fn verdict(&mut self, report: &TestReport) {
+        if let Some(scorer) = &mut self.scorer {
+            scorer.note(report);
+        }
+        if report.failed_attempts().next().is_some() {
+            let of = |attempt| {
+                self.evidence_budget
+                    .buy(|| AttemptEvidence::of(attempt, &self.context))
+            };
+            let attempts: Option<Vec<_>> = report
+                .refuted
+                .as_deref()
+                .into_iter()
+                .chain(report.attempts())
+                .map(of)
+                .collect();
+            self.evidence
+                .extend(attempts.map(|attempts| (report.test, attempts)));
+        }
+        let mut message = untrusted_text(shown(&message(report)), LONGEST_MESSAGE);
+        if !self.messages.contains(&message) {
+            message = self.message_budget.buy(|| message).unwrap_or_default();
+            self.messages.insert(message.clone());
+        }
+        let verdict = if report.flaky() {
+            "FLAKY"
+        } else {
+            report.verdict().as_str()
+        };
+        let id = Some(report.test);
+        let name = report.name.clone();
+        self.tests.push(PageTest {
+            id,
+            name,
+            category: category(report),
+            verdict,
+            message,
+        });
+    }
+}
+
+impl Reporter for HtmlReport {
+    fn event(&mut self, event: &Event) {
+        self.timeline.event(event);
+        match &event.kind {
+            EventKind::RunStarted(header) => self.header = (**header).clone(),
+            EventKind::Finished(report) => self.verdict(report),
+            EventKind::RunFinished(end) => self.end = Some(((**end).clone(), event.elapsed)),
+            _ => {}
+        }
+    }
+}
+
+fn category(report: &TestReport) -> &'static str {
+    match (report.outcome, report.as_expected) {
+        _ if report.flaky() => "flaky",
+        (Outcome::Skip, _) => "skipped",
+        (Outcome::Pass, true) => "passed",
+        (Outcome::Pass, false) => "unexpected_pass",
+        (_, true) => "expected_failure",
+        (_, false) => "failed",
+    }
+}
+
+/// Returns the number of tests in each category.
+fn counts(summary: &Summary) -> Value {
+    let counts = &summary.counts;
+    json!({
+        "flaky": counts.flaky,
+        "skipped": summary.skipped,
+        "passed": counts.passed(),
+        "unexpected_pass": counts.passed_unexpectedly,
+        "expected_failure": counts.failed_as_expected,
+        "failed": counts.failed(),
+        "infra_error": counts.infra_errors,
+        "not_run": summary.not_run.saturating_sub(counts.infra_errors),
+    })
+}
+
+/// Returns what is remarkable about a test; for most tests nothing.
+fn message(report: &TestReport) -> String {
+    let first = report
+        .earlier
+        .first()
+        .filter(|_| report.flaky())
+        .unwrap_or(report);
+    let remarks = [
+        first
+            .why
+            .clone()
+            .or_else(|| (!first.as_expected).then(|| failure::summary(first))),
+        report.differs_on().map(|peer| format!("differs on {peer}")),
+        report
+            .leftovers()
+            .map(|processes| format!("left behind {processes}")),
+        report.changed_note(),
+        report
+            .shortcut()
+            .map(|shortcut| shortcut.as_str().to_owned()),
+    ];
+    remarks.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+/// Adds the tests without a verdict: those that only started, were not run, or were skipped.
+fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: &dyn Cases) {
+    let mut known: HashSet<CaseId> = tests.iter().filter_map(|test| test.id).collect();
+    let started = tracks
+        .iter()
+        .flat_map(|track| &track.slots)
+        .flatten()
+        .map(|span| span.test);
+    for id in started
+        .chain(end.not_run.iter().copied())
+        .filter(|id| known.insert(*id))
+    {
+        let (category, verdict, message) = match end.infra_error(id) {
+            Some(reason) => ("infra_error", "ERROR", reason),
+            None => ("not_run", "", "has no verdict"),
+        };
+        tests.push(PageTest {
+            id: Some(id),
+            name: cases.name(id),
+            category,
+            verdict,
+            message: message.into(),
+        });
+    }
+    for test in cases.skipped_tests() {
+        let message = test.skip.to_string();
+        tests.push(PageTest {
+            id: None,
+            name: test.name,
+            category: "skipped",
+            verdict: "SKIP",
+            message,
+        });
+    }
+}
+
+/// Returns the verdict on a run: a tone of `base.css`, and a few words. A run that fails is always bad.
+fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
+    match about.state {
+        RunState::Running => return ("warn", "The run was still in progress".into()),
+        RunState::Cut => return ("bad", "The run was killed, or its log is truncated".into()),
+        RunState::Finished => {}
+    }
+    let conclusion = end.conclusion();
+    let counts = &end.summary.counts;
+    let tests = |count: u64, what: &str| {
+        format!("{count} test{} {what}", if count == 1 { "" } else { "s" })
+    };
+    if !conclusion.is_passed() {
+        let tone = if conclusion.exit_code == 0 {
+            "warn"
+        } else {
+            "bad"
+        };
+        let text = conclusion
+            .failures
+            .first()
+            .map_or(conclusion.headline(), String::as_str);
+        (tone, text.to_owned())
+    } else if counts.flaky > 0 {
+        ("warn", tests(counts.flaky, "needed a rerun"))
+    } else if counts.passed() == counts.finished() {
+        ("good", tests(counts.passed(), "passed"))
+    } else {
+        ("good", tests(counts.finished(), "ended as expected"))
+    }
+}
+
+/// Returns why the report lacks tests, if it does.
+fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
+    if about.state != RunState::Finished {
+        return Some("This report shows only the recorded part of the run.".into());
+    }
+    let gaps = end.conclusion().incomplete_because()?;
+    Some(sentence(&format!(
+        "This report lacks tests: {}",
+        shown(&gaps)
+    )))
+}
+
+fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {
+    header.builds.iter().flat_map(|build| {
+        let product = build.product.clone().unwrap_or_default();
+        [
+            ("Engine", build.engine.clone()),
+            ("Build", product),
+            ("Variants", build.variants.join(", ")),
+        ]
+    })
+}
+
+fn conformance(scores: &Scores) -> Option<Value> {
+    let row = |name: &str, score: &Score| json!({"name": shown(name), "passed": score.passed, "files": score.tests, "percent": score.percent()});
+    let rows = |scores: &BTreeMap<String, Score>| {
+        Value::from_iter(scores.iter().map(|(name, score)| row(name, score)))
+    };
+    let total = Some(scores.total()).filter(|total| total.tests > 0)?;
+    let editions: Value = scores
+        .editions()
+        .iter()
+        .map(|(edition, score)| row(&edition.to_string(), score))
+        .collect();
+    let areas = rows(&scores.areas(2));
+    let features = rows(scores.features());
+    Some(
+        json!({"total": row("all", &total), "areas": areas, "editions": editions, "features": features}),
+    )
+}
+
+/// The most bytes of a stream, and characters of another text, so that no test uses up the budget of all.
+const LONGEST: usize = 64_000;
+
+/// The evidence of one attempt. Its texts are printable, but the streams keep their colours.
+#[derive(Debug, Serialize)]
+pub struct AttemptEvidence {
+    title: String,
+    verdict: &'static str,
+    message: String,
+    difference: Option<String>,
+    stdout: Option<String>,
+    stderr: Option<String>,
+    command: Option<String>,
+}
+
+impl AttemptEvidence {
+    /// Takes the evidence from the report of an attempt.
+    pub fn of(attempt: &TestReport, context: &Context) -> Self {
+        let text = |text: &[u8]| untrusted_lines(&*printable(text, false), LONGEST);
+        let stream = |which: fn(&Output) -> &Captured| {
+            let mut captured = which(attempt.output.as_ref()?).clone();
+            captured.cut_to(LONGEST);
+            (!captured.bytes.is_empty()).then(|| failure::shown_stream(&captured, true))
+        };
+        // The first line of a difference is a title.
+        let difference = attempt
+            .difference
+            .as_ref()
+            .and_then(|text| text.split_once('\n'));
+        let place = attempt
+            .place
+            .peer()
+            .map(|peer| format!(" on {}", text(peer.as_bytes())))
+            .unwrap_or_default();
+        Self {
+            title: format!("Attempt {}{place}: {}", attempt.attempt, attempt.verdict()),
+            verdict: attempt.verdict().as_str(),
+            message: text(failure::expectation(attempt).as_bytes()),
+            difference: difference.map(|(_, lines)| text(lines.as_bytes())),
+            stdout: stream(|output| &output.stdout),
+            stderr: stream(|output| &output.stderr),
+            command: attempt
+                .case
+                .as_ref()
+                .map(|case| text(&context.command(case))),
+        }
+    }
+}
+
+/// The number of bytes of the file that are left for one purpose.
+#[derive(Debug)]
+pub struct PageBudget(pub usize);
+
+impl PageBudget {
+    /// Makes a value and pays for it, unless the budget is used up. The last value may exceed it.
+    pub fn buy<T: Serialize>(&mut self, make: impl FnOnce() -> T) -> Option<T> {
+        let value = (self.0 > 0).then(make)?;
+        self.0 = self.0.saturating_sub(embedded(&value).len());
+        Some(value)
+    }
+}
+
+/// Returns a text on one line, with its control characters written out.
+pub(crate) fn shown(text: &str) -> String {
+    on_one_line(&printable(text.as_bytes(), false)).into_owned()
+}
+
+/// Returns whole microseconds, at most as many as JavaScript counts exactly.
+pub(crate) fn micros(time: Duration) -> u64 {
+    time.as_micros().min(1 << 53) as u64
+}
+
+/// The differences from an earlier run.
+#[derive(Debug)]
+pub struct PageChanges {
+    /// The earlier run; reads well after "compared with".
+    pub against: String,
+    /// The tests by their kind of change, such as "newly failing".
+    pub lists: Vec<(&'static str, Vec<PageChange>)>,
+    /// What limits the comparison.
+    pub notes: Vec<String>,
+}
+
+/// A test that differs from the earlier run.
+#[derive(Debug)]
+pub struct PageChange {
+    /// As [`TestName::path`].
+    pub path: String,
+    /// As [`TestName::variation`].
+    pub variation: String,
+    /// What it did then; may be empty.
+    pub before: String,
+}
+
+/// A test in the page's lists.
+#[derive(Debug)]
+pub(crate) struct PageTest {
+    /// Its number, if it was listed.
+    pub id: Option<CaseId>,
+    pub name: TestName,
+    /// A key of `CATEGORIES` in `page/model.js`.
+    pub category: &'static str,
+    /// The word on its badge.
+    pub verdict: &'static str,
+    /// One line about it; may be empty.
+    pub message: String,
+}
+
+/// The tests and the texts that they refer to.
+#[derive(Debug, Default)]
+pub(crate) struct PageRows {
+    /// The first one is empty.
+    pub texts: Vec<String>,
+    /// Directory, file, variation, category, verdict, message.
+    pub tests: Vec<[usize; 6]>,
+    /// The index in `tests` of each test that was listed.
+    pub by_id: HashMap<CaseId, usize>,
+    by_text: HashMap<String, usize>,
+}
+
+impl PageRows {
+    /// Makes the rows of these tests, in the order of their names.
+    pub fn new(mut tests: Vec<PageTest>) -> Self {
+        let mut rows = Self::default();
+        rows.text("");
+        tests.sort_by(|one, other| one.name.cmp(&other.name));
+        for test in tests {
+            let name = rows.name(&test.name.path(), &test.name.variation());
+            let index = rows.add(name, [test.category, test.verdict, &test.message]);
+            rows.by_id.extend(test.id.map(|id| (id, index)));
+        }
+        rows
+    }
+
+    /// Returns the data of a machine.
+    pub fn machine(&mut self, track: &Track) -> Value {
+        let mark = |mark: &TrackMark| json!({"kind": mark.kind, "start": micros(mark.start), "end": micros(mark.end), "text": shown(&mark.text)});
+        let slots: Vec<_> = track.slots.iter().map(|spans| self.slot(spans)).collect();
+        json!({"name": shown(&track.name), "slots": slots, "marks": Value::from_iter(track.marks.iter().map(mark))})
+    }
+
+    /// Returns for each attempt: test, pause before it, duration, verdict, time queued, time of transfer.
+    fn slot(&mut self, spans: &[Span]) -> Vec<[u64; 6]> {
+        let mut free = 0;
+        let row = |span: &Span| {
+            let test = *self.by_id.get(&span.test)? as u64;
+            let verdict = self.text(span.verdict.map_or("", Verdict::as_str)) as u64;
+            let [start, end, queued, transfer] = [
+                span.start,
+                span.end(),
+                span.times.queued,
+                span.times.transfer,
+            ]
+            .map(micros);
+            let pause = start - std::mem::replace(&mut free, end);
+            Some([test, pause, end - start, verdict, queued, transfer])
+        };
+        spans.iter().filter_map(row).collect()
+    }
+
+    /// Returns the data of differences. Tests that only the earlier run has get rows without a category.
+    pub fn changes(&mut self, changes: &PageChanges) -> Value {
+        let names = self
+            .tests
+            .iter()
+            .map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
+        let known: HashMap<[usize; 3], usize> = names.zip(0..).collect();
+        let mut row = |change: &PageChange| {
+            let name @ [directory, file, _] = self.name(&change.path, &change.variation);
+            // A test that is skipped in all variants has one row for them.
+            let found = known
+                .get(&name)
+                .or(known.get(&[directory, file, 0]))
+                .copied();
+            let test = found.unwrap_or_else(|| self.add(name, ["", "", "not part of this run"]));
+            [test, self.text(&change.before)]
+        };
+        let lists = changes.lists.iter().filter(|(_, tests)| !tests.is_empty());
+        let lists: Vec<(_, Vec<_>)> = lists
+            .map(|(label, tests)| (label, tests.iter().map(&mut row).collect()))
+            .collect();
+        let notes: Vec<String> = changes.notes.iter().map(|note| shown(note)).collect();
+        json!({"against": shown(&changes.against), "lists": lists, "notes": notes})
+    }
+
+    fn add(&mut self, [directory, file, variation]: [usize; 3], texts: [&str; 3]) -> usize {
+        let [category, verdict, message] = texts.map(|text| self.text(text));
+        self.tests
+            .push([directory, file, variation, category, verdict, message]);
+        self.tests.len() - 1
+    }
+
+    fn name(&mut self, path: &str, variation: &str) -> [usize; 3] {
+        // Colours are part of a name: without them, two tests could look alike.
+        let path = path.replace('\x1b', "\\x1b");
+        let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+        [directory, file, variation].map(|text| self.text(text))
+    }
+
+    fn text(&mut self, text: &str) -> usize {
+        if let Some(index) = self.by_text.get(text) {
+            return *index;
+        }
+        self.by_text.insert(text.to_owned(), self.texts.len());
+        self.texts.push(shown(text));
+        self.texts.len() - 1
+    }
+}
+
+const STYLE: &str = concat!(
+    include_str!("../../../assets/base.css"),
+    include_str!("page/report.css")
+);
+
+/// One module: each file uses only those before it.
+const SCRIPT: &str = concat!(
+    include_str!("page/dom.js"),
+    include_str!("page/model.js"),
+    include_str!("page/details.js"),
+    include_str!("page/lists.js"),
+    include_str!("page/tables.js"),
+    include_str!("page/painting.js"),
+    include_str!("page/timeline.js"),
+    include_str!("page/main.js"),
+);
+
+/// Returns JSON that can stand in a `script` element: without `<`, nothing in it ends the element or begins a comment.
+pub fn embedded(value: &impl Serialize) -> String {
+    // Cannot fail: the keys of all maps are strings or numbers.
+    serde_json::to_string(value)
+        .unwrap_or_default()
+        .replace('<', "\\u003c")
+}
+
+/// Returns the file for the data of a run. Readers without JavaScript see the summary, if the run has one.
+pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
+    let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
+    // The reasons are left out: they may have text from outside.
+    let summary = end.map(|end| {
+        format!(
+            "{}. {}",
+            end.conclusion().headline(),
+            ending::summary_line(&end.summary)
+        )
+    });
+    format!(
+        include_str!("page/report.html"),
+        style = STYLE,
+        style_hash = hash(STYLE),
+        script = SCRIPT,
+        script_hash = hash(SCRIPT),
+        summary = summary
+            .as_deref()
+            .unwrap_or("The record of this run has no end"),
+        data = embedded(data),
+    )
+}

@@ -1,0 +1,150 @@
+//! The pictures of runs with fixed times.
+
+use std::time::{Duration, SystemTime};
+
+use flotilla_messages::{
+    CaseId, Event, EventKind, Outcome, PeerPart, Place, Placement, Reporter, RunStats, StopReason,
+    Why,
+};
+use insta::assert_snapshot;
+
+use super::{AboutRun, HtmlReport};
+use crate::context::Context;
+use crate::record::RunState;
+use crate::tests::reporters::Known;
+use crate::tests::{self, finished, peer, placement, report};
+use crate::timeline::{Timeline, trace};
+
+fn timeline() -> Timeline {
+    Timeline::new("here".into(), None)
+}
+
+#[test]
+fn the_trace_of_a_run() {
+    let mut timeline = timeline();
+    tests::play(&mut timeline, StopReason::Interrupted);
+    assert_snapshot!(trace(&timeline.tracks()));
+}
+
+#[test]
+fn the_data_of_a_page() {
+    let mut report = HtmlReport::new(Context::for_tests(), timeline(), None);
+    tests::play(&mut report, StopReason::Interrupted);
+    let title = "run 1".into();
+    let state = RunState::Finished;
+    let about = AboutRun {
+        title,
+        facts: Vec::new(),
+        state,
+        changes: None,
+    };
+    let file = report.file(&Known, about).unwrap();
+    let data = file
+        .lines()
+        .find(|line| line.contains(r#"id="data""#))
+        .unwrap();
+    assert_snapshot!(data.replace("},", "},\n").replace("],\"", "],\n\""));
+}
+
+/// Returns the attempts that come of these events, with all times in milliseconds.
+fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
+    let mut timeline = timeline();
+    for (millis, kind) in events {
+        let elapsed = Duration::from_millis(millis);
+        timeline.event(&Event {
+            at: SystemTime::UNIX_EPOCH,
+            elapsed,
+            stats: RunStats::default(),
+            kind,
+        });
+    }
+    let mut attempts = Vec::new();
+    for track in timeline.tracks() {
+        for span in track.slots.iter().flatten() {
+            let verdict = span.verdict.map_or("-", |verdict| verdict.as_str());
+            attempts.push(format!(
+                "{} {}..{} {verdict}",
+                track.name,
+                span.start.as_millis(),
+                span.end().as_millis()
+            ));
+        }
+    }
+    attempts
+}
+
+fn started_on_bob() -> EventKind {
+    let name = tests::case("a").name;
+    let place = Place::Peer("bob".into());
+    EventKind::Started {
+        test: CaseId(1),
+        name,
+        place,
+        timeout: Duration::MAX,
+    }
+}
+
+fn placed_here(why: Why) -> EventKind {
+    EventKind::Placed(Box::new(Placement {
+        test: CaseId(1),
+        place: Place::Local,
+        why,
+        ..placement()
+    }))
+}
+
+#[test]
+fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
+    let after = |event| {
+        attempts(vec![
+            (10, started_on_bob()),
+            (50, event),
+            (90, finished(report(1, "a", Outcome::Pass, 20))),
+        ])
+    };
+    let lost = peer(
+        "bob",
+        PeerPart::Out {
+            reason: "it is silent".into(),
+        },
+    );
+    assert_eq!(after(lost), ["here 70..90 PASS", "bob 10..50 -"]);
+    let late = Why::Late {
+        at: Place::Peer("bob".into()),
+        since: Duration::ZERO,
+    };
+    assert_eq!(
+        after(placed_here(late)),
+        ["here 70..90 PASS", "bob 10..90 -"]
+    );
+    let confirmation = Why::Confirmation { peer: "bob".into() };
+    assert_eq!(
+        after(placed_here(confirmation)),
+        ["here 70..90 PASS", "bob 10..10 -"]
+    );
+}
+
+#[test]
+fn an_attempt_whose_rerun_is_called_off_is_shown_once() {
+    let failed = report(1, "a", Outcome::Fail, 20);
+    let events = vec![
+        (30, EventKind::Rerun(Box::new(failed.clone()))),
+        (90, finished(failed)),
+    ];
+    assert_eq!(attempts(events), ["here 10..30 FAIL"]);
+}
+
+#[test]
+fn a_failure_that_waited_for_its_confirmation_did_not_run_until_its_peer_was_lost() {
+    let lost = peer(
+        "bob",
+        PeerPart::Out {
+            reason: "it is silent".into(),
+        },
+    );
+    let confirmation = placed_here(Why::Confirmation { peer: "bob".into() });
+    assert_eq!(
+        attempts(vec![(10, started_on_bob()), (50, lost), (60, confirmation)]),
+        ["bob 10..10 -"]
+    );
+}

@@ -1,0 +1,281 @@
+//! From the bytes of a file to lines, within limits: anybody may have made it.
+
+use std::collections::HashMap;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+
+use super::RecordError;
+use super::form::test::ResultForm;
+use super::form::{EventLine, LONGEST_LINE, LineBody, TestKey};
+use super::store::{COMPRESSED, GrowingFile, SKIPPABLE, ZIP, record_in};
+
+/// The number of bytes of a line after which its cost is checked again.
+const PIECE: u64 = 64 << 10;
+/// The logarithm of the memory that a record may ask of the decoder: 8 MiB, as `zstd -19` does.
+const WINDOW_LOG: u32 = 23;
+
+/// The lines of a log.
+pub struct LogLines {
+    pub path: PathBuf,
+    input: BufReader<Box<dyn Read>>,
+    /// The current line, or as much of the next one as there is.
+    pub line: Vec<u8>,
+    /// Its number, from 1.
+    number: u64,
+    /// The cost of the lines so far.
+    pub cost: LogCost,
+    /// The size that limits the cost, if it is not the length of the lines.
+    size: Option<u64>,
+}
+
+/// What comes next in a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextLine {
+    /// A whole line.
+    Read,
+    /// Nothing, but the file is still being written.
+    NotYet,
+    /// Nothing, or half a line.
+    End,
+}
+
+impl LogLines {
+    /// Reads plain lines. `path` is for errors.
+    pub fn new(path: &Path, input: Box<dyn Read>) -> Self {
+        Self {
+            path: path.to_owned(),
+            input: BufReader::new(input),
+            line: Vec::new(),
+            number: 1,
+            cost: LogCost::default(),
+            size: None,
+        }
+    }
+
+    /// Reads a record, a zip file with one, or plain lines.
+    pub fn of_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
+        let size = if is_own {
+            u64::MAX
+        } else {
+            file.metadata()?.len()
+        };
+        let mut start = Vec::new();
+        file.by_ref().take(4).read_to_end(&mut start)?;
+        let whole = |file| Box::new(io::Cursor::new(start.clone()).chain(GrowingFile(file)));
+        let packed: Box<dyn Read> = match start.first_chunk() {
+            Some(&ZIP) => Box::new(record_in(file)?),
+            Some(&(SKIPPABLE | COMPRESSED)) => whole(file),
+            _ => return Ok(Self::new(path, whole(file))),
+        };
+        let mut decoder = zstd::Decoder::new(packed)?;
+        decoder.window_log_max(WINDOW_LOG)?;
+        Ok(Self {
+            size: Some(size),
+            ..Self::new(path, Box::new(decoder))
+        })
+    }
+
+    /// Goes to the next line.
+    pub fn advance(&mut self) -> Result<NextLine, RecordError> {
+        if self.line.ends_with(b"\n") {
+            self.line.clear();
+            self.number += 1;
+        }
+        loop {
+            let start = self.line.len();
+            let read = self
+                .input
+                .by_ref()
+                .take(PIECE)
+                .read_until(b'\n', &mut self.line);
+            self.cost.add_text(&self.line[start..]);
+            self.check_cost()?;
+            return match read {
+                Ok(_) if self.line.len() > LONGEST_LINE => {
+                    Err(self.invalid(&format!("it is longer than {} MiB", LONGEST_LINE >> 20)))
+                }
+                Ok(_) if self.line.ends_with(b"\n") => Ok(NextLine::Read),
+                Ok(0) => Ok(NextLine::End),
+                Ok(_) => continue,
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(NextLine::End),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(NextLine::NotYet),
+                Err(error) => Err(self.invalid(&error)),
+            };
+        }
+    }
+
+    /// Parses the current line; `None` if its type is unknown.
+    pub fn parse(&mut self) -> Result<Option<EventLine>, RecordError> {
+        let parsed =
+            EventLine::parse(self.line.trim_ascii_end()).map_err(|error| self.invalid(&error))?;
+        if let Some(parsed) = &parsed {
+            self.cost.add_repeats(&self.line, &parsed.body);
+            self.check_cost()?;
+        }
+        Ok(parsed)
+    }
+
+    fn check_cost(&self) -> Result<(), RecordError> {
+        if self.size.unwrap_or(self.cost.length) < self.cost.least_size() {
+            return Err(RecordError::TooCostly(self.path.clone()));
+        }
+        Ok(())
+    }
+
+    /// Returns the error for a fault in the current line.
+    pub fn invalid(&self, fault: &dyn Display) -> RecordError {
+        // serde sees one line at a time, and quotes from it.
+        let fault = fault
+            .to_string()
+            .replace(" at line 1 column ", " at column ");
+        RecordError::Invalid(self.path.clone(), self.number, untrusted_text(fault, SHORT))
+    }
+}
+
+/// The cost that is free, and the further cost that each byte of the file allows. Ordinary records need up to 70. A unit
+/// of cost can take 27 bytes of memory, so 20 kB stay below 100 MB.
+const COST: (u64, u64) = (1 << 20, 100);
+/// The same for the length of the log. This is the stricter limit for large files.
+const LENGTH: (u64, u64) = (512 << 20, 50);
+/// The weight of a value besides its text: an empty string takes three bytes in a line, and dozens in memory.
+const PER_VALUE: u64 = 24;
+/// The weight of an ordinary line. Most of it is names of fields and numbers, which no report keeps.
+const ORDINARY: u64 = 1024;
+
+/// The cost of the lines so far. Its unit is a byte that reports have to keep or to print.
+#[derive(Debug, Default)]
+pub struct LogCost {
+    total: u64,
+    /// The length of the lines in bytes.
+    pub length: u64,
+    /// The weight of the first line's words that reports repeat in each command.
+    command: u64,
+    /// The weight of the heaviest path that reports put into a word of a command.
+    heaviest_path: u64,
+    tests: HashMap<TestKey, Mentions>,
+}
+
+/// The lines about one test.
+#[derive(Debug, Default)]
+struct Mentions {
+    count: u64,
+    heaviest: u64,
+}
+
+impl LogCost {
+    /// Adds the text of a line. That comes first, since parsing has its cost too.
+    pub fn add_text(&mut self, line: &[u8]) {
+        self.length += line.len() as u64;
+        self.charge(line_cost(line));
+    }
+
+    /// Adds what reports repeat from other lines when they show this one.
+    pub fn add_repeats(&mut self, line: &[u8], body: &LineBody) {
+        match body {
+            LineBody::RunStarted(start) => {
+                let words = start.run.again_argv.iter().chain(&start.run.builtin_argv);
+                self.command = words.map(|word| weight(word.as_bytes()) + PER_VALUE).sum();
+                self.note_path(&start.run.root);
+                self.note_path(start.run.compiled_dir.as_deref().unwrap_or_default());
+            }
+            LineBody::TestPlaced(form) => self.mention(form.key, line_cost(line)),
+            LineBody::TestStarted(form) => self.mention(form.key, line_cost(line)),
+            LineBody::TestNotRun(form) => self.mention(form.key, line_cost(line)),
+            LineBody::TestRerun(form) | LineBody::TestFinished(form) => self.add_attempts(form),
+            LineBody::RunFinished(end) => {
+                end.infrastructure_errors
+                    .iter()
+                    .for_each(|error| self.mention(error.key, 0));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the size in bytes that a file with these lines must have.
+    pub fn least_size(&self) -> u64 {
+        let size = |amount: u64, (free, per_byte): (u64, u64)| {
+            amount.saturating_sub(free).div_ceil(per_byte)
+        };
+        size(self.total, COST).max(size(self.length, LENGTH))
+    }
+
+    fn charge(&mut self, cost: u64) {
+        self.total = self.total.saturating_add(cost);
+    }
+
+    fn note_path(&mut self, path: &str) {
+        self.heaviest_path = self.heaviest_path.max(weight(path.as_bytes()));
+    }
+
+    /// Reports look up a test's name, labels and case by its key. So each further mention may repeat the heaviest one.
+    fn mention(&mut self, key: TestKey, cost: u64) {
+        let repeated = |test: &Mentions| test.heaviest.saturating_mul(test.count.saturating_sub(1));
+        let test = self.tests.entry(key).or_default();
+        let before = repeated(test);
+        test.count += 1;
+        test.heaviest = test.heaviest.max(cost);
+        let more = repeated(test) - before;
+        self.charge(more);
+    }
+
+    /// Adds a result and the attempts in it. Their commands grow when the paths are filled in.
+    fn add_attempts(&mut self, result: &ResultForm) {
+        let mut command = 0;
+        if let Some(case) = &result.case {
+            // The path of a file that was put together has the test's name.
+            self.note_path(&result.test.name);
+            self.note_path(result.test.detail.as_deref().unwrap_or_default());
+            self.note_path(case.compiled_file.as_deref().unwrap_or_default());
+            let compiled = case
+                .argv
+                .iter()
+                .filter(|word| word.starts_with("%{"))
+                .count();
+            // A command also changes to the root.
+            let paths = 1 + case.paths.len() + case.embedded_paths.len() + compiled;
+            command = self.command + self.heaviest_path * paths as u64;
+        }
+        self.charge(command);
+        let looked_up =
+            serde_json::to_vec(&(&result.test, &result.labels, &result.case)).unwrap_or_default();
+        self.mention(result.key, line_cost(&looked_up) + command);
+        for attempt in result.earlier.iter().chain(result.refuted.as_deref()) {
+            self.add_attempts(attempt);
+        }
+    }
+}
+
+/// Returns the weight of a text. Commas separate values, and the other bytes grow manifold when they are quoted.
+fn weight(text: &[u8]) -> u64 {
+    let heavy = text.iter().filter(|byte| {
+        matches!(
+            byte,
+            b',' | b'\'' | b'&' | b'<' | b'>' | b'\\' | ..b' ' | 0x7f..
+        )
+    });
+    text.len() as u64 + PER_VALUE * heavy.count() as u64
+}
+
+/// Returns the cost of a line by itself. As far as its weight is ordinary, only a quarter counts.
+fn line_cost(line: &[u8]) -> u64 {
+    let weight = weight(line);
+    weight.min(ORDINARY) / 4 + weight.saturating_sub(ORDINARY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endless_line_is_refused() {
+        let mut lines = LogLines::new(Path::new("log"), Box::new(io::repeat(b' ')));
+        assert_eq!(
+            lines.advance().unwrap_err().to_string(),
+            "cannot read log: line 1: it is longer than 64 MiB"
+        );
+    }
+}

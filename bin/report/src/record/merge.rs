@@ -1,0 +1,365 @@
+//! Records that are made from other logs. Lines are read and written anew, so that a store gets only valid ones.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{RunStats, TestName};
+
+use super::RecordError;
+use super::form::run::{EndForm, StartForm};
+use super::form::{CountsForm, EventLine, LineBody, TestKey, micros};
+use super::lines::LogCost;
+use super::reader::{RunReader, RunState};
+use super::store::RecordStore;
+
+/// Adds a copy of a log to a store, and returns its number there.
+///
+/// # Errors
+/// The log is damaged or still grows, or the store cannot be written.
+pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
+    add(store, &mut || {
+        let mut line = next_of_ended(reader)?;
+        if let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            ..
+        }) = &mut line
+        {
+            start.run.imported = true;
+        }
+        Ok(line)
+    })
+}
+
+/// Adds one run with the tests of all parts to a store, as if they had started together. Returns its number.
+///
+/// # Errors
+/// A log is damaged or has no end, the parts do not make up one run, or the store cannot be written.
+pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, RecordError> {
+    check_shards(&parts)?;
+    check_alike(&parts)?;
+    let mut merger = Merger {
+        started_us: parts
+            .iter()
+            .map(|part| micros(part.started()))
+            .min()
+            .unwrap_or_default(),
+        counts: vec![RunStats::default().into(); parts.len()],
+        ..Merger::default()
+    };
+    for part in &mut parts {
+        if let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            ..
+        }) = part.next_line()?
+        {
+            merger.add_start(*start);
+        }
+        merger.heads.push(next_of_whole(part)?);
+    }
+    merger.parts = parts;
+    let merged = add(store, &mut || merger.next_line());
+    // Only the end of a log shows that its run goes on or was killed, which explains more than any other mismatch.
+    let unfinished = |part: &mut RunReader| {
+        part.play(&mut |_| {})
+            .ok()
+            .and_then(|()| check_whole(part).err())
+    };
+    merged.map_err(|error| match error {
+        RecordError::Merge(_) => merger
+            .parts
+            .iter_mut()
+            .find_map(unfinished)
+            .unwrap_or(error),
+        error => error,
+    })
+}
+
+/// Makes a record of all lines, or none.
+fn add(
+    store: &RecordStore,
+    next: &mut dyn FnMut() -> Result<Option<EventLine>, RecordError>,
+) -> Result<u64, RecordError> {
+    let mut file = store.create(false)?;
+    let number = file.number;
+    let write = || {
+        let mut bytes = Vec::new();
+        let mut cost = LogCost::default();
+        while let Some(line) = next()? {
+            bytes.clear();
+            line.write(&mut bytes);
+            cost.add_text(&bytes);
+            cost.add_repeats(&bytes, &line.body);
+            file.write(&bytes)?;
+        }
+        file.finish(&bytes, cost.least_size())
+    };
+    write().inspect_err(|_| store.remove(number))?;
+    store.prune(number);
+    Ok(number)
+}
+
+fn next_of_ended(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
+    match reader.next_line()? {
+        None => reader.check_ended().map(|()| None),
+        line => Ok(line),
+    }
+}
+
+fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
+    match reader.next_line()? {
+        None => check_whole(reader).map(|()| None),
+        line => Ok(line),
+    }
+}
+
+/// Fails unless a log that was read to its end has the end of its run.
+fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
+    reader.check_ended()?;
+    if reader.state() == RunState::Cut {
+        return Err(RecordError::Merge(format!(
+            "{} was killed, or its log is truncated",
+            reader.name()
+        )));
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Merger {
+    parts: Vec<RunReader>,
+    /// The next line of each part.
+    heads: Vec<Option<EventLine>>,
+    /// The counts of each part so far.
+    counts: Vec<CountsForm>,
+    started_us: u64,
+    elapsed_ns: u64,
+    /// The first line, until it is taken.
+    start: Option<StartForm>,
+    /// The last line as far as it is known, until it is taken.
+    end: Option<EndForm>,
+    /// The new key of each part's tests.
+    keys: HashMap<(usize, TestKey), TestKey>,
+    /// The part that has each test.
+    owners: HashMap<TestName, usize>,
+    skipped: HashSet<TestName>,
+}
+
+impl Merger {
+    fn add_start(&mut self, start: StartForm) {
+        let all = self.start.get_or_insert_with(|| start.clone());
+        // These are about one part.
+        all.run.shard = None;
+        all.run.rerun = None;
+        all.forecast = None;
+        all.shuffle = None;
+        all.run.merged = self.counts.len();
+        if start.run.shard.is_none() && all.run.selection != start.run.selection {
+            all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
+        }
+        let known: HashSet<_> = all
+            .builds
+            .iter()
+            .map(|build| (&build.product, &build.variants))
+            .collect();
+        let mut new = start.builds;
+        new.retain(|build| !known.contains(&(&build.product, &build.variants)));
+        all.builds.extend(new);
+    }
+
+    fn next_line(&mut self) -> Result<Option<EventLine>, RecordError> {
+        Ok(self.next_body()?.map(|body| EventLine {
+            body,
+            counts: CountsForm::sum(&self.counts).into(),
+            time_us: self.started_us.saturating_add(self.elapsed_ns / 1000),
+            elapsed_ns: self.elapsed_ns,
+        }))
+    }
+
+    fn next_body(&mut self) -> Result<Option<LineBody>, RecordError> {
+        if let Some(start) = self.start.take() {
+            return Ok(Some(LineBody::RunStarted(Box::new(start))));
+        }
+        while let Some((part, line)) = self.take_earliest() {
+            self.heads[part] = next_of_whole(&mut self.parts[part])?;
+            self.counts[part] = line.counts;
+            self.elapsed_ns = self.elapsed_ns.max(line.elapsed_ns);
+            if let Some(body) = self.adopt(part, line.body)? {
+                return Ok(Some(body));
+            }
+        }
+        let Some(mut end) = self.end.take() else {
+            return Ok(None);
+        };
+        let counts = CountsForm::sum(&self.counts).counts;
+        end.skipped = self.skipped.len() as u64 + counts.skipped;
+        end.conclude(counts);
+        Ok(Some(LineBody::RunFinished(end)))
+    }
+
+    fn take_earliest(&mut self) -> Option<(usize, EventLine)> {
+        let order = |line: &EventLine| {
+            (
+                matches!(
+                    line.body,
+                    LineBody::TestSkipped(_) | LineBody::TestNotRun(_)
+                ),
+                line.elapsed_ns,
+            )
+        };
+        let (_, part) = self
+            .heads
+            .iter()
+            .zip(0_usize..)
+            .filter_map(|(head, part)| Some((order(head.as_ref()?), part)))
+            .min()?;
+        Some((part, self.heads[part].take()?))
+    }
+
+    /// Returns what becomes of a part's line.
+    fn adopt(&mut self, part: usize, mut body: LineBody) -> Result<Option<LineBody>, RecordError> {
+        match &mut body {
+            LineBody::TestPlaced(form) => self.renumber(part, &mut form.key),
+            LineBody::TestStarted(form) => self.renumber(part, &mut form.key),
+            LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+                self.claim(part, form.test.clone().into())?;
+                self.renumber(part, &mut form.key);
+                form.earlier
+                    .iter_mut()
+                    .chain(form.refuted.as_deref_mut())
+                    .for_each(|attempt| attempt.key = form.key);
+            }
+            LineBody::TestNotRun(form) => {
+                self.claim(part, form.test.clone().into())?;
+                self.renumber(part, &mut form.key);
+            }
+            // Several shards may skip a test.
+            LineBody::TestSkipped(form) => {
+                return Ok(self
+                    .skipped
+                    .insert(form.test.clone().into())
+                    .then_some(body));
+            }
+            LineBody::RunFinished(end) => {
+                end.infrastructure_errors
+                    .iter_mut()
+                    .for_each(|error| self.renumber(part, &mut error.key));
+                self.add_end(std::mem::take(end));
+                return Ok(None);
+            }
+            LineBody::RunStarted(_)
+            | LineBody::TestsListed(_)
+            | LineBody::TestSlow(_)
+            | LineBody::PeerChanged(_)
+            | LineBody::InputsSent(_)
+            | LineBody::Notice(_)
+            | LineBody::RunPaused(_)
+            | LineBody::RunStopping(_) => {}
+        }
+        Ok(Some(body))
+    }
+
+    fn renumber(&mut self, part: usize, key: &mut TestKey) {
+        let next = TestKey(self.keys.len() as u64);
+        *key = *self.keys.entry((part, *key)).or_insert(next);
+    }
+
+    fn claim(&mut self, part: usize, test: TestName) -> Result<(), RecordError> {
+        match self
+            .owners
+            .insert(test.clone(), part)
+            .filter(|other| *other != part)
+        {
+            None => Ok(()),
+            Some(other) => {
+                let [one, other] =
+                    [part.min(other), part.max(other)].map(|part| self.parts[part].name());
+                Err(RecordError::Merge(format!(
+                    "{test} is in both {one} and {other}"
+                )))
+            }
+        }
+    }
+
+    fn add_end(&mut self, end: EndForm) {
+        let Some(all) = &mut self.end else {
+            self.end = Some(end);
+            return;
+        };
+        if end.stopped.is_some() && (all.stopped.is_none() || end.exit_code > all.exit_code) {
+            all.stopped = end.stopped;
+            all.reason = end.reason;
+            all.exit_code = end.exit_code;
+        }
+        all.duration_ns = all.duration_ns.max(end.duration_ns);
+        all.not_run = all.not_run.saturating_add(end.not_run);
+        all.all_listed &= end.all_listed;
+        all.flaky_fails |= end.flaky_fails;
+        all.timeout_fails |= end.timeout_fails;
+        all.infrastructure_errors.extend(end.infrastructure_errors);
+        all.peers.extend(end.peers);
+        all.omissions.extend(end.omissions);
+        // Shards of one tree leave out the same suites.
+        let mut seen = HashSet::new();
+        all.omissions
+            .retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
+        all.not_understood = all.not_understood.max(end.not_understood);
+    }
+}
+
+/// Fails unless all shards are there: some of them would pass for the whole run.
+fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
+    let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
+    let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
+    let mut all = shards
+        .iter()
+        .flat_map(|&(count, _)| (1..=count).map(move |number| (count, number)));
+    let Some((count, number)) = all.find(|shard| !shards.contains(shard)) else {
+        return Ok(());
+    };
+    // Such a log does not know its shard.
+    let unstarted = parts.iter().find(|part| part.header().builds.is_empty());
+    let hint = unstarted
+        .map(|part| format!("; {} ended before its first test", part.name()))
+        .unwrap_or_default();
+    Err(RecordError::Merge(format!(
+        "shard {number} of {count} is missing{hint}"
+    )))
+}
+
+/// Fails unless there are several parts, which tested the same thing: the result is labelled like the first one.
+fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
+    if parts.len() < 2 {
+        return Err(RecordError::Merge(
+            "at least two runs are needed; 'runner runs import' adds a single one".into(),
+        ));
+    }
+    let same = |what: &str, of: &dyn Fn(&RunReader) -> Option<String>| {
+        // A run that could not begin has neither a configuration nor variants.
+        let mut known = parts
+            .iter()
+            .filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
+        let Some((first, wanted)) = known.next() else {
+            return Ok(());
+        };
+        let Some((other, found)) = known.find(|(_, found)| *found != wanted) else {
+            return Ok(());
+        };
+        let [wanted, found] = [wanted, found].map(|text| untrusted_text(text, SHORT));
+        Err(RecordError::Merge(format!(
+            "the {what} differ: '{wanted}' in {first}, '{found}' in {other}"
+        )))
+    };
+    same("commits", &|part| part.info().commit.clone())?;
+    same("configurations", &|part| {
+        Some(part.info().configuration.clone())
+    })?;
+    // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
+    same("variants", &|part| {
+        part.info().shard.as_ref()?;
+        Some(part.header().builds.first()?.variants.join(","))
+    })?;
+    same("selections of tests", &|part| {
+        part.info().shard.as_ref()?;
+        Some(part.info().selection.clone())
+    })
+}

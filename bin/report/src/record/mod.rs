@@ -1,0 +1,65 @@
+//! The event log of a run, and records: logs that are kept beside the history. docs/events.md describes the form.
+
+mod form;
+mod lines;
+mod merge;
+mod reader;
+mod secrets;
+mod store;
+mod writer;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use form::run::{RerunForm, RunBrief, RunInfo, ShardForm};
+pub use form::{os_string, text_of};
+pub use merge::{import, merge};
+pub use reader::{RecordedCases, RunReader, RunState};
+pub use secrets::Secrets;
+pub use store::{RecordFile, RecordStore, RunRef, export};
+pub use writer::{Encoder, LogEnd, LogWriter, RunFacts};
+
+#[cfg(feature = "schemas")]
+pub use form::EventLine;
+
+/// Why a record cannot be found, read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    /// The store in this directory is empty.
+    #[error("no recorded runs in {}", .0.display())]
+    NoRuns(PathBuf),
+    /// The store has other runs than the one of this name.
+    #[error("there is no run {0}: 'runner runs list' shows the recorded ones")]
+    NoSuchRun(String),
+    /// This word names neither a recorded run nor a file.
+    #[error("no such run or file: '{}'; a run is a number from 'runner runs list', last, last~N, an export or an event log", .0.display())]
+    NoSuchFile(PathBuf),
+    /// This file or directory cannot be read.
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    Read(PathBuf, io::Error),
+    /// This file has no log, or a damaged one: the line, from 1, and what is wrong there.
+    #[error("cannot read {}: line {}: {}", .0.display(), .1, .2)]
+    Invalid(PathBuf, u64, String),
+    /// This file would take too much memory or time for its size.
+    #[error("cannot read {}: it expands too much for its size; if you trust it, decompress it with zstd and import that", .0.display())]
+    TooCostly(PathBuf),
+    /// This file or directory cannot be written.
+    #[error("cannot write {}: {}", .0.display(), .1)]
+    Write(PathBuf, io::Error),
+    /// The run of this name has not ended.
+    #[error("{0} is still running: 'runner runs replay --follow' waits for it to finish")]
+    Running(String),
+    /// Logs are not parts of one run, for this reason.
+    #[error("cannot merge: {0}")]
+    Merge(String),
+}
+
+impl RecordError {
+    pub(crate) fn reading(path: &Path) -> impl Fn(io::Error) -> Self {
+        |source| Self::Read(path.to_owned(), source)
+    }
+
+    pub(crate) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
+        |source| Self::Write(path.to_owned(), source)
+    }
+}

@@ -1,0 +1,508 @@
+//! From lines to events.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+use flotilla_messages::{
+    CaseId, Cases, Entry, Event, EventKind, Moment, Progress, RunEnd, RunHeader, RunStatus,
+    SkippedTest, TestCase, TestName, Unrunnable,
+};
+use flotilla_suites::Labels;
+
+use super::RecordError;
+use super::form::run::{EndForm, FORMAT, RunBrief, RunInfo, StartForm};
+use super::form::test::{SendingForm, StartedForm};
+use super::form::{
+    CountsForm, EventLine, LineBody, bounded, each, micros, nanos, os_string, place_of, time_of,
+};
+use super::lines::{LogLines, NextLine};
+use super::store::{is_being_written, is_original};
+
+/// How far a run is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// It goes on, and its log grows.
+    Running,
+    /// Its log has no end: it was killed, or the file is truncated.
+    Cut,
+    /// It has ended.
+    Finished,
+}
+
+/// Reads a log, and yields its events. If the run goes on, more may come after `None`.
+pub struct RunReader {
+    lines: LogLines,
+    start: StartForm,
+    started: SystemTime,
+    /// The first line, until it is taken.
+    first: Option<EventLine>,
+    number: Option<u64>,
+    is_own: bool,
+    state: RunState,
+    /// What a line must contain to be read.
+    wanted: String,
+    cases: Arc<RecordedCases>,
+    /// Finds what the last line does not repeat, such as the flaky tests, as it did during the run.
+    progress: Progress,
+    /// The run's start by the clock of `progress`.
+    begun: Instant,
+    latest: Moment,
+    not_run: Vec<CaseId>,
+    /// The last line, once it is read.
+    end: EndForm,
+}
+
+impl RunReader {
+    /// Opens a record, an exported one, or an event log.
+    ///
+    /// # Errors
+    /// The file cannot be read, or does not begin as a log of a known version.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the user names this file, which may be a pipe or a device"
+    )]
+    pub fn open(path: &Path) -> Result<Self, RecordError> {
+        match File::open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Err(RecordError::NoSuchFile(path.to_owned()))
+            }
+            file => Self::of_file(path, file.map_err(RecordError::reading(path))?, None),
+        }
+    }
+
+    /// Reads a log that is not compressed. `path` is for errors.
+    ///
+    /// # Errors
+    /// As for [`Self::open`].
+    pub fn new(path: &Path, input: Box<dyn Read>) -> Result<Self, RecordError> {
+        let mut lines = LogLines::new(path, input);
+        lines.advance()?;
+        Self::at_first(lines)
+    }
+
+    /// `number` is that of a file in a store.
+    pub(crate) fn of_file(
+        path: &Path,
+        file: File,
+        number: Option<u64>,
+    ) -> Result<Self, RecordError> {
+        let is_original = is_original(&file);
+        let is_running = is_being_written(&file);
+        let mut lines =
+            LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
+        if lines.advance()? != NextLine::Read && is_running {
+            return Err(RecordError::Running(name(number, path)));
+        }
+        Ok(Self {
+            number,
+            is_own: is_original && number.is_some(),
+            ..Self::at_first(lines)?
+        })
+    }
+
+    fn at_first(mut lines: LogLines) -> Result<Self, RecordError> {
+        EventLine::check_version(&lines.line).map_err(|error| lines.invalid(&error))?;
+        let first = lines.parse()?;
+        let Some(EventLine {
+            body: LineBody::RunStarted(start),
+            time_us,
+            ..
+        }) = first.clone()
+        else {
+            return Err(lines.invalid(&"it is not run_started"));
+        };
+        let begun = Instant::now();
+        let started = time_of(time_us);
+        Ok(Self {
+            lines,
+            start: *start,
+            started,
+            first,
+            number: None,
+            is_own: false,
+            state: RunState::Running,
+            wanted: String::new(),
+            cases: Arc::default(),
+            progress: Progress::new(begun),
+            begun,
+            latest: Moment {
+                instant: begun,
+                at: started,
+            },
+            not_run: Vec::new(),
+            end: EndForm::default(),
+        })
+    }
+
+    /// Reads only the first line and those with this text in a string, which is much quicker. The state and the end of
+    /// the run then mean nothing.
+    #[must_use]
+    pub fn only_lines_with(self, text: &str) -> Self {
+        let quoted = serde_json::Value::from(text).to_string();
+        Self {
+            wanted: quoted[1..quoted.len() - 1].to_owned(),
+            ..self
+        }
+    }
+
+    /// How and where the run was started.
+    pub fn info(&self) -> &RunInfo {
+        &self.start.run
+    }
+
+    /// The header of its first event.
+    pub fn header(&self) -> RunHeader {
+        self.start.clone().into()
+    }
+
+    /// When it started.
+    pub fn started(&self) -> SystemTime {
+        self.started
+    }
+
+    /// Its number, if it is from a store.
+    pub fn number(&self) -> Option<u64> {
+        self.number
+    }
+
+    /// Its name in messages: `run 12`, or the file.
+    pub fn name(&self) -> String {
+        name(self.number, &self.lines.path)
+    }
+
+    /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on. Tests can
+    /// still have changed it, even with `--sandbox`, if it is in their tree.
+    pub fn is_own(&self) -> bool {
+        self.is_own
+    }
+
+    /// Whether the log may have parts that this version does not know.
+    pub fn is_newer(&self) -> bool {
+        self.start.format.minor > FORMAT.minor
+    }
+
+    /// The size in bytes that a copy of the record must have, so that others can read as far as this reader has.
+    pub fn least_size(&self) -> u64 {
+        self.lines.cost.least_size()
+    }
+
+    /// Why reading has stopped.
+    pub fn state(&self) -> RunState {
+        self.state
+    }
+
+    /// The tests that the log has named so far.
+    pub fn cases(&self) -> Arc<RecordedCases> {
+        Arc::clone(&self.cases)
+    }
+
+    /// The number of parts of its tree that the run did not understand, once it has finished.
+    pub fn not_understood(&self) -> usize {
+        self.end.not_understood
+    }
+
+    /// The error that broke the run off or kept it from starting, once it has finished.
+    pub fn cause(&self) -> Option<&str> {
+        self.end.reason.as_deref()
+    }
+
+    /// How the run ended, after its last event.
+    pub fn brief(&self) -> RunBrief {
+        self.end.brief(self.progress.stats().counts)
+    }
+
+    /// To be called when there is no further event.
+    ///
+    /// # Errors
+    /// The run is still running.
+    pub fn check_ended(&self) -> Result<(), RecordError> {
+        if self.state == RunState::Running {
+            Err(RecordError::Running(self.name()))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The state of a run that goes on, at the time `at`.
+    pub fn status(&self, at: SystemTime) -> RunStatus {
+        let instant = self.latest.instant + at.duration_since(self.latest.at).unwrap_or_default();
+        self.progress.status(Moment { instant, at })
+    }
+
+    /// Passes on all available events. The last one is always the end of the run: if the log has none,
+    /// [one that says so](Self::missing_end).
+    ///
+    /// # Errors
+    /// The log is damaged.
+    pub fn play(&mut self, consumer: &mut dyn FnMut(&Event)) -> Result<(), RecordError> {
+        for event in self.by_ref() {
+            consumer(&event?);
+        }
+        self.missing_end().iter().for_each(consumer);
+        Ok(())
+    }
+
+    /// Returns a final event for an incomplete log, so that no report shows it as a complete run.
+    pub fn missing_end(&mut self) -> Option<Event> {
+        let reason = match self.state {
+            RunState::Finished => return None,
+            RunState::Running => "it was still running when its log was read",
+            RunState::Cut => "it was killed, or its log is truncated",
+        };
+        let RunStatus {
+            at, elapsed, stats, ..
+        } = self.progress.status(self.latest);
+        let end = RunEnd::broken(stats, elapsed, reason.into());
+        let body = LineBody::RunFinished(EndForm::new(end));
+        self.event(EventLine {
+            body,
+            counts: stats.into(),
+            time_us: micros(at),
+            elapsed_ns: nanos(elapsed),
+        })
+    }
+
+    /// Returns the next line of a known type.
+    pub(crate) fn next_line(&mut self) -> Result<Option<EventLine>, RecordError> {
+        if self.first.is_some() || self.state != RunState::Running {
+            return Ok(self.first.take());
+        }
+        // An error ends the log as well.
+        self.state = RunState::Cut;
+        let line = loop {
+            match self.lines.advance()? {
+                NextLine::Read => {}
+                NextLine::NotYet => break None,
+                NextLine::End => return Ok(None),
+            }
+            if str::from_utf8(&self.lines.line)
+                .map_err(|error| self.lines.invalid(&error))?
+                .contains(&self.wanted)
+                && let Some(line) = self.lines.parse()?
+            {
+                break Some(line);
+            }
+        };
+        self.state = match line.as_ref().map(|line| &line.body) {
+            // To look further also verifies the checksum.
+            Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => {
+                RunState::Finished
+            }
+            Some(LineBody::RunStarted(_) | LineBody::RunFinished(_)) => {
+                return Err(self.lines.invalid(&"the file has more than one run"));
+            }
+            _ => RunState::Running,
+        };
+        Ok(line)
+    }
+
+    /// Returns the event of a line, if it is one for reporters.
+    fn event(
+        &mut self,
+        EventLine {
+            body,
+            counts,
+            time_us,
+            elapsed_ns,
+        }: EventLine,
+    ) -> Option<Event> {
+        self.cases.note(&body);
+        let stats = CountsForm::sum(&[counts]);
+        let kind = match body {
+            LineBody::RunStarted(form) => EventKind::RunStarted(Box::new((*form).into())),
+            LineBody::TestsListed(_) => EventKind::Listed {
+                tests: stats.listed,
+                complete: stats.listing_complete,
+            },
+            LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement()?)),
+            LineBody::TestStarted(StartedForm {
+                key,
+                test,
+                timeout_ns,
+                peer,
+            }) => {
+                let timeout = Duration::from_nanos(timeout_ns);
+                EventKind::Started {
+                    test: key.into(),
+                    name: test.into(),
+                    place: place_of(peer),
+                    timeout,
+                }
+            }
+            LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
+            LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
+            LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
+            LineBody::PeerChanged(form) => EventKind::Peer(form.into_news()?),
+            LineBody::InputsSent(SendingForm {
+                peer,
+                sent_bytes,
+                total_bytes,
+            }) => EventKind::Sending {
+                peer,
+                sent: bounded(sent_bytes),
+                total: bounded(total_bytes),
+            },
+            LineBody::Notice(form) => EventKind::Notice(form.text),
+            LineBody::RunPaused(_) => EventKind::Pausing,
+            LineBody::RunStopping(form) => EventKind::Stopping(form.into()),
+            LineBody::TestSkipped(_) => return None,
+            LineBody::TestNotRun(form) => {
+                self.not_run.push(form.key.into());
+                return None;
+            }
+            LineBody::RunFinished(form) => {
+                let end = self.progress.end(
+                    form.summary(stats.counts),
+                    std::mem::take(&mut self.not_run),
+                );
+                self.end = form.clone();
+                let infra_errors = each(form.infrastructure_errors);
+                let omissions = each(form.omissions);
+                EventKind::RunFinished(Box::new(RunEnd {
+                    infra_errors,
+                    omissions,
+                    cause: form.reason,
+                    ..end
+                }))
+            }
+        };
+        let instant = self
+            .latest
+            .instant
+            .max(self.begun + Duration::from_nanos(elapsed_ns));
+        self.latest = Moment {
+            instant,
+            at: time_of(time_us),
+        };
+        Some(Event {
+            stats,
+            ..self.progress.event(self.latest, kind)
+        })
+    }
+}
+
+fn name(number: Option<u64>, path: &Path) -> String {
+    number.map_or_else(
+        || path.display().to_string(),
+        |number| format!("run {number}"),
+    )
+}
+
+impl Iterator for RunReader {
+    type Item = Result<Event, RecordError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            if let Some(event) = self
+                .next_line()
+                .transpose()?
+                .map(|line| self.event(line))
+                .transpose()
+            {
+                return Some(event);
+            }
+        }
+    }
+}
+
+/// What the lines that were read so far tell of tests, besides their events.
+#[derive(Debug, Default)]
+pub struct RecordedCases(Mutex<KnownTests>);
+
+#[derive(Debug, Default)]
+struct KnownTests {
+    names: HashMap<CaseId, TestName>,
+    cases: HashMap<CaseId, TestCase>,
+    labels: HashMap<CaseId, Labels>,
+    stable_ids: HashMap<CaseId, String>,
+    compiled_files: HashMap<String, PathBuf>,
+    skipped: Vec<SkippedTest>,
+}
+
+impl RecordedCases {
+    fn known(&self) -> MutexGuard<'_, KnownTests> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note(&self, body: &LineBody) {
+        let mut known = self.known();
+        let (key, test) = match body {
+            LineBody::TestPlaced(form) => (form.key, &form.test),
+            LineBody::TestStarted(form) => (form.key, &form.test),
+            LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+                known.labels.extend(
+                    form.labels
+                        .clone()
+                        .map(|labels| (form.key.into(), labels.into())),
+                );
+                let file = form
+                    .case
+                    .as_ref()
+                    .and_then(|case| case.compiled_file.as_deref());
+                known
+                    .compiled_files
+                    .extend(file.map(|file| (form.id.clone(), os_string(file).into())));
+                (form.key, &form.test)
+            }
+            LineBody::TestNotRun(form) => {
+                known.stable_ids.insert(form.key.into(), form.id.clone());
+                (form.key, &form.test)
+            }
+            LineBody::TestSkipped(form) => return known.skipped.push(form.clone().into()),
+            _ => return,
+        };
+        known
+            .names
+            .entry(key.into())
+            .or_insert_with(|| test.clone().into());
+    }
+
+    /// Adds a case for [`Cases::case`], which has no others: a log has them only in results.
+    pub fn add_case(&self, test: CaseId, case: TestCase) {
+        self.known().cases.insert(test, case);
+    }
+
+    /// Returns the labels of a test that has a result.
+    pub fn labels(&self, test: CaseId) -> Option<Labels> {
+        self.known().labels.get(&test).cloned()
+    }
+
+    /// Returns the stable identity of a test that did not run.
+    pub fn stable_id(&self, test: CaseId) -> Option<String> {
+        self.known().stable_ids.get(&test).cloned()
+    }
+
+    /// Returns where the run kept the file that it put together for the test with this stable identity.
+    pub fn compiled_file(&self, id: &str) -> Option<PathBuf> {
+        self.known().compiled_files.get(id).cloned()
+    }
+}
+
+impl Cases for RecordedCases {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        Box::new(std::iter::empty())
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        let known = self.known();
+        known.cases.get(&id).cloned().ok_or_else(|| {
+            let unknown = Unrunnable::no_such_test(id);
+            Box::new(Unrunnable {
+                name: known.names.get(&id).cloned().unwrap_or(unknown.name),
+                ..unknown
+            })
+        })
+    }
+
+    fn skipped(&self) -> u64 {
+        self.known().skipped.len() as u64
+    }
+
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        Box::new((0..).map_while(|index: usize| self.known().skipped.get(index).cloned()))
+    }
+}

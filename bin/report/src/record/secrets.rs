@@ -1,0 +1,237 @@
+//! Keeps the values of variables out of a log. It works on whole lines, so that no field can be forgotten.
+
+use std::cmp::Reverse;
+
+use serde_json::Value;
+
+use super::form::{IDENTITIES, OWN_WORDS};
+
+/// The length in bytes from which a value is replaced wherever it stands. `1` and `true` stand everywhere.
+const SHORTEST: usize = 6;
+/// What the runner puts where it shortens a text.
+const ELLIPSIS: &str = "...";
+/// What may stand between that and the rest of the text.
+const PADDING: [char; 5] = ['"', ' ', '\n', '[', ']'];
+
+/// The values that must be in no line.
+#[derive(Debug, Default)]
+pub struct Secrets(Vec<Secret>);
+
+#[derive(Debug)]
+struct Secret {
+    text: String,
+    /// Its [`ends`] as they look within a line.
+    escaped: [String; 2],
+    replacement: String,
+}
+
+/// Returns the first and the last [`SHORTEST`] characters of a text.
+fn ends(text: &str) -> [&str; 2] {
+    let starts = || text.char_indices().map(|(at, _)| at);
+    [
+        &text[..starts().nth(SHORTEST).unwrap_or(text.len())],
+        &text[starts().nth_back(SHORTEST - 1).unwrap_or(0)..],
+    ]
+}
+
+impl Secret {
+    /// Replaces the start of the value before an ellipsis, and its end after one. Elsewhere they are left alone: many
+    /// paths begin like the value of `LD_LIBRARY_PATH`.
+    fn hide_remains(&self, text: &str) -> String {
+        let [head, tail] = ends(&self.text);
+        let starts: Vec<&str> = self
+            .text
+            .rmatch_indices("")
+            .map(|(at, _)| &self.text[..at])
+            .take_while(|part| part.len() >= head.len())
+            .collect();
+        let rests: Vec<&str> = self
+            .text
+            .match_indices("")
+            .map(|(at, _)| &self.text[at..])
+            .take_while(|part| part.len() >= tail.len())
+            .collect();
+        let mut pieces: Vec<String> = text.split(ELLIPSIS).map(String::from).collect();
+        for after in 1..pieces.len() {
+            let before = pieces[after - 1].trim_end_matches(PADDING);
+            if before.contains(head)
+                && let Some(part) = starts.iter().find(|part| before.ends_with(**part))
+            {
+                let range = before.len() - part.len()..before.len();
+                pieces[after - 1].replace_range(range, &self.replacement);
+            }
+            let rest = pieces[after].trim_start_matches(PADDING);
+            if rest.contains(tail)
+                && let Some(part) = rests.iter().find(|part| rest.starts_with(**part))
+            {
+                let start = pieces[after].len() - rest.len();
+                pieces[after].replace_range(start..start + part.len(), &self.replacement);
+            }
+        }
+        pieces.join(ELLIPSIS)
+    }
+}
+
+impl Secrets {
+    /// Adds the value of a variable, for which lines will have `${NAME}`.
+    pub fn add(&mut self, name: &str, value: &str) {
+        let mark = format!("${{{name}}}");
+        if !value.is_empty() {
+            self.push(format!("{name}={value}"), format!("{name}={mark}"));
+        }
+        // A diff has each line for itself; commands and the explanations of judges quote.
+        for part in value
+            .lines()
+            .map(str::trim)
+            .filter(|part| part.len() >= SHORTEST)
+        {
+            let quoted = format!("{part:?}");
+            for text in [
+                part,
+                &part.replace('\'', r"'\''"),
+                &quoted[1..quoted.len() - 1],
+            ] {
+                self.push(text.to_owned(), mark.clone());
+            }
+        }
+        // One value may be a part of another.
+        self.0.sort_by_key(|secret| Reverse(secret.text.len()));
+    }
+
+    /// Drops the values that only list these variants. The log names them anyway, and `runner why` reads them from its
+    /// command line.
+    #[must_use]
+    pub fn without(mut self, variants: &[String]) -> Self {
+        self.0.retain(|secret| {
+            !secret
+                .text
+                .split(',')
+                .all(|part| variants.iter().any(|variant| variant == part))
+        });
+        self
+    }
+
+    /// Returns a text without the values, even those that were shortened with it.
+    pub fn redact(&self, text: &str) -> String {
+        let text = self.0.iter().fold(text.to_owned(), |text, secret| {
+            text.replace(&secret.text, &secret.replacement)
+        });
+        if !text.contains(ELLIPSIS) {
+            return text;
+        }
+        // What is left of `NAME=value` may lack the name.
+        let values = self
+            .0
+            .iter()
+            .filter(|secret| secret.replacement.starts_with('$'));
+        values.fold(text, |text, secret| secret.hide_remains(&text))
+    }
+
+    fn push(&mut self, text: String, replacement: String) {
+        if self.0.iter().all(|known| known.text != text) {
+            let escaped = ends(&text).map(|end| {
+                let quoted = Value::from(end).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            });
+            self.0.push(Secret {
+                escaped,
+                text,
+                replacement,
+            });
+        }
+    }
+
+    /// Replaces the values in the last line of `lines`, which begins at `start`.
+    pub(crate) fn hide(&self, lines: &mut Vec<u8>, start: usize) {
+        if self.0.is_empty() {
+            return;
+        }
+        let line = String::from_utf8_lossy(&lines[start..]);
+        if self
+            .0
+            .iter()
+            .flat_map(|secret| &secret.escaped)
+            .any(|end| line.contains(end))
+        {
+            let mut value = serde_json::from_str(&line).unwrap_or_default();
+            self.hide_in(&mut value);
+            lines.truncate(start);
+            lines.extend(format!("{value}\n").into_bytes());
+        }
+    }
+
+    fn hide_in(&self, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = self.redact(text),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.hide_in(item)),
+            Value::Object(fields) => {
+                // A truncated output has its two parts in two fields, without an ellipsis.
+                let is_truncated = fields.contains_key("cut_bytes");
+                for (name, field) in fields {
+                    match (name.as_str(), field) {
+                        (name, _) if OWN_WORDS.contains(&name) || IDENTITIES.contains(&name) => {}
+                        ("text", Value::String(text)) if is_truncated => {
+                            let marked = self.redact(&format!("{text}{ELLIPSIS}"));
+                            *text = marked.strip_suffix(ELLIPSIS).unwrap_or(&marked).into();
+                        }
+                        ("tail", Value::String(text)) => {
+                            let marked = self.redact(&format!("{ELLIPSIS}{text}"));
+                            *text = marked.strip_prefix(ELLIPSIS).unwrap_or(&marked).into();
+                        }
+                        (_, field) => self.hide_in(field),
+                    }
+                }
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn hidden(value: &str, line: &Value) -> Value {
+        let mut secrets = Secrets::default();
+        secrets.add("KEY", value);
+        let mut lines = format!("{line}\n").into_bytes();
+        secrets.hide(&mut lines, 0);
+        serde_json::from_slice(&lines).unwrap()
+    }
+
+    #[test]
+    fn a_value_is_found_in_quotes_and_line_by_line() {
+        let line = json!([
+            "+it's \"one\"\n+second",
+            r#"'it'\''s "one"'"#,
+            r#"is "it's \"one\"""#
+        ]);
+        let wanted = json!(["+${KEY}\n+${KEY}", "'${KEY}'", "is \"${KEY}\""]);
+        assert_eq!(hidden("it's \"one\"\nsecond\n", &line), wanted);
+    }
+
+    #[test]
+    fn what_is_left_of_a_shortened_value_is_replaced() {
+        let line = |start: &str, end: &str| json!([format!("is \"{start}\"..."), format!("{start}\n... 9 bytes cut ...\n{end}!"), {"text": start, "cut_bytes": 9, "tail": end}, "/home/mé/test ..."]);
+        assert_eq!(
+            hidden("/home/mé/secret/lib", &line("/home/mé/se", "ret/lib")),
+            line("${KEY}", "${KEY}")
+        );
+    }
+
+    #[test]
+    fn a_short_value_is_replaced_only_after_its_name() {
+        assert_eq!(
+            hidden("1", &json!(["regress-1", "KEY=1"])),
+            json!(["regress-1", "KEY=${KEY}"])
+        );
+    }
+
+    #[test]
+    fn a_value_does_not_change_the_format() {
+        let line = |text| json!({"outcome": "timeout", "timeout_ns": 1, "text": text});
+        assert_eq!(hidden("timeout", &line("timeout")), line("${KEY}"));
+    }
+}

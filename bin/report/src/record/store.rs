@@ -1,0 +1,489 @@
+//! The records of a tree: a directory with one file for each run. There is no index that runs would have to share.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, TryLockError};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use flotilla_actors::history::{BUILD_HISTORY_DIR, check_not_planted};
+use rawzip::time::UtcDateTime;
+use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
+use zstd::stream::raw::CParameter;
+
+use super::RecordError;
+use super::form::run::RunBrief;
+use super::form::{CountsForm, EventLine, LONGEST_LINE, LineBody, micros};
+use super::reader::RunReader;
+
+/// The number of runs that a store keeps.
+const MAX_RUNS: usize = 20;
+/// What follows the number in the name of a record.
+const SUFFIX: &str = ".ndjson.zst";
+
+/// A run as people name it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunRef {
+    /// `12`: the run with this number.
+    Number(u64),
+    /// `last`, `last~2`: the run that this many others follow.
+    Last(usize),
+    /// Anything else: a file with a log.
+    File(PathBuf),
+}
+
+impl Default for RunRef {
+    fn default() -> Self {
+        Self::Last(0)
+    }
+}
+
+impl From<OsString> for RunRef {
+    fn from(word: OsString) -> Self {
+        let named = word
+            .to_str()
+            .and_then(|text| match text.strip_prefix("last") {
+                Some("") => Some(Self::Last(0)),
+                Some(rest) => rest.strip_prefix('~')?.parse().ok().map(Self::Last),
+                None => text.parse().ok().map(Self::Number),
+            });
+        named.unwrap_or_else(|| Self::File(word.into()))
+    }
+}
+
+impl fmt::Display for RunRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Number(number) => number.fmt(f),
+            Self::Last(0) => f.write_str("last"),
+            Self::Last(back) => write!(f, "last~{back}"),
+            Self::File(path) => path.display().fmt(f),
+        }
+    }
+}
+
+/// The records of a tree. Runs are numbered in the order in which they were started or added.
+#[derive(Clone, Debug)]
+pub struct RecordStore {
+    dir: PathBuf,
+}
+
+impl RecordStore {
+    /// The store beside this file of a history. Neither need exist.
+    pub fn beside(history: &Path) -> Self {
+        Self {
+            dir: history.with_extension("runs"),
+        }
+    }
+
+    /// Returns the file of the history that it is beside.
+    pub fn history(&self) -> PathBuf {
+        self.dir.with_extension("sqlite")
+    }
+
+    /// Returns the path of a run's record.
+    pub fn path(&self, number: u64) -> PathBuf {
+        self.dir.join(format!("{number}{SUFFIX}"))
+    }
+
+    /// Returns the numbers of the runs, oldest first.
+    ///
+    /// # Errors
+    /// The directory cannot be read, or was planted in a build.
+    pub fn numbers(&self) -> Result<Vec<u64>, RecordError> {
+        let entries = match self.check().and_then(|()| self.dir.read_dir()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.map_err(RecordError::reading(&self.dir))?,
+        };
+        let number = |entry: fs::DirEntry| {
+            let number: u64 = entry
+                .file_name()
+                .to_str()?
+                .strip_suffix(SUFFIX)?
+                .parse()
+                .ok()?;
+            (entry.file_type().ok()?.is_file() && entry.path() == self.path(number))
+                .then_some(number)
+        };
+        let mut numbers: Vec<u64> = entries.flatten().filter_map(number).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// Applies the rule of the history to a store in a build.
+    fn check(&self) -> io::Result<()> {
+        match self
+            .dir
+            .parent()
+            .filter(|parent| parent.ends_with(BUILD_HISTORY_DIR))
+        {
+            Some(parent) => check_not_planted(parent).and_then(|()| check_not_planted(&self.dir)),
+            None => Ok(()),
+        }
+    }
+
+    /// Opens a run.
+    ///
+    /// # Errors
+    /// There is no such run, or its log cannot be read.
+    pub fn open(&self, run: &RunRef) -> Result<RunReader, RecordError> {
+        let found = match run {
+            RunRef::File(path) => return RunReader::open(path),
+            RunRef::Number(wanted) => self.numbers()?.into_iter().find(|number| number == wanted),
+            RunRef::Last(back) => self.numbers()?.into_iter().nth_back(*back),
+        };
+        match found {
+            Some(number) => RunReader::of_file(&self.path(number), self.file(number)?, found),
+            None if self.numbers()?.is_empty() => Err(RecordError::NoRuns(self.dir.clone())),
+            None => Err(RecordError::NoSuchRun(run.to_string())),
+        }
+    }
+
+    /// Opens the file of a run.
+    ///
+    /// # Errors
+    /// It cannot be read, or is another user's.
+    pub fn file(&self, number: u64) -> Result<File, RecordError> {
+        let path = self.path(number);
+        check_not_planted(&path)
+            .and_then(|()| flotilla_roots::open(&path))
+            .map_err(RecordError::reading(&path))
+    }
+
+    /// Returns the end of a run that has finished, without reading its log.
+    pub fn brief(&self, number: u64) -> Option<RunBrief> {
+        let line = EventLine::parse(&last_line(&self.file(number).ok()?)?).ok()??;
+        let LineBody::RunFinished(end) = line.body else {
+            return None;
+        };
+        Some(end.brief(CountsForm::sum(&[line.counts]).counts))
+    }
+
+    /// Begins the record of the next run; `is_own` unless that is imported or merged. Only its owner can read it.
+    ///
+    /// # Errors
+    /// The directory cannot be written, or was planted in a build.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "a record is created anew, in a directory that is checked not to be planted"
+    )]
+    pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
+        let mut number = self.numbers()?.last().copied().unwrap_or(0);
+        let mut create = || {
+            self.dir
+                .parent()
+                .map_or(Ok(()), flotilla_roots::create_dirs)?;
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&self.dir)?;
+            loop {
+                let exhausted =
+                    || io::Error::other(format!("no run number is left: remove {number}{SUFFIX}"));
+                number = number.checked_add(1).ok_or_else(exhausted)?;
+                let path = self.path(number);
+                match OpenOptions::new()
+                    .write(true)
+                    .create_new(true)
+                    .mode(0o600)
+                    .open(&path)
+                {
+                    // Another run has just taken it.
+                    Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                    file => {
+                        return RecordFile::new(number, path, file?, is_own)
+                            .inspect_err(|_| self.remove(number));
+                    }
+                }
+            }
+        };
+        create().map_err(RecordError::writing(&self.dir))
+    }
+
+    /// Removes a record, if that is possible. Who is reading it can go on.
+    pub fn remove(&self, number: u64) {
+        if let Err(error) = self
+            .check()
+            .and_then(|()| fs::remove_file(self.path(number)))
+        {
+            log::info!("the record of run {number} was not removed: {error}");
+        }
+    }
+
+    /// Removes the oldest records beyond the limits, but not that of the run `kept`, nor those of runs that go on.
+    /// Returns the number of bytes that may still be added, or fewer.
+    pub fn prune(&self, kept: u64) -> u64 {
+        let mut size = 0_u64;
+        for (newer, number) in self
+            .numbers()
+            .unwrap_or_default()
+            .into_iter()
+            .rev()
+            .enumerate()
+        {
+            size = size.saturating_add(self.size(number));
+            let is_beyond = newer >= MAX_RUNS || size > MAX_BYTES;
+            if is_beyond
+                && number != kept
+                && self.file(number).is_ok_and(|file| !is_being_written(&file))
+            {
+                self.remove(number);
+            }
+        }
+        MAX_BYTES.saturating_sub(size)
+    }
+
+    /// Returns the size of a record in bytes, or 0 if its file is missing or inaccessible.
+    pub fn size(&self, number: u64) -> u64 {
+        self.path(number).metadata().map_or(0, |file| file.len())
+    }
+}
+
+/// The maximum size of all records of a store in bytes, and so of one.
+pub const MAX_BYTES: u64 = 200_000_000;
+/// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
+pub const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
+/// The first bytes of a compressed frame.
+pub const COMPRESSED: [u8; 4] = 0xfd2f_b528_u32.to_le_bytes();
+
+/// A record that is being written.
+pub struct RecordFile {
+    /// The number of its run in the store.
+    pub number: u64,
+    path: PathBuf,
+    encoder: zstd::Encoder<'static, LimitedFile>,
+}
+
+impl RecordFile {
+    /// Begins a record in an empty file. `is_own` tells whether the run is that of this process.
+    pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
+        // On a file system without locks, a run that goes on looks like a killed one.
+        let _ = file.lock();
+        let mark = if is_own {
+            mark(&file.metadata()?)
+        } else {
+            Vec::new()
+        };
+        // To exceed `ulimit -f` would kill the runner.
+        let limit = rustix::process::getrlimit(rustix::process::Resource::Fsize).current;
+        let mut file = LimitedFile {
+            file,
+            room: limit.unwrap_or(u64::MAX).min(MAX_BYTES),
+        };
+        file.write_all(&mark)?;
+        let mut encoder = zstd::Encoder::new(file, 1)?;
+        encoder.include_checksum(true)?;
+        // Lines resemble their neighbours: a larger window or table would only take memory.
+        encoder.set_parameter(CParameter::WindowLog(15))?;
+        encoder.set_parameter(CParameter::HashLog(12))?;
+        Ok(Self {
+            number,
+            path,
+            encoder,
+        })
+    }
+
+    pub(crate) fn write(&mut self, lines: &[u8]) -> Result<(), RecordError> {
+        self.encoder
+            .write_all(lines)
+            .map_err(RecordError::writing(&self.path))
+    }
+
+    pub(crate) fn flush(&mut self) -> Result<(), RecordError> {
+        self.encoder
+            .flush()
+            .map_err(RecordError::writing(&self.path))
+    }
+
+    /// Ends the record, whose last line is given once more. It is padded to at least `least_size` bytes.
+    pub(crate) fn finish(self, last: &[u8], least_size: u64) -> Result<(), RecordError> {
+        let trailer = skippable(&[last, &(last.len() as u32).to_le_bytes()].concat());
+        let written = self.encoder.finish().and_then(|mut file| {
+            file.write_all(&padding(&file.file, least_size)?)?;
+            file.write_all(&trailer)
+        });
+        written.map_err(RecordError::writing(&self.path))
+    }
+}
+
+struct LimitedFile {
+    file: File,
+    room: u64,
+}
+
+impl Write for LimitedFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.room = self
+            .room
+            .checked_sub(bytes.len() as u64)
+            .ok_or(io::ErrorKind::FileTooLarge)?;
+        self.file.write_all(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn skippable(content: &[u8]) -> Vec<u8> {
+    [&SKIPPABLE, &(content.len() as u32).to_le_bytes(), content].concat()
+}
+
+/// Returns a frame that makes a record at least this large; nothing if it is so already.
+pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
+    match least_size
+        .min(MAX_BYTES)
+        .saturating_sub(record.metadata()?.len())
+    {
+        0 => Ok(Vec::new()),
+        missing => Ok(skippable(&vec![0; missing as usize])),
+    }
+}
+
+/// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.
+fn mark(file: &Metadata) -> Vec<u8> {
+    skippable(
+        [file.ino(), file.created().map_or(0, micros)]
+            .map(u64::to_le_bytes)
+            .as_flattened(),
+    )
+}
+
+/// Whether a runner wrote this very file during its run.
+pub fn is_original(file: &File) -> bool {
+    let Ok(wanted) = file.metadata().map(|file| mark(&file)) else {
+        return false;
+    };
+    let mut found = vec![0; wanted.len()];
+    file.read_exact_at(&mut found, 0).is_ok() && found == wanted
+}
+
+/// Returns the last line of a record that was ended.
+pub fn last_line(file: &File) -> Option<Vec<u8>> {
+    let end = file.metadata().ok()?.len().checked_sub(4)?;
+    let mut length = [0; 4];
+    file.read_exact_at(&mut length, end).ok()?;
+    let length =
+        Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= LONGEST_LINE)?;
+    let start = end.checked_sub(length as u64)?;
+    let mut line = vec![0; length];
+    file.read_exact_at(&mut line, start).ok().map(|()| line)
+}
+
+/// Whether a process is still writing this file.
+pub fn is_being_written(file: &File) -> bool {
+    let locked = file.try_lock_shared();
+    let _ = file.unlock();
+    matches!(locked, Err(TryLockError::WouldBlock))
+}
+
+/// A file that may still grow. Until its writer has gone, it has no end: a read fails with `WouldBlock` instead.
+pub struct GrowingFile(pub File);
+
+impl Read for GrowingFile {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.0.read(buffer)? {
+            0 if is_being_written(&self.0) => Err(io::ErrorKind::WouldBlock.into()),
+            // The writer may have ended just now.
+            0 => self.0.read(buffer),
+            count => Ok(count),
+        }
+    }
+}
+
+/// The first bytes of a zip file.
+pub const ZIP: [u8; 4] = *b"PK\x03\x04";
+/// The name of the record in it.
+const ENTRY: &str = "events.ndjson.zst";
+
+/// Returns a zip file with this file of a record, which is padded to at least `least_size` bytes.
+///
+/// # Errors
+/// The record cannot be read.
+pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
+    let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
+        let mut archive = ZipArchiveWriter::new(Vec::new());
+        let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
+        let (mut entry, config) = archive
+            .new_file(ENTRY)
+            .last_modified(modified)
+            .unix_permissions(0o100_600)
+            .start()?;
+        let mut writer = config.wrap(&mut entry);
+        // The padding comes first, because the record of a killed run ends within a frame.
+        writer.write_all(&padding(&record, least_size)?)?;
+        io::copy(&mut record, &mut writer)?;
+        let (_, descriptor) = writer.finish()?;
+        entry.finish(descriptor)?;
+        archive.finish()
+    };
+    pack().map_err(io::Error::other)
+}
+
+/// Returns the part of a zip file that is the record. zstd has a checksum of its own.
+pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
+    let find = || -> Result<Option<(u64, u64)>, rawzip::Error> {
+        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+        let archive = ZipArchive::from_file(file.try_clone()?, &mut buffer)?;
+        let mut entries = archive.entries(&mut buffer);
+        while let Some(entry) = entries.next_entry()? {
+            if entry.file_path().as_bytes() == ENTRY.as_bytes()
+                && entry.compression_method() == CompressionMethod::STORE
+            {
+                return Ok(Some(
+                    archive
+                        .get_entry(entry.wayfinder())?
+                        .compressed_data_range(),
+                ));
+            }
+        }
+        Ok(None)
+    };
+    let found = find().map_err(|error| {
+        io::Error::other(format!("the zip file is truncated or damaged: {error}"))
+    })?;
+    let (start, end) = found
+        .ok_or_else(|| io::Error::other("this zip file was not written by 'runner runs export'"))?;
+    file.seek(SeekFrom::Start(start))?;
+    Ok(file.take(end.saturating_sub(start)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_20_runs_stay_and_those_that_go_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = RecordStore::beside(&dir.path().join("history.sqlite"));
+        let _running = store.create(true).unwrap();
+        (2..=25).for_each(|number| fs::write(store.path(number), "").unwrap());
+        store.prune(3);
+        assert_eq!(
+            store.numbers().unwrap(),
+            Vec::from_iter([1, 3].into_iter().chain(6..=25))
+        );
+
+        for number in [22, 24] {
+            File::create(store.path(number))
+                .unwrap()
+                .set_len(MAX_BYTES * 2 / 3)
+                .unwrap();
+        }
+        store.prune(25);
+        assert_eq!(store.numbers().unwrap(), [1, 23, 24, 25]);
+    }
+
+    #[test]
+    fn runs_at_the_same_time_get_numbers_of_their_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = RecordStore::beside(&dir.path().join("history.sqlite"));
+        std::thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| (0..10).for_each(|_| drop(store.create(true).unwrap())));
+            }
+        });
+        assert_eq!(store.numbers().unwrap(), Vec::from_iter(1..=80));
+    }
+}

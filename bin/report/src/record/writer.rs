@@ -1,0 +1,437 @@
+//! Writes the log of a run while it goes on.
+//!
+//! The main thread only passes events on. The thread `log` encodes them, once, and compresses them into the record. The
+//! thread `events` writes the file of `--events`, so that its reader holds up neither the run nor the record.
+
+use std::cell::Cell;
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
+use std::thread::{self, JoinHandle, Thread};
+use std::time::{Duration, SystemTime};
+
+use flotilla_messages::{CaseId, Cases, Event, EventKind, Reporter, RunEnd, RunStats, TestReport};
+use flotilla_suites::Labels;
+use tokio::sync::oneshot;
+
+use super::RecordError;
+use super::form::run::{EndForm, NotRunForm, RunInfo, StartForm};
+use super::form::test::{EmptyForm, NoticeForm, PlacedForm, ResultForm, SendingForm, StartedForm};
+use super::form::{LONGEST_LINE, LineBody, LineEnd, micros, nanos, peer_of, text_of};
+use super::secrets::Secrets;
+use super::store::RecordFile;
+
+/// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
+const PAUSE: Duration = Duration::from_millis(20);
+/// The number of events that may wait for the encoder.
+const WAITING: usize = 256;
+/// The size in bytes from which lines are passed on although more events are waiting.
+const BATCH: usize = 12 << 10;
+/// The size in bytes of the lines that may wait for the reader of `--events`.
+const BACKLOG: usize = 64 << 20;
+
+/// The threads that write a log.
+pub struct LogWriter {
+    queue: EventQueue,
+    end: oneshot::Receiver<LogEnd>,
+}
+
+/// What went wrong with a log.
+#[derive(Debug, Default)]
+pub struct LogEnd {
+    /// Why the record is incomplete.
+    pub record: Option<RecordError>,
+    /// Why the file of `--events` is incomplete.
+    pub events: Option<io::Error>,
+}
+
+impl LogWriter {
+    /// Starts to write a log to a record, to the file of `--events`, or to both.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn start(
+        encoder: Encoder,
+        record: Option<RecordFile>,
+        events: Option<Box<dyn Write + Send>>,
+    ) -> io::Result<Self> {
+        let sinks = Sinks {
+            record,
+            events: events.map(Spool::start).transpose()?,
+            end: LogEnd::default(),
+        };
+        let (sender, receiver) = mpsc::sync_channel(WAITING);
+        let (ended, end) = oneshot::channel();
+        let write = move || drop(ended.send(sinks.run(&encoder, &receiver)));
+        let thread = thread::Builder::new()
+            .name("log".into())
+            .spawn(write)?
+            .thread()
+            .clone();
+        Ok(Self {
+            queue: EventQueue {
+                sender,
+                thread,
+                latest: Rc::default(),
+            },
+            end,
+        })
+    }
+
+    /// Returns the reporter that feeds the log.
+    pub fn reporter(&self) -> Box<dyn Reporter> {
+        Box::new(self.queue.clone())
+    }
+
+    /// Ends the log of a run that broke off for this reason, unless it has its end.
+    pub fn break_off(&self, cause: String) {
+        let at = SystemTime::now();
+        let (elapsed, stats) = self.queue.latest.get().unwrap_or_default();
+        if self.queue.latest.get().is_none() {
+            self.queue.send(Event {
+                at,
+                elapsed,
+                stats,
+                kind: EventKind::RunStarted(Box::default()),
+            });
+        }
+        let kind = EventKind::RunFinished(Box::new(RunEnd::broken(stats, elapsed, cause)));
+        self.queue.send(Event {
+            at,
+            elapsed,
+            stats,
+            kind,
+        });
+    }
+
+    /// Waits until the log is written, which must have its end; `None` if the thread has died.
+    pub async fn finish(self) -> Option<LogEnd> {
+        self.end.await.ok()
+    }
+}
+
+/// The way to the thread `log`.
+#[derive(Clone)]
+struct EventQueue {
+    /// Events are boxed, since the channel takes memory for all its slots at once.
+    sender: SyncSender<Box<Event>>,
+    thread: Thread,
+    /// The time and the counts of the latest event.
+    latest: Rc<Cell<Option<(Duration, RunStats)>>>,
+}
+
+impl EventQueue {
+    fn send(&self, event: Event) {
+        let ends = is_last(&event);
+        self.latest.set(Some((event.elapsed, event.stats)));
+        if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event)) {
+            self.thread.unpark();
+            // If the thread has died, `finish` says so.
+            let _ = self.sender.send(event);
+        }
+        if ends {
+            self.thread.unpark();
+        }
+    }
+}
+
+fn is_last(event: &Event) -> bool {
+    matches!(event.kind, EventKind::RunFinished(_))
+}
+
+impl Reporter for EventQueue {
+    fn event(&mut self, event: &Event) {
+        self.send(event.clone());
+    }
+
+    /// Without ticks, no test is found to be slow.
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+}
+
+/// Where lines go. One that fails is given up.
+struct Sinks {
+    record: Option<RecordFile>,
+    events: Option<Spool>,
+    end: LogEnd,
+}
+
+impl Sinks {
+    fn run(mut self, encoder: &Encoder, events: &Receiver<Box<Event>>) -> LogEnd {
+        let mut lines = Vec::new();
+        let mut next = events.recv();
+        while let Ok(event) = next {
+            let ends = is_last(&event);
+            encoder.encode(*event, &mut lines, &mut |lines| {
+                if lines.len() >= BATCH {
+                    self.write(lines);
+                }
+            });
+            if ends {
+                break;
+            }
+            next = events.try_recv().or_else(|_| {
+                self.write(&mut lines);
+                self.on_record(RecordFile::flush);
+                thread::park_timeout(PAUSE);
+                events.recv()
+            });
+        }
+        let last = lines
+            .split_inclusive(|byte| *byte == b'\n')
+            .next_back()
+            .unwrap_or_default()
+            .to_vec();
+        self.write(&mut lines);
+        LogEnd {
+            record: self
+                .end
+                .record
+                .or_else(|| self.record?.finish(&last, 0).err()),
+            events: self.end.events.or_else(|| self.events?.finish().err()),
+        }
+    }
+
+    /// Takes the lines away. Readers of the record see them after a flush, or when they fill a block.
+    fn write(&mut self, lines: &mut Vec<u8>) {
+        if let Some(Err(error)) = self.events.as_ref().map(|events| events.send(lines)) {
+            self.events = None;
+            self.end.events = Some(error);
+        }
+        self.on_record(|file| file.write(lines));
+        lines.clear();
+    }
+
+    fn on_record(&mut self, operation: impl FnOnce(&mut RecordFile) -> Result<(), RecordError>) {
+        if let Some(Err(error)) = self.record.as_mut().map(operation) {
+            self.record = None;
+            self.end.record = Some(error);
+        }
+    }
+}
+
+/// The way to the thread `events`.
+struct Spool {
+    sender: Sender<Vec<u8>>,
+    /// The size of what is not written yet.
+    backlog: Arc<AtomicUsize>,
+    thread: JoinHandle<io::Result<()>>,
+}
+
+impl Spool {
+    fn start(mut file: Box<dyn Write + Send>) -> io::Result<Self> {
+        let (sender, receiver) = mpsc::channel::<Vec<u8>>();
+        let backlog = Arc::new(AtomicUsize::new(0));
+        let left = Arc::clone(&backlog);
+        let thread = thread::Builder::new()
+            .name("events".into())
+            .spawn(move || {
+                for lines in receiver {
+                    file.write_all(&lines)?;
+                    left.fetch_sub(lines.len(), Ordering::Relaxed);
+                }
+                Ok(())
+            })?;
+        Ok(Self {
+            sender,
+            backlog,
+            thread,
+        })
+    }
+
+    /// Fails if the reader is too far behind. An error of the thread comes with [`Self::finish`].
+    fn send(&self, lines: &[u8]) -> io::Result<()> {
+        let backlog = self.backlog.fetch_add(lines.len(), Ordering::Relaxed);
+        if self.sender.send(lines.to_vec()).is_ok() && backlog > BACKLOG {
+            return Err(io::Error::other(format!(
+                "its reader was more than {} MiB behind",
+                BACKLOG >> 20
+            )));
+        }
+        Ok(())
+    }
+
+    fn finish(self) -> io::Result<()> {
+        drop(self.sender);
+        self.thread
+            .join()
+            .unwrap_or_else(|_| Err(io::Error::other("its thread has died")))
+    }
+}
+
+/// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
+const MAX_OUTPUT: usize = LONGEST_LINE / 8;
+
+/// What reporters know besides the events. It goes into the log, so that a replay needs no tree.
+pub trait RunFacts: Send {
+    /// The tests of the run.
+    fn cases(&self) -> &dyn Cases;
+
+    /// The stable identity of a test.
+    fn stable_id(&self, _test: CaseId) -> Option<String> {
+        None
+    }
+
+    /// The labels of a test, if it has any.
+    fn labels(&self, _test: CaseId) -> Option<Labels> {
+        None
+    }
+
+    /// The file that was put together and kept for the failed test with this stable identity.
+    fn compiled_file(&self, _id: &str) -> Option<PathBuf> {
+        None
+    }
+
+    /// The number of parts of the tree that were not understood. Asked at the run's end.
+    fn not_understood(&self) -> usize {
+        0
+    }
+}
+
+/// Turns the events of one run into lines.
+pub struct Encoder {
+    /// How the run was started.
+    pub info: RunInfo,
+    /// What its events do not tell.
+    pub facts: Box<dyn RunFacts>,
+    /// What its lines must not tell.
+    pub secrets: Secrets,
+}
+
+impl Encoder {
+    /// Appends the lines of an event to `out`. The end of a run has many, so `between` may take them away one by one,
+    /// all but the last.
+    pub fn encode(&self, event: Event, out: &mut Vec<u8>, between: &mut dyn FnMut(&mut Vec<u8>)) {
+        let Event {
+            at,
+            elapsed,
+            stats,
+            kind,
+        } = event;
+        let line_end = LineEnd::new(stats.into(), micros(at), nanos(elapsed));
+        let mut write = |body| {
+            between(out);
+            let start = out.len();
+            line_end.write(&body, out);
+            self.secrets.hide(out, start);
+        };
+        let cases = self.facts.cases();
+        let body = match kind {
+            EventKind::RunStarted(header) => {
+                LineBody::RunStarted(Box::new(StartForm::new(self.info.clone(), *header)))
+            }
+            EventKind::Listed {
+                tests: _,
+                complete: _,
+            } => LineBody::TestsListed(EmptyForm {}),
+            EventKind::Placed(placement) => {
+                let name = cases.name(placement.test);
+                LineBody::TestPlaced(PlacedForm::new(*placement, name))
+            }
+            EventKind::Started {
+                test,
+                name,
+                place,
+                timeout,
+            } => LineBody::TestStarted(StartedForm {
+                key: test.into(),
+                test: name.into(),
+                timeout_ns: nanos(timeout),
+                peer: peer_of(place),
+            }),
+            EventKind::Slow(test) => LineBody::TestSlow((*test).into()),
+            EventKind::Rerun(report) => LineBody::TestRerun(self.result(*report)),
+            EventKind::Finished(report) => LineBody::TestFinished(self.result(*report)),
+            EventKind::Peer(news) => LineBody::PeerChanged(news.into()),
+            EventKind::Sending { peer, sent, total } => LineBody::InputsSent(SendingForm {
+                peer,
+                sent_bytes: sent,
+                total_bytes: total,
+            }),
+            EventKind::Notice(text) => LineBody::Notice(NoticeForm { text }),
+            EventKind::Pausing => LineBody::RunPaused(EmptyForm {}),
+            EventKind::Stopping(reason) => LineBody::RunStopping(reason.into()),
+            // It is about the terminal, not about the run.
+            EventKind::Asked(_) => return,
+            EventKind::RunFinished(end) => {
+                cases
+                    .skipped_tests()
+                    .for_each(|test| write(LineBody::TestSkipped(test.into())));
+                for &test in &end.not_run {
+                    let id = self.facts.stable_id(test).unwrap_or_default();
+                    write(LineBody::TestNotRun(NotRunForm {
+                        key: test.into(),
+                        test: cases.name(test).into(),
+                        id,
+                    }));
+                }
+                LineBody::RunFinished(EndForm {
+                    not_understood: self.facts.not_understood(),
+                    ..EndForm::new(*end)
+                })
+            }
+        };
+        write(body);
+    }
+
+    fn result(&self, mut report: TestReport) -> Box<ResultForm> {
+        cut_outputs(&mut report);
+        let labels = self.facts.labels(report.test).map(Into::into);
+        let mut form = Box::new(ResultForm {
+            labels,
+            ..report.into()
+        });
+        if let Some(case) = form
+            .case
+            .as_mut()
+            .filter(|case| case.compiled_from.is_some())
+        {
+            case.compiled_file = self.facts.compiled_file(&form.id).map(text_of);
+        }
+        form
+    }
+}
+
+/// Cuts the outputs of all attempts if they would make a line too long.
+fn cut_outputs(report: &mut TestReport) {
+    let others = report
+        .earlier
+        .iter_mut()
+        .chain(report.refuted.as_deref_mut());
+    let outputs: Vec<_> = others
+        .filter_map(|attempt| attempt.output.as_mut())
+        .chain(&mut report.output)
+        .collect();
+    let size: usize = outputs
+        .iter()
+        .map(|output| output.stdout.bytes.len() + output.stderr.bytes.len())
+        .sum();
+    if size <= MAX_OUTPUT {
+        return;
+    }
+    let cap = MAX_OUTPUT / 2 / outputs.len();
+    for output in outputs {
+        output.stdout.cut_to(cap);
+        output.stderr.cut_to(cap);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_that_takes_nothing_is_given_up_and_never_waited_for() {
+        let (_reader, pipe) = io::pipe().unwrap();
+        let spool = Spool::start(Box::new(pipe)).unwrap();
+        let lines = vec![0; BACKLOG / 8];
+        assert_eq!(
+            (0..12).take_while(|_| spool.send(&lines).is_ok()).count(),
+            9
+        );
+    }
+}

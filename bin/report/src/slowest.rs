@@ -1,0 +1,273 @@
+//! `--time`: the slowest runs, printed at the end.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flotilla_messages::{Event, EventKind, Memory, Reporter, TestReport};
+
+use crate::console::Console;
+use crate::context::Context;
+use crate::format;
+
+/// Number of runs that are kept without `--slow-tests-cutoff`, as in V8.
+pub const CUTOFF: usize = 100;
+
+/// A reporter that prints the slowest runs.
+pub struct Times {
+    console: Console,
+    context: Context,
+    slowest: Top<SlowRun>,
+}
+
+/// One of the slowest runs.
+struct SlowRun {
+    name: String,
+    duration: Duration,
+    /// Whether a status file marks the test SLOW.
+    marked_slow: bool,
+    /// The command for pasting into a shell; `None` if the test has none.
+    command: Option<Vec<u8>>,
+}
+
+impl SlowRun {
+    fn of(report: &TestReport, context: &Context) -> Self {
+        let case = report.case.as_ref();
+        Self {
+            name: report.name.to_string(),
+            duration: report.duration(),
+            marked_slow: case.is_some_and(|case| case.slow),
+            command: case.map(|case| context.command(case)),
+        }
+    }
+
+    /// Formats `   12.3 s  mjsunit/a (default)`, and the command below it.
+    fn text(&self) -> Vec<u8> {
+        let marked = if self.marked_slow {
+            ", marked SLOW"
+        } else {
+            ""
+        };
+        let mut text = format!(
+            "{:>9}  {}{marked}\n",
+            format::seconds(self.duration),
+            self.name
+        )
+        .into_bytes();
+        if let Some(command) = &self.command {
+            text.extend([&b"           "[..], command, b"\n"].concat());
+        }
+        text
+    }
+}
+
+impl Times {
+    /// Creates a reporter that writes the `cutoff` slowest runs to `console`.
+    pub fn new(console: Console, context: Context, cutoff: usize) -> Self {
+        Self {
+            console,
+            context,
+            slowest: Top::slowest(cutoff, SlowRun::of),
+        }
+    }
+}
+
+impl Reporter for Times {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => self.slowest.note(report, &self.context),
+            EventKind::RunFinished(_) => {
+                let slowest = self.slowest.records();
+                if !slowest.is_empty() {
+                    self.console.line("Slowest tests:");
+                    self.console.write(
+                        &slowest
+                            .iter()
+                            .flat_map(|run| run.text())
+                            .collect::<Vec<u8>>(),
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The value by which runs are compared.
+type Key = fn(&TestReport) -> u64;
+/// Makes the record of a run.
+type Make<T> = fn(&TestReport, &Context) -> T;
+
+/// Records of the runs with the largest values.
+#[derive(Debug)]
+pub struct Top<T> {
+    size: usize,
+    key: Key,
+    make: Make<T>,
+    /// The value and the number of each run. The numbers keep runs with equal values apart, earlier ones first.
+    kept: BTreeSet<(u64, Reverse<u64>)>,
+    records: BTreeMap<u64, T>,
+    next: u64,
+}
+
+impl<T> Top<T> {
+    /// Keeps the `size` slowest runs.
+    pub fn slowest(size: usize, make: Make<T>) -> Self {
+        let nanos =
+            |report: &TestReport| u64::try_from(report.duration().as_nanos()).unwrap_or(u64::MAX);
+        Self::new(size, nanos, make)
+    }
+
+    /// Keeps the `size` runs that used the most resident memory.
+    pub fn resident(size: usize, make: Make<T>) -> Self {
+        Self::new(size, |report| memory(report).max_rss, make)
+    }
+
+    /// Keeps the `size` runs that used the most address space.
+    pub fn addresses(size: usize, make: Make<T>) -> Self {
+        Self::new(size, |report| memory(report).max_vms, make)
+    }
+
+    fn new(size: usize, key: Key, make: Make<T>) -> Self {
+        Self {
+            size,
+            key,
+            make,
+            kept: BTreeSet::new(),
+            records: BTreeMap::new(),
+            next: 0,
+        }
+    }
+
+    /// Adds all attempts at a test.
+    pub fn note(&mut self, report: &TestReport, context: &Context) {
+        report
+            .attempts()
+            .for_each(|attempt| self.note_run(attempt, context));
+    }
+
+    fn note_run(&mut self, report: &TestReport, context: &Context) {
+        let measured = (self.key)(report);
+        let full = self.kept.len() >= self.size;
+        if full
+            && self
+                .kept
+                .first()
+                .is_none_or(|(least, _)| *least >= measured)
+        {
+            return;
+        }
+        self.kept.insert((measured, Reverse(self.next)));
+        self.records.insert(self.next, (self.make)(report, context));
+        self.next += 1;
+        if self.kept.len() > self.size
+            && let Some((_, Reverse(number))) = self.kept.pop_first()
+        {
+            self.records.remove(&number);
+        }
+    }
+
+    /// Returns the runs that were kept, the largest first.
+    pub fn records(&self) -> Vec<&T> {
+        self.kept
+            .iter()
+            .rev()
+            .filter_map(|(_, Reverse(number))| self.records.get(number))
+            .collect()
+    }
+}
+
+fn memory(report: &TestReport) -> Memory {
+    report
+        .output
+        .as_ref()
+        .map(|output| output.memory)
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use flotilla_messages::{CaseId, Outcome, Output, TestName};
+
+    use super::*;
+    use crate::files::json::Record;
+
+    fn report(millis: u64) -> TestReport {
+        TestReport {
+            test: CaseId(millis),
+            name: TestName {
+                suite: "s".into(),
+                name: millis.to_string(),
+                variant: "default".into(),
+                detail: None,
+            },
+            id: String::new(),
+            outcome: Outcome::Pass,
+            as_expected: true,
+            output: Some(Output {
+                duration: Duration::from_millis(millis),
+                // The quicker the run, the larger its memory.
+                memory: Memory {
+                    max_rss: 1000 - millis,
+                    max_vms: millis % 10,
+                },
+                ..Output::default()
+            }),
+            ..TestReport::for_tests("t")
+        }
+    }
+
+    fn names(top: &Top<Record>) -> Vec<&str> {
+        top.records()
+            .iter()
+            .map(|record| record.name.as_str())
+            .collect()
+    }
+
+    #[test]
+    fn the_slowest_are_kept_slowest_first() {
+        let context = Context::for_tests();
+        let mut slowest = Top::slowest(100, Record::top);
+        for i in 0..300 {
+            slowest.note(&report(i * 7 % 300), &context);
+        }
+        let names = names(&slowest);
+        assert_eq!((names.len(), names[0], names[99]), (100, "s/299", "s/200"));
+        let mut none = Top::slowest(0, Record::top);
+        none.note(&report(1), &context);
+        assert_eq!(none.records().len(), 0);
+    }
+
+    #[test]
+    fn the_largest_are_kept_by_either_measure_and_earlier_ones_first() {
+        let context = Context::for_tests();
+        let mut resident = Top::resident(2, Record::top);
+        let mut addresses = Top::addresses(3, Record::top);
+        for millis in [5, 25, 9, 1, 15] {
+            resident.note(&report(millis), &context);
+            addresses.note(&report(millis), &context);
+        }
+        assert_eq!(names(&resident), ["s/1", "s/5"]);
+        assert_eq!(names(&addresses), ["s/9", "s/5", "s/25"]);
+        assert_eq!(addresses.records()[0].max_vms, 9);
+    }
+
+    #[test]
+    fn each_attempt_is_a_run() {
+        let mut flaky = report(5);
+        flaky.earlier = vec![TestReport {
+            as_expected: false,
+            ..report(70)
+        }];
+        let mut slowest = Top::slowest(10, Record::top);
+        slowest.note(&flaky, &Context::for_tests());
+        let durations: Vec<f64> = slowest
+            .records()
+            .iter()
+            .map(|record| record.duration)
+            .collect();
+        assert_eq!(durations, [0.07, 0.005]);
+    }
+}

@@ -1,0 +1,428 @@
+//! Reporters cannot tell the events of a run from those that were read from its log.
+
+use std::io::Cursor;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use flotilla_messages::{
+    Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
+    InfraError, LeftBehind, Memory, Moment, Outcome, Output, Part, PeerNews, PeerPart, Place,
+    Placement, Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary,
+    TestCase, TestName, TestReport, Times, Why,
+};
+use proptest::collection::{btree_map, vec};
+use proptest::option::{of as maybe, weighted};
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::play;
+use super::reporters::{Known, Screen};
+use crate::record::{Encoder, RunFacts, RunInfo, RunReader, Secrets};
+use crate::*;
+
+impl RunFacts for Known {
+    fn cases(&self) -> &dyn Cases {
+        self
+    }
+}
+
+fn log_of(events: &[Event]) -> String {
+    let version = "0.1.0".into();
+    let machine = "alice".into();
+    let info = RunInfo {
+        version,
+        machine,
+        argv: vec!["runner".into(), "mjsunit".into()],
+        ..RunInfo::default()
+    };
+    let info = Context::for_tests().recorded_in(info);
+    let encoder = Encoder {
+        info,
+        facts: Box::new(Known),
+        secrets: Secrets::default(),
+    };
+    let mut log = Vec::new();
+    events
+        .iter()
+        .for_each(|event| encoder.encode(event.clone(), &mut log, &mut |_| ()));
+    String::from_utf8(log).unwrap()
+}
+
+fn reader_of(log: String) -> RunReader {
+    RunReader::new(Path::new("log"), Box::new(Cursor::new(log))).unwrap()
+}
+
+/// Returns what the reporters print and write.
+fn reports(
+    events: impl Iterator<Item = Event>,
+    context: &Context,
+    cases: &Arc<dyn Cases>,
+) -> Vec<String> {
+    let screen = Screen::default();
+    let dir = tempfile::tempdir().unwrap();
+    let mut files = ReportFiles::default();
+    let paths = ["junit", "json", "flakiness", "schedule"].map(|name| dir.path().join(name));
+    let console = || screen.console(true);
+    let context = || context.clone();
+    let cases = || Arc::clone(cases);
+    let mut reporters: [Box<dyn Reporter>; _] = [
+        Box::new(Header::new(console(), false)),
+        Box::new(Explain::new(console(), cases())),
+        Box::new(Verbose::new(console(), context(), false)),
+        Box::new(Plain::new(console(), context())),
+        Box::new(Dots::new(console(), context())),
+        Box::new(Compact::new(console(), context())),
+        Box::new(Github::new(
+            console(),
+            context(),
+            GithubStep::default(),
+            &files,
+        )),
+        Box::new(Ending::new(console(), cases(), true, None)),
+        Box::new(Junit::new(
+            files.file(&paths[0]).unwrap(),
+            "all",
+            context(),
+            cases(),
+        )),
+        Box::new(Json::new(
+            files.file(&paths[1]).unwrap(),
+            context(),
+            cases(),
+            5,
+        )),
+        Box::new(Flakiness::new(files.file(&paths[2]).unwrap())),
+        Box::new(Schedule::new(files.log(&paths[3], false).unwrap())),
+    ];
+    events.for_each(|event| {
+        reporters
+            .iter_mut()
+            .for_each(|reporter| reporter.event(&event))
+    });
+    paths
+        .iter()
+        .map(|path| std::fs::read_to_string(path).unwrap())
+        .chain([screen.text()])
+        .collect()
+}
+
+fn replayed(mut reader: RunReader) -> Vec<String> {
+    let context = Context {
+        reported: Reported::default(),
+        ..Context::of_record(&reader)
+    };
+    let cases = reader.cases() as Arc<dyn Cases>;
+    reports(reader.by_ref().map_while(Result::ok), &context, &cases)
+}
+
+fn recorded() -> Vec<Event> {
+    struct Collector(Vec<Event>);
+    impl Reporter for Collector {
+        fn event(&mut self, event: &Event) {
+            self.0.push(event.clone());
+        }
+    }
+    let mut collector = Collector(Vec::new());
+    play(&mut collector, StopReason::Interrupted);
+    collector.0
+}
+
+/// Other programs read these lines: see the rules in `record::form` before you accept a change.
+#[test]
+fn event_log() {
+    insta::assert_snapshot!(log_of(&recorded()));
+}
+
+#[test]
+fn no_number_in_a_log_makes_a_reporter_panic() {
+    fn inflate(value: &mut serde_json::Value, is_wide: bool) {
+        match value {
+            serde_json::Value::Number(number) if is_wide => *number = u64::MAX.into(),
+            serde_json::Value::Object(fields) => fields.iter_mut().for_each(|(name, field)| {
+                let ends = ["_ns", "_us", "_bytes", "counts", "skipped", "not_run"];
+                inflate(field, is_wide || ends.iter().any(|end| name.ends_with(end)));
+            }),
+            _ => {}
+        }
+    }
+    let inflated = |line| {
+        let mut line = serde_json::from_str(line).unwrap();
+        inflate(&mut line, false);
+        format!("{line}\n")
+    };
+    replayed(reader_of(
+        log_of(&recorded()).lines().map(inflated).collect(),
+    ));
+}
+
+#[test]
+fn the_longest_output_fits_a_line() {
+    let mut events = recorded();
+    events.retain(|event| matches!(event.kind, EventKind::RunStarted(_) | EventKind::Rerun(_)));
+    let EventKind::Rerun(report) = &mut events[1].kind else {
+        panic!()
+    };
+    report.output.as_mut().unwrap().stdout = Captured::whole(vec![b'a'; 70 << 20]);
+    assert_eq!(reader_of(log_of(&events)).map(Result::unwrap).count(), 2);
+}
+
+fn text() -> BoxedStrategy<String> {
+    let pieces = &[
+        "a", "b/c", " ", "\n", "\"'\\", "<&>", "\x1b[31m", "\0", "=", "ü", "\u{efff}", "\u{ffff}",
+        "😀",
+    ];
+    vec(select(pieces), 0..4)
+        .prop_map(|pieces| pieces.concat())
+        .boxed()
+}
+
+fn duration() -> BoxedStrategy<Duration> {
+    prop_oneof![Just(0), 0..100_000_000_000_u64]
+        .prop_map(Duration::from_nanos)
+        .boxed()
+}
+
+fn place() -> BoxedStrategy<Place> {
+    select(vec![
+        Place::Local,
+        Place::Peer("bob".into()),
+        Place::Peer("\x1b".into()),
+    ])
+    .boxed()
+}
+
+fn arg() -> BoxedStrategy<Arg> {
+    let all = |[before, path, after]: [String; 3]| {
+        let text = Arg::Text(before.clone());
+        let whole = Arg::Path(path.clone());
+        select(vec![
+            text,
+            whole,
+            Arg::Embedded {
+                before,
+                path,
+                after,
+            },
+            Arg::Compiled,
+            Arg::Harness,
+        ])
+    };
+    [text(), text(), text()].prop_flat_map(all).boxed()
+}
+
+fn stop() -> BoxedStrategy<StopReason> {
+    use StopReason::*;
+    select(&[
+        Interrupted,
+        Terminated,
+        TooManyFailures(7),
+        TotalTimeout,
+        Broken,
+        Infrastructure,
+        EngineChanged,
+    ])
+    .boxed()
+}
+
+prop_compose! {
+    fn captured()(text in text(), bytes in vec(any::<u8>(), 0..9), cap in 0..30_usize) -> Captured {
+        let mut captured = Captured::whole([text.as_bytes(), &bytes].concat());
+        captured.cut_to(cap);
+        captured
+    }
+}
+
+prop_compose! {
+    fn output()(
+        exit in prop_oneof![(0..3).prop_map(Exit::Code), (1..12).prop_map(Exit::Signal)],
+        (timed_out, max_rss, max_vms) in any::<(bool, u64, u64)>(),
+        stdout in captured(), stderr in captured(), duration in duration(),
+        left in weighted(0.2, text()), started in maybe(duration()),
+    ) -> Output {
+        let left_behind = Vec::from_iter(left.map(|name| LeftBehind { name, pid: 7 }));
+        let memory = Memory { max_rss, max_vms };
+        let started = started.map(|since| SystemTime::UNIX_EPOCH + since);
+        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, cached: false, warmth: None }
+    }
+}
+
+prop_compose! {
+    fn case()(
+        [prefix, unset_env, variant_flags] in [(); 3].map(|()| vec(text(), 0..2)),
+        [reason, doubt, source] in [(); 3].map(|()| maybe(text())),
+        program in maybe(arg()), args in vec(arg(), 0..4), env in btree_map("[AB]", text(), 0..2),
+        outcomes in vec(select(&Outcome::ALL), 1..3), timeout in duration(),
+        (slow, heavy, random_seed) in any::<(bool, bool, Option<i64>)>(),
+    ) -> TestCase {
+        let parts = source.map(|source| vec![Part::Text("harness".into()), Part::File(source + ".js")]);
+        TestCase {
+            program: program.map_or(Program::Builtin, Program::Shell),
+            recipe: parts.map(|parts| Box::new(Recipe { parts, ..Recipe::default() })),
+            expectation: Expectation { outcomes, reason, doubt },
+            prefix, args, env, unset_env, timeout, slow, heavy, variant_flags, random_seed,
+            ..TestCase::for_tests("")
+        }
+    }
+}
+
+prop_compose! {
+    fn attempt()(
+        [suite, name, variant, id] in [(); 4].map(|()| text()),
+        [detail, why, difference, failed_with, file, source] in [(); 6].map(|()| maybe(text())),
+        (test, as_expected, attempt) in (100..u64::MAX, any::<bool>(), 1..4_u32),
+        outcome in select(&Outcome::ALL), place in place(), queued in duration(), transfer in duration(),
+        case in weighted(0.9, case().boxed()), output in weighted(0.9, output().boxed()),
+    ) -> TestReport {
+        let name = TestName { suite, name, variant, detail };
+        TestReport {
+test: CaseId(test),
+case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
+times: Times { queued, transfer },
+changed: ChangedInputs { files: Vec::from_iter(file), failed_with: Vec::from_iter(failed_with), source },
+name,
+id,
+outcome,
+as_expected,
+why,
+difference,
+output,
+place,
+attempt,
+..TestReport::for_tests("t")
+}
+    }
+}
+
+/// Returns an event of each kind that has no report, with these values.
+fn other_kinds(
+    (number, text, place, time, stop): (u64, String, Place, Duration, StopReason),
+) -> Vec<EventKind> {
+    let test = CaseId(number);
+    let text = || text.clone();
+    let place = || place.clone();
+    let whys = [
+        Why::Next { expected: None },
+        Why::Share {
+            expected: Some(time),
+        },
+        Why::Heavy,
+        Why::Group,
+        Why::Serial,
+        Why::Alone,
+        Why::TakenOver { from: place() },
+        Why::Late {
+            at: place(),
+            since: time,
+        },
+        Why::Lost {
+            at: place(),
+            reason: text(),
+        },
+        Why::TakenBack {
+            from: place(),
+            reason: text(),
+        },
+        Why::Unable {
+            reasons: vec![text(), text()],
+        },
+        Why::Rerun,
+        Why::Confirmation { peer: text() },
+    ];
+    let parts = [
+        PeerPart::Asked,
+        PeerPart::Idle { reason: text() },
+        PeerPart::Joined { sent: number },
+        PeerPart::Out { reason: text() },
+    ];
+    let mut kinds = vec![
+        EventKind::Listed {
+            tests: number,
+            complete: number > 5,
+        },
+        EventKind::Started {
+            test,
+            name: Known.name(test),
+            place: place(),
+            timeout: time,
+        },
+        EventKind::Slow(Box::new(RunningTest {
+            name: Known.name(test),
+            place: place(),
+            since: time / 3,
+            timeout: time,
+        })),
+        EventKind::Sending {
+            peer: text(),
+            sent: number << 20,
+            total: 8 << 20,
+        },
+        EventKind::Stopping(stop),
+        EventKind::Pausing,
+        EventKind::Notice(text()),
+    ];
+    kinds.extend(parts.map(|part| {
+        EventKind::Peer(PeerNews {
+            peer: place().to_string(),
+            part,
+        })
+    }));
+    kinds.extend(whys.map(|why| {
+        EventKind::Placed(Box::new(Placement {
+            test,
+            position: 7,
+            place: place(),
+            attempt: 2,
+            why,
+        }))
+    }));
+    kinds
+}
+
+fn kind() -> BoxedStrategy<EventKind> {
+    let finished = |(last, earlier)| EventKind::Finished(Box::new(TestReport { earlier, ..last }));
+    prop_oneof![
+        3 => (attempt().boxed(), vec(attempt().boxed(), 0..2)).prop_map(finished),
+        1 => attempt().boxed().prop_map(|report| EventKind::Rerun(Box::new(report))),
+        6 => (0..10_u64, text(), place(), duration(), stop()).prop_map(other_kinds).prop_flat_map(select),
+    ]
+    .boxed()
+}
+
+prop_compose! {
+    fn run()(
+        steps in vec((duration(), kind()), 0..16), stopped in maybe(stop()), cause in maybe(text()),
+        errors in vec(maybe(text()), 0..3), elapsed in duration(),
+        (listing_complete, flaky_fails, timeout_fails) in any::<(bool, bool, bool)>(),
+    ) -> Vec<Event> {
+        let mut now = Moment { instant: Instant::now(), at: SystemTime::UNIX_EPOCH + elapsed * 10_000_001 };
+        let mut progress = Progress::new(now.instant);
+        let mut events = vec![progress.event(now, recorded().remove(0).kind)];
+        for (pause, kind) in steps {
+            now = Moment { instant: now.instant + pause, at: now.at + pause };
+            events.push(progress.event(now, kind));
+        }
+        let not_run: Vec<CaseId> = (0..errors.len() as u64).map(CaseId).collect();
+        let error = |(&test, reason): (_, Option<_>)| Some(InfraError { test, reason: reason? });
+        let infra_errors: Vec<_> = not_run.iter().zip(errors).filter_map(error).collect();
+        let counts = Counts { infra_errors: infra_errors.len() as u64, ..progress.stats().counts };
+        let summary = Summary {
+            counts, skipped: 3, not_run: not_run.len() as u64, listing_complete, stopped, elapsed, flaky_fails,
+            timeout_fails,
+        };
+        let end = RunEnd { infra_errors, cause, ..progress.end(summary, not_run) };
+        events.push(progress.event(now, EventKind::RunFinished(Box::new(end))));
+        events
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_replay_gives_the_same_bytes(events in run()) {
+        let log = log_of(&events);
+        let live = reports(events.into_iter(), &Context::for_tests(), &(Arc::new(Known) as _));
+        prop_assert_eq!(replayed(reader_of(log.clone())), live);
+        // Nothing is lost that no report shows yet.
+        prop_assert_eq!(log_of(&reader_of(log.clone()).map(Result::unwrap).collect::<Vec<_>>()), log);
+    }
+}

@@ -1,0 +1,350 @@
+//! Snapshots of the whole output of each reporter for the made-up run.
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use flotilla_messages::{
+    CaseId, Cases, Entry, Reporter, Skip, SkippedTest, StopReason, TestCase, TestName, Unrunnable,
+};
+use insta::assert_snapshot;
+
+use super::play;
+use crate::files::{ReportFile, ReportLog};
+use crate::why::finding::{AskedTest, TestSearch};
+use crate::why::{RunLabel, TestAnswer};
+use crate::*;
+
+/// A writer whose text can be read afterwards.
+#[derive(Clone, Debug, Default)]
+pub struct Screen {
+    text: Arc<Mutex<Vec<u8>>>,
+}
+
+impl Screen {
+    pub fn text(&self) -> String {
+        let text = String::from_utf8(self.text.lock().unwrap().clone()).unwrap();
+        text.replace('\x1b', "<ESC>").replace('\r', "<CR>")
+    }
+
+    pub fn console(&self, color: bool) -> Console {
+        Console::over(self.clone(), color)
+    }
+}
+
+impl Write for Screen {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.text.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn context() -> Context {
+    Context::for_tests()
+}
+
+/// Returns what a reporter prints about the run.
+fn shown<R: Reporter>(reporter: impl FnOnce(Console) -> R, stop: StopReason) -> String {
+    let screen = Screen::default();
+    play(&mut reporter(screen.console(false)), stop);
+    screen.text()
+}
+
+/// Returns what a reporter writes to the file of this name.
+fn written<R: Reporter>(name: &str, reporter: impl FnOnce(&Path) -> R) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(name);
+    play(&mut reporter(&path), StopReason::Interrupted);
+    std::fs::read_to_string(path).unwrap()
+}
+
+fn file(path: &Path) -> ReportFile {
+    ReportFile::check(path).unwrap()
+}
+
+fn log(path: &Path) -> ReportLog {
+    ReportFiles::default().log(path, false).unwrap()
+}
+
+/// A source of cases that knows every test of the run.
+pub struct Known;
+
+impl Cases for Known {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        Box::new(std::iter::empty())
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        Ok(tests::case(&format!("number-{}", id.0)))
+    }
+
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        let by_rule = Skip {
+            rule: "skipped*".into(),
+            condition: "mode == debug".into(),
+            place: Some(("test/mjsunit/mjsunit.status".into(), 35)),
+            ..Skip::default()
+        };
+        let by_option = Skip {
+            rule: "--slow-tests=skip".into(),
+            ..Skip::default()
+        };
+        let tests = [
+            ("skipped-1", by_rule.clone()),
+            ("skipped-2", by_rule),
+            ("slow", by_option),
+        ];
+        Box::new(tests.into_iter().map(|(name, skip)| {
+            let name = TestName {
+                variant: String::new(),
+                ..tests::case(name).name
+            };
+            SkippedTest {
+                id: name.path(),
+                name,
+                skip,
+            }
+        }))
+    }
+}
+
+fn known() -> Arc<dyn Cases> {
+    Arc::new(Known)
+}
+
+#[test]
+fn header() {
+    assert_snapshot!(shown(
+        |console| Header::new(console, false),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn plain() {
+    assert_snapshot!(shown(
+        |console| Plain::new(console, context()),
+        StopReason::Interrupted
+    ));
+}
+
+fn rerun() -> Rerun {
+    Rerun {
+        command: "runner --rerun-failed".into(),
+        is_exact: true,
+        limit: None,
+        unlimited: String::new(),
+    }
+}
+
+#[test]
+fn ending() {
+    assert_snapshot!(shown(
+        |console| Ending::new(console, known(), true, Some(rerun())),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn ending_at_the_failure_limit_of_repeated_tests() {
+    assert_snapshot!(shown(
+        |console| Ending::new(console, known(), false, None),
+        StopReason::TooManyFailures(6)
+    ));
+}
+
+#[test]
+fn bar() {
+    assert_snapshot!(shown(
+        |console| Bar::of_size(console, context(), || (80, 24)),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn verbose() {
+    assert_snapshot!(shown(
+        |console| Verbose::new(console, context(), false),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn ci() {
+    assert_snapshot!(shown(
+        |console| Verbose::new(console, context(), true),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn mono() {
+    assert_snapshot!(shown(
+        |console| Compact::new(console, context()),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn color() {
+    let screen = Screen::default();
+    play(
+        &mut Compact::new(screen.console(true), context()),
+        StopReason::Interrupted,
+    );
+    assert_snapshot!(screen.text());
+}
+
+#[test]
+fn dots() {
+    assert_snapshot!(shown(
+        |console| Dots::new(console, context()),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn stream() {
+    assert_snapshot!(shown(
+        |console| Stream::new(console, None),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn commands() {
+    assert_snapshot!(shown(
+        |console| Commands::new(console, context(), known()),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn why() {
+    struct Search<'a>(TestSearch<'a>);
+    impl Reporter for Search<'_> {
+        fn event(&mut self, event: &flotilla_messages::Event) {
+            self.0.event(event, &*known());
+        }
+    }
+    let test = AskedTest {
+        path: "mjsunit/passes-there".into(),
+        variation: None,
+    };
+    let [(earlier, _), (mut results, machines)] = ["1", "2"].map(|run| {
+        let mut search = Search(TestSearch::new(&test, run, None, Default::default()));
+        play(&mut search, StopReason::Interrupted);
+        search.0.finish()
+    });
+    results[0].recall(&[earlier]);
+    let name = "2".into();
+    let machine = "emil".into();
+    let command = "runner".into();
+    let run = Some(RunLabel {
+        name,
+        started: 0,
+        machine,
+        commit: None,
+        command,
+        incomplete: None,
+    });
+    let answer = TestAnswer {
+        test: test.path,
+        run,
+        results,
+        machines: Some(machines),
+        ..TestAnswer::default()
+    };
+    assert_snapshot!(answer.text() + &serde_json::to_string_pretty(&answer).unwrap());
+}
+
+#[test]
+fn explain() {
+    assert_snapshot!(shown(
+        |console| Explain::new(console, known()),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn slowest() {
+    assert_snapshot!(shown(
+        |console| Times::new(console, context(), 3),
+        StopReason::Interrupted
+    ));
+}
+
+#[test]
+fn github() {
+    let mut screen = String::new();
+    let summary = written("summary.md", |path| {
+        std::fs::write(path, "").unwrap();
+        let step = GithubStep {
+            summary: Some(path.to_owned()),
+            workspace: Some("/root-of-tree".into()),
+        };
+        screen = shown(
+            |console| Github::new(console, context(), step.clone(), &ReportFiles::default()),
+            StopReason::Interrupted,
+        );
+        std::fs::write(path, "").unwrap();
+        Github::new(
+            Console::over(io::sink(), false),
+            context(),
+            step,
+            &ReportFiles::default(),
+        )
+    });
+    assert_snapshot!(format!("{screen}\n{summary}"));
+}
+
+#[test]
+fn junit() {
+    assert_snapshot!(written("r.xml", |path| Junit::new(
+        file(path),
+        "v8tests",
+        context(),
+        known()
+    )));
+}
+
+#[test]
+fn json() {
+    let text = written("r.json", |path| {
+        Json::new(file(path), context(), known(), 2)
+    });
+    // One key per line; the order of keys is that of the file.
+    assert_snapshot!(text.replace(",\"", ",\n\"").replace("},{", "},\n{"));
+}
+
+#[test]
+fn flakiness() {
+    let text = written("r.json", |path| Flakiness::new(file(path)));
+    assert_snapshot!(text.replace(",\"", ",\n\""));
+}
+
+#[test]
+fn expectations() {
+    assert_snapshot!(written("r.txt", |path| Expectations::new(
+        file(path),
+        OldList::Replaced {
+            text: String::new(),
+            is_narrowed: false
+        },
+        Box::new(|_| Default::default()),
+        known()
+    )));
+}
+
+#[test]
+fn completion() {
+    assert_snapshot!(written("r.txt", |path| Completion::new(log(path))));
+}
+
+#[test]
+fn schedule() {
+    assert_snapshot!(written("r.log", |path| Schedule::new(log(path))));
+}

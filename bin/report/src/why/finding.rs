@@ -1,0 +1,707 @@
+//! All that one run says about one test.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use flotilla_messages::{
+    Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport, untrusted_text,
+};
+use flotilla_suites::Provenance;
+use serde::Serialize;
+
+use super::machines::MachineParts;
+use super::sheet::{Sheet, machine, time};
+use super::trail::{TimeSpent, TrailStep, Trails};
+
+const SKIPPED: &str = "SKIPPED";
+const NO_VERDICT: &str = "NO VERDICT";
+/// The most lines of a failure's output, and the most characters of each.
+const EXCERPT: (usize, usize) = (4, 160);
+
+/// The test that a user asks about.
+#[derive(Clone, Debug)]
+pub struct AskedTest {
+    /// `suite/name`.
+    pub path: String,
+    /// The part in brackets; `None`: any.
+    pub variation: Option<String>,
+}
+
+impl AskedTest {
+    /// Returns the name with the variant, if one was given.
+    pub fn name(&self) -> String {
+        self.variation.as_ref().map_or_else(
+            || self.path.clone(),
+            |variation| format!("{} ({variation})", self.path),
+        )
+    }
+
+    /// Whether an instance matches. `default` includes `default, strict`; a test that is skipped as a whole has none.
+    pub fn includes(&self, variation: &str) -> bool {
+        let fits = |asked: &String| {
+            variation
+                .strip_prefix(asked)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with(','))
+        };
+        variation.is_empty() || self.variation.as_ref().is_none_or(fits)
+    }
+
+    /// Leaves out what a tree says about other variants. `None` if the tree does not know the one that is meant.
+    pub fn narrow(&self, mut test: Provenance) -> Option<Provenance> {
+        let Some(asked) = &self.variation else {
+            return Some(test);
+        };
+        // A printed name may go on with a build or a round, which a tree does not know.
+        let begins_it = |part: &str| {
+            asked
+                .strip_prefix(part)
+                .is_some_and(|rest| rest.starts_with(','))
+        };
+        let is_known = test
+            .instances
+            .iter()
+            .any(|one| self.includes(&one.variation));
+        let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
+        test.instances.retain(|one| is_meant(&one.variation));
+        test.lacks
+            .iter_mut()
+            .for_each(|lacked| lacked.variants.retain(|variant| is_meant(variant)));
+        test.lacks.retain(|lacked| !lacked.variants.is_empty());
+        (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some())
+            .then_some(test)
+    }
+
+    fn is(&self, name: &TestName) -> bool {
+        self.path.split_once('/') == Some((&name.suite, &name.name))
+            && self.includes(&name.variation())
+    }
+}
+
+/// What became of one instance of the test.
+#[derive(Clone, Debug, Serialize)]
+pub struct Finding {
+    /// The name as reports print it.
+    name: String,
+    /// The stable id, which repeats share.
+    #[serde(skip)]
+    pub id: Option<String>,
+    #[serde(flatten)]
+    showing: Showing,
+    /// Whether it has a verdict that is not as expected.
+    pub unexpected: bool,
+    /// The judge's explanation, or why the test did not run.
+    reason: Option<String>,
+    /// The first lines of what a failed attempt printed.
+    output: Vec<String>,
+    /// If only some repeats of the test failed in this run: how many, and of how many.
+    failed_repeats: Option<(usize, usize)>,
+    expected: Vec<&'static str>,
+    expected_because: Option<String>,
+    /// The outcomes of the attempts that count.
+    attempts: Vec<&'static str>,
+    differs_on: Option<String>,
+    changed_inputs: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shortcut: Option<Shortcut>,
+    placements: Vec<TrailStep>,
+    time: Option<TimeSpent>,
+    #[serde(flatten)]
+    past: TestPast,
+}
+
+/// Looks for a test in the events of a run.
+#[derive(Debug)]
+pub struct TestSearch<'a> {
+    test: &'a AskedTest,
+    run: &'a str,
+    commit: Option<&'a str>,
+    options: Arc<BTreeSet<String>>,
+    is_repeated: bool,
+    trails: Trails,
+    found: Vec<Finding>,
+}
+
+impl<'a> TestSearch<'a> {
+    /// Begins to look in the run with this name, commit and [options](Showing::options).
+    pub fn new(
+        test: &'a AskedTest,
+        run: &'a str,
+        commit: Option<&'a str>,
+        options: BTreeSet<String>,
+    ) -> Self {
+        Self {
+            test,
+            run,
+            commit,
+            options: Arc::new(options),
+            is_repeated: false,
+            trails: Trails::default(),
+            found: Vec::new(),
+        }
+    }
+
+    /// Takes the next event. `cases` knows the names of the tests that were skipped or did not run.
+    pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
+        self.trails.event(event);
+        match &event.kind {
+            EventKind::RunStarted(header) => {
+                self.is_repeated = header.rounds.is_some_and(|rounds| rounds.count != Some(1));
+            }
+            EventKind::Finished(report) => {
+                let (placements, time) = self.trails.finish(event, report);
+                if self.test.is(&report.name) {
+                    self.found.push(Finding {
+                        placements,
+                        time,
+                        ..self.of_report(report)
+                    });
+                }
+            }
+            EventKind::RunFinished(end) => self.end(end, cases),
+            _ => {}
+        }
+    }
+
+    /// Returns what was found, unexpected outcomes first, and the run's machines.
+    pub fn finish(mut self) -> (Vec<Finding>, MachineParts) {
+        if self.is_repeated {
+            self.count_repeats();
+        }
+        self.found.sort_by_cached_key(|one| {
+            (
+                !one.unexpected,
+                one.showing.verdict != FLAKY,
+                one.name.clone(),
+            )
+        });
+        (self.found, self.trails.machines)
+    }
+
+    fn count_repeats(&mut self) {
+        let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
+        for one in self.found.iter_mut().filter(|one| one.id.is_some()) {
+            // The last part of a name is the round.
+            let shared = one
+                .name
+                .rsplit_once(", ")
+                .map_or(&*one.name, |(shared, _)| shared);
+            tests.entry(shared.to_owned()).or_default().push(one);
+        }
+        for repeats in tests.into_values() {
+            let failed = repeats.iter().filter(|one| one.unexpected).count();
+            let all = repeats.len();
+            repeats.into_iter().for_each(|one| {
+                one.failed_repeats = (1..all).contains(&failed).then_some((failed, all))
+            });
+        }
+    }
+
+    fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
+        // A record without an end does not list the tests that were under way.
+        for test in end
+            .not_run
+            .iter()
+            .copied()
+            .chain(self.trails.under_way())
+            .collect::<BTreeSet<_>>()
+        {
+            let name = cases.name(test);
+            if self.test.is(&name) {
+                let error = end.infra_error(test).map(String::from);
+                let because = error
+                    .or_else(|| end.cause.clone())
+                    .or_else(|| end.summary.stopped.map(|it| it.to_string()));
+                let placements = self.trails.steps(test).to_vec();
+                self.found.push(Finding {
+                    placements,
+                    ..self.finding(&name, NO_VERDICT, because)
+                });
+            }
+        }
+        for skipped in cases
+            .skipped_tests()
+            .filter(|skipped| self.test.is(&skipped.name))
+        {
+            let lifted = if skipped.skip.is_lifted_by_option() {
+                "; --run-skipped runs it"
+            } else {
+                ""
+            };
+            self.found.push(self.finding(
+                &skipped.name,
+                SKIPPED,
+                Some(format!("{}{lifted}", skipped.skip)),
+            ));
+        }
+    }
+
+    fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
+        let run = self.run.to_owned();
+        let commit = self.commit.map(String::from);
+        Finding {
+            name: name.to_string(),
+            id: None,
+            showing: Showing {
+                run,
+                commit,
+                verdict,
+                peer: None,
+                duration: None,
+                options: Arc::clone(&self.options),
+                may_vary: false,
+                is_repeated: self.is_repeated,
+            },
+            unexpected: false,
+            reason,
+            output: Vec::new(),
+            failed_repeats: None,
+            expected: Vec::new(),
+            expected_because: None,
+            attempts: Vec::new(),
+            differs_on: None,
+            changed_inputs: None,
+            shortcut: None,
+            placements: Vec::new(),
+            time: None,
+            past: TestPast::default(),
+        }
+    }
+
+    fn of_report(&self, report: &TestReport) -> Finding {
+        let verdict = if report.flaky() {
+            FLAKY
+        } else {
+            report.verdict().as_str()
+        };
+        let mut finding = self.finding(
+            &report.name,
+            verdict,
+            report.why.clone().or_else(|| ending(report)),
+        );
+        finding.showing.peer = report.place.peer().map(String::from);
+        finding.showing.duration = report
+            .output
+            .as_ref()
+            .map(|output| output.duration.as_secs_f64());
+        let expectation = report.case.as_ref().map(|case| &case.expectation);
+        finding.showing.may_vary = report.as_expected
+            && !report.flaky()
+            && expectation.is_some_and(|one| one.outcomes.len() > 1);
+        Finding {
+            id: Some(report.id.clone()),
+            output: report
+                .failed_attempts()
+                .last()
+                .map(excerpt)
+                .unwrap_or_default(),
+            unexpected: !report.as_expected,
+            expected: expectation
+                .iter()
+                .flat_map(|one| &one.outcomes)
+                .copied()
+                .map(Outcome::as_str)
+                .collect(),
+            expected_because: expectation
+                .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
+            attempts: report
+                .attempts()
+                .map(|attempt| attempt.outcome.as_str())
+                .collect(),
+            differs_on: report.differs_on().map(String::from),
+            changed_inputs: report.changed_note(),
+            shortcut: report.shortcut(),
+            ..finding
+        }
+    }
+}
+
+/// Returns the first lines of an attempt's output, standard error first.
+fn excerpt(attempt: &TestReport) -> Vec<String> {
+    let streams = attempt
+        .output
+        .iter()
+        .flat_map(|output| [&output.stderr, &output.stdout]);
+    let lines = streams
+        .flat_map(|stream| stream.parts().0.split(|byte| *byte == b'\n'))
+        .map(<[u8]>::trim_ascii_end);
+    lines
+        .filter(|line| !line.is_empty())
+        .take(EXCERPT.0)
+        .map(|line| untrusted_text(line, EXCERPT.1))
+        .collect()
+}
+
+/// Returns how the process of a test that failed has ended.
+fn ending(report: &TestReport) -> Option<String> {
+    match (report.outcome, report.output.as_ref()?.exit) {
+        (Outcome::Pass | Outcome::Skip, _) => None,
+        (Outcome::Timeout, _) => Some(format!(
+            "its time limit was {} s",
+            report.case.as_ref()?.timeout.as_secs_f64()
+        )),
+        (_, Exit::Code(0)) => report
+            .difference
+            .as_ref()
+            .map(|_| "its output differs from the expected output".into()),
+        (_, Exit::Code(code)) => Some(format!("exit code {code}")),
+        (_, Exit::Signal(signal)) => Some(format!("signal {signal}")),
+    }
+}
+
+impl Finding {
+    /// Compares with the findings of earlier runs, oldest first.
+    pub fn recall(&mut self, runs: &[Vec<Self>]) {
+        // The name of a test that is skipped as a whole ends before the variant.
+        let is_same = |other: &&Self| {
+            self.name.starts_with(&other.name)
+                || other.name.starts_with(&self.name)
+                || self.id.is_some() && other.id == self.id
+        };
+        let same = runs.iter().filter_map(|run| {
+            run.iter()
+                .filter(|one| one.showing.verdict != NO_VERDICT)
+                .find(is_same)
+        });
+        self.past = TestPast::of(same.map(Self::overall).collect(), &self.overall());
+    }
+
+    /// Returns how the test did in its run, all repeats taken together.
+    fn overall(&self) -> Showing {
+        let verdict = if self.failed_repeats.is_some() {
+            FLAKY
+        } else {
+            self.showing.verdict
+        };
+        Showing {
+            verdict,
+            ..self.showing.clone()
+        }
+    }
+
+    /// Returns its name and its exact run time, by which it is recognized in an imported or merged run.
+    pub fn signature(&self) -> (String, Option<u64>) {
+        (self.name.clone(), self.showing.duration.map(f64::to_bits))
+    }
+
+    /// Whether the records show when its outcome changed, or that it is flaky.
+    pub fn has_changed(&self) -> bool {
+        self.failed_repeats.is_some() || !self.past.changes().is_empty()
+    }
+
+    /// Whether the test needed a machine.
+    pub fn was_to_run(&self) -> bool {
+        self.showing.verdict != SKIPPED
+    }
+
+    /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
+    pub fn headline(&self) -> String {
+        let Showing {
+            verdict,
+            peer,
+            duration,
+            ..
+        } = &self.showing;
+        let ran = duration.map(|secs| format!(" on {} in {}", machine(peer.as_ref()), time(secs)));
+        format!("{}: {verdict}{}", self.name, ran.unwrap_or_default())
+    }
+
+    /// Adds the lines below the headline.
+    pub fn write(&self, sheet: &mut Sheet) {
+        sheet.rows(
+            "reason",
+            self.reason
+                .iter()
+                .filter_map(|why| why.lines().next())
+                .map(String::from),
+        );
+        sheet.rows("output", self.output.clone());
+        sheet.rows(
+            "flaky",
+            self.failed_repeats
+                .map(|(failed, all)| format!("{failed} of {all} repeats failed")),
+        );
+        sheet.rows(
+            "expected",
+            self.expected_because
+                .iter()
+                .map(|why| format!("{}: {why}", self.expected.join(" or "))),
+        );
+        let shortcut = |shortcut| match shortcut {
+            Shortcut::Cached => "cached: the result and its times are those of an earlier run",
+            Shortcut::Warm => "warm: it shared a process with other tests",
+        };
+        sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
+        sheet.rows(
+            "attempts",
+            (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
+        );
+        sheet.rows(
+            "changed",
+            self.past
+                .changes()
+                .into_iter()
+                .filter(|_| self.showing.verdict != NO_VERDICT)
+                .chain(self.changed_inputs.clone()),
+        );
+        sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
+        sheet.rows(
+            "differs",
+            self.differs_on
+                .iter()
+                .map(|peer| format!("as expected here, but not on {peer}")),
+        );
+        sheet.rows("time", self.time.map(|time| time.to_string()));
+        sheet.rows("slow", self.past.slow.clone());
+        sheet.rows("earlier", self.past.overview());
+    }
+}
+
+/// The word for a test that both failed and passed in one run.
+pub const FLAKY: &str = "FLAKY";
+/// A test is unusually slow from this factor on.
+const SLOWER: f64 = 2.0;
+/// Differences of fewer seconds are noise.
+const NOISE: f64 = 0.05;
+
+/// How a test did in one run.
+#[derive(Clone, Debug, Serialize)]
+pub struct Showing {
+    /// The run, as it is named on the command line.
+    pub run: String,
+    /// The commit that was checked out.
+    pub commit: Option<String>,
+    /// The word of the verdict, [`FLAKY`], `SKIPPED` or `NO VERDICT`.
+    pub verdict: &'static str,
+    /// The peer that it ran on.
+    pub peer: Option<String>,
+    /// The run time of its process.
+    pub duration: Option<f64>,
+    /// The options of the run that can change an outcome, each with its value.
+    #[serde(skip)]
+    pub options: Arc<BTreeSet<String>>,
+    /// Whether its outcome is one of several that the rules allow.
+    #[serde(skip)]
+    pub may_vary: bool,
+    /// Whether the run repeated it, and so could find flakiness that a single attempt misses.
+    #[serde(skip)]
+    pub is_repeated: bool,
+}
+
+/// Since when a test does something.
+#[derive(Clone, Debug, Serialize)]
+pub struct TurningPoint {
+    /// The last run before that, if one is recorded.
+    before: Option<Showing>,
+    since: Showing,
+}
+
+/// A test in the runs before one.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct TestPast {
+    /// Oldest first.
+    earlier: Vec<Showing>,
+    /// The last change of its verdict.
+    changed: Option<TurningPoint>,
+    /// The first run in which it was flaky.
+    flaky: Option<TurningPoint>,
+    /// What is known if it took much longer than before.
+    pub slow: Option<String>,
+}
+
+impl TestPast {
+    /// Compares a run with those before it, oldest first.
+    pub fn of(earlier: Vec<Showing>, now: &Showing) -> Self {
+        let point = |at: usize| TurningPoint {
+            before: at.checked_sub(1).and_then(|at| earlier.get(at)).cloned(),
+            since: earlier.get(at).unwrap_or(now).clone(),
+        };
+        // A flaky test goes back and forth, which is no change.
+        let differs = |one: &Showing| {
+            one.verdict != now.verdict && ![one.verdict, now.verdict].contains(&FLAKY)
+        };
+        let same_after = |at| {
+            (at..earlier.len())
+                .find(|at| earlier[*at].verdict == now.verdict)
+                .unwrap_or(earlier.len())
+        };
+        let changed = earlier
+            .iter()
+            .rposition(differs)
+            .map(|at| point(same_after(at)));
+        let flaky = earlier
+            .iter()
+            .chain([now])
+            .position(|one| one.verdict == FLAKY)
+            .map(point);
+        Self {
+            changed,
+            flaky,
+            slow: slow(&earlier, now),
+            earlier,
+        }
+    }
+
+    /// Returns the lines about changes.
+    pub fn changes(&self) -> Vec<String> {
+        let points = self
+            .changed
+            .iter()
+            .chain(&self.flaky)
+            .filter(|_| !self.earlier.is_empty());
+        points.map(TurningPoint::text).collect()
+    }
+
+    /// Returns `PASS in runs 1 to 7, FAIL in run 8; median 40 ms`.
+    pub fn overview(&self) -> Option<String> {
+        let streaks = self
+            .earlier
+            .chunk_by(|a, b| a.verdict == b.verdict)
+            .filter_map(|streak| match streak {
+                [] => None,
+                [one] => Some(format!("{} in run {}", one.verdict, one.run)),
+                [first, .., last] => Some(format!(
+                    "{} in {} runs ({} to {})",
+                    first.verdict,
+                    streak.len(),
+                    first.run,
+                    last.run
+                )),
+            });
+        let usual =
+            median(&self.earlier, &|_| true).map(|usual| format!("; median {}", time(usual)));
+        (!self.earlier.is_empty())
+            .then(|| streaks.collect::<Vec<_>>().join(", ") + &usual.unwrap_or_default())
+    }
+}
+
+impl TurningPoint {
+    fn text(&self) -> String {
+        let Self { before, since } = self;
+        let Some(before) = before else {
+            return format!("{} at least since run {}", since.verdict, since.run);
+        };
+        let only_in = |(one, other): (&Showing, &Showing)| {
+            let own: Vec<&str> = one
+                .options
+                .difference(&other.options)
+                .map(String::as_str)
+                .collect();
+            (!own.is_empty()).then(|| format!("; only run {} had {}", one.run, own.join(" ")))
+        };
+        let options: String = [(since, before), (before, since)]
+            .into_iter()
+            .filter_map(only_in)
+            .collect();
+        let cause = match (&before.commit, &since.commit) {
+            _ if before.may_vary && since.may_vary => "; the rules allow both".into(),
+            _ if !options.is_empty() => options,
+            _ if since.verdict == FLAKY && since.is_repeated && !before.is_repeated => {
+                ", which ran it only once".into()
+            }
+            (Some(old), Some(new)) if old == new => format!(", both at commit {old:.10}"),
+            (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
+            _ => String::new(),
+        };
+        format!(
+            "{} since run {}, {} in run {}{cause}",
+            since.verdict, since.run, before.verdict, before.run
+        )
+    }
+}
+
+fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
+    let mut times: Vec<f64> = runs
+        .iter()
+        .filter(|one| counts(one))
+        .filter_map(|one| one.duration)
+        .collect();
+    times.sort_by(f64::total_cmp);
+    times.get(times.len().checked_sub(1)? / 2).copied()
+}
+
+/// Compares with the same machine first: if the test was faster there too, the machine is not the explanation.
+fn slow(earlier: &[Showing], now: &Showing) -> Option<String> {
+    let took = now.duration?;
+    let place = machine(now.peer.as_ref());
+    [(true, "before"), (false, "on other machines")]
+        .into_iter()
+        .find_map(|(same, than)| {
+            let usual = median(earlier, &|one| {
+                one.verdict == now.verdict && (one.peer == now.peer) == same
+            })?;
+            (usual > 0.0 && took >= SLOWER * usual && took - usual >= NOISE).then(|| {
+                format!(
+                    "{:.1} times as long on {place} as {than} ({})",
+                    took / usual,
+                    time(usual)
+                )
+            })
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn past(runs: &[(&'static str, Option<&str>, f64)]) -> TestPast {
+        let showing = |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| Showing {
+            run: run.to_string(),
+            commit: Some(format!("c{}", run / 2)),
+            verdict,
+            peer: peer.map(String::from),
+            duration: Some(duration),
+            options: Arc::default(),
+            may_vary: false,
+            is_repeated: false,
+        };
+        let mut all: Vec<Showing> = (1..).zip(runs).map(showing).collect();
+        let now = all.pop().unwrap();
+        TestPast::of(all, &now)
+    }
+
+    #[test]
+    fn the_last_change_and_the_first_flaky_run_are_named() {
+        let changes = |verdicts: &'static str| {
+            past(
+                &verdicts
+                    .split(' ')
+                    .map(|verdict| (verdict, None, 1.0))
+                    .collect::<Vec<_>>(),
+            )
+            .changes()
+            .join("; ")
+        };
+        assert_eq!(changes("PASS PASS"), "");
+        assert_eq!(changes("FLAKY"), "");
+        assert_eq!(
+            changes("FAIL PASS FAIL FAIL"),
+            "FAIL since run 3, PASS in run 2, both at commit c1"
+        );
+        assert_eq!(
+            changes("PASS FLAKY PASS FLAKY PASS"),
+            "FLAKY since run 2, PASS in run 1: commits c0..c1"
+        );
+        assert_eq!(changes("FLAKY PASS"), "FLAKY at least since run 1");
+    }
+
+    #[test]
+    fn a_peer_is_not_blamed_for_a_test_that_was_fast_there_before() {
+        let here = |secs| ("PASS", None, secs);
+        let bob = |secs| ("PASS", Some("bob"), secs);
+        let slow = |runs: &[_]| past(runs).slow.unwrap_or_default();
+        assert_eq!(
+            slow(&[here(1.0), bob(3.0), bob(3.0)]),
+            "3.0 times as long on bob as on other machines (1.00 s)"
+        );
+        assert_eq!(
+            slow(&[here(1.0), bob(1.0), bob(3.0)]),
+            "3.0 times as long on bob as before (1.00 s)"
+        );
+        assert_eq!(slow(&[here(0.001), bob(0.02)]), "", "noise");
+        assert_eq!(
+            slow(&[("CRASH", None, 0.1), bob(3.0)]),
+            "",
+            "it did not get as far"
+        );
+    }
+}

@@ -1,0 +1,320 @@
+//! Where a test went and why, and what its time went into.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use flotilla_messages::{CaseId, Cases, Event, EventKind, Placement, Reporter, TestReport, Why};
+use serde::Serialize;
+
+use super::machines::MachineParts;
+use super::sheet::{machine, time};
+use crate::console::Console;
+use crate::why::sheet::Sheet;
+
+/// Follows the tests of a run. It keeps only those that are under way.
+#[derive(Debug, Default)]
+pub struct Trails {
+    /// The machines so far.
+    pub machines: MachineParts,
+    /// How many tests were listed by when.
+    listings: Vec<(u64, f64)>,
+    under_way: BTreeMap<CaseId, Vec<TrailStep>>,
+}
+
+/// One placement of a test.
+#[derive(Clone, Debug, Serialize)]
+pub struct TrailStep {
+    at: f64,
+    peer: Option<String>,
+    attempt: u32,
+    /// The reason as a word, for programs.
+    cause: &'static str,
+    /// The reason for people.
+    pub reason: String,
+    /// When the test was listed.
+    #[serde(skip)]
+    listed: f64,
+}
+
+/// The parts of the time from the run's start to a test's verdict.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct TimeSpent {
+    /// Until it was listed.
+    listed: f64,
+    /// Until it was first given to a machine, without `inputs`.
+    waiting: f64,
+    /// While it waited, the peer that would run it was dialled, was sent the inputs and laid them out.
+    inputs: f64,
+    /// From its first placement to the one that counts.
+    earlier_placements: f64,
+    /// At the machine, until its process started.
+    queued: f64,
+    /// On the way to the peer and back, and being judged there.
+    sent: f64,
+    /// The run time of its process.
+    run: f64,
+    /// The rest, until its verdict.
+    judged: f64,
+}
+
+impl Trails {
+    /// Takes the next event of the run.
+    pub fn event(&mut self, event: &Event) {
+        self.machines.event(event);
+        let at = event.elapsed.as_secs_f64();
+        match &event.kind {
+            EventKind::Listed { tests, .. } => self.listings.push((*tests, at)),
+            EventKind::Placed(placement) => {
+                let step = self.step(at, placement);
+                self.under_way.entry(placement.test).or_default().push(step);
+            }
+            _ => {}
+        }
+    }
+
+    fn step(
+        &self,
+        at: f64,
+        Placement {
+            position,
+            place,
+            attempt,
+            why,
+            ..
+        }: &Placement,
+    ) -> TrailStep {
+        let listing = self
+            .listings
+            .partition_point(|(tests, _)| *tests <= u64::from(*position));
+        let is_in_turn = matches!(
+            why,
+            Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group | Why::Serial
+        );
+        let peers = match (is_in_turn && place.peer().is_none())
+            .then(|| self.machines.present())
+            .flatten()
+        {
+            None => "",
+            Some(0) => "; no peer was ready then",
+            Some(_) => "; peers were available, but this machine had capacity",
+        };
+        TrailStep {
+            at,
+            peer: place.peer().map(String::from),
+            attempt: *attempt,
+            cause: why.word(),
+            reason: format!("{why}{peers}"),
+            listed: self.listings.get(listing).map_or(at, |(_, at)| *at),
+        }
+    }
+
+    /// Returns the tests that were placed and have no verdict.
+    pub fn under_way(&self) -> impl Iterator<Item = CaseId> {
+        self.under_way.keys().copied()
+    }
+
+    /// Returns the placements of a test that is under way.
+    pub fn steps(&self, test: CaseId) -> &[TrailStep] {
+        self.under_way.get(&test).map_or(&[], Vec::as_slice)
+    }
+
+    /// Forgets a test that has its verdict by this event. Returns its placements, and its times if it was placed.
+    pub fn finish(
+        &mut self,
+        event: &Event,
+        report: &TestReport,
+    ) -> (Vec<TrailStep>, Option<TimeSpent>) {
+        let steps = self.under_way.remove(&report.test).unwrap_or_default();
+        let counts = |step: &&TrailStep| {
+            (step.peer.as_deref(), step.attempt) == (report.place.peer(), report.attempt)
+        };
+        let spent = steps
+            .first()
+            .zip(steps.iter().rfind(counts))
+            .map(|(first, last)| {
+                let inputs = self
+                    .machines
+                    .preparing(&report.place, first.listed..first.at);
+                let [queued, sent, run] = [
+                    report.times.queued,
+                    report.times.transfer,
+                    report.duration(),
+                ]
+                .map(|time| time.as_secs_f64());
+                TimeSpent {
+                    listed: first.listed,
+                    waiting: (first.at - first.listed - inputs).max(0.0),
+                    inputs,
+                    earlier_placements: last.at - first.at,
+                    queued,
+                    sent,
+                    run,
+                    judged: (event.elapsed.as_secs_f64() - last.at - queued - sent - run).max(0.0),
+                }
+            });
+        (steps, spent)
+    }
+}
+
+impl fmt::Display for TrailStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", machine(self.peer.as_ref()), self.reason)
+    }
+}
+
+/// Formats as `listed 2 ms, waiting 1.20 s (96%), queued 1 ms, run 40 ms`: the largest part has its share.
+impl fmt::Display for TimeSpent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [
+            ("listed", self.listed, true),
+            ("inputs sent", self.inputs, false),
+            ("waiting", self.waiting, true),
+            ("earlier placements", self.earlier_placements, false),
+            ("queued", self.queued, true),
+            ("sent", self.sent, false),
+            ("run", self.run, true),
+            // A peer's judging is part of `sent`.
+            (
+                "judged",
+                if self.judged < 0.001 {
+                    0.0
+                } else {
+                    self.judged
+                },
+                self.sent == 0.0,
+            ),
+        ];
+        let times = parts.map(|(_, secs, _)| secs);
+        let all = times.iter().sum::<f64>();
+        let most = times.into_iter().fold(f64::MIN_POSITIVE, f64::max);
+        let shown = parts
+            .into_iter()
+            .filter(|(_, secs, always)| *always || *secs > 0.0)
+            .map(|(name, secs, _)| {
+                let share = if secs >= most {
+                    format!(" ({:.0}%)", 100.0 * secs / all)
+                } else {
+                    String::new()
+                };
+                format!("{name} {}{share}", time(secs))
+            });
+        f.write_str(&shown.collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// A reporter that prints each placement, what each test's time went into, and at the end the machines.
+pub struct Explain {
+    console: Console,
+    cases: Arc<dyn Cases>,
+    trails: Trails,
+}
+
+impl Explain {
+    /// Creates a reporter that writes to `console` and gets the names of tests from `cases`.
+    pub fn new(console: Console, cases: Arc<dyn Cases>) -> Self {
+        Self {
+            console,
+            cases,
+            trails: Trails::default(),
+        }
+    }
+
+    fn scheduled(
+        &self,
+        Placement {
+            test,
+            place,
+            attempt,
+            ..
+        }: &Placement,
+    ) -> String {
+        let attempt = if *attempt > 1 {
+            format!(" (attempt {attempt})")
+        } else {
+            String::new()
+        };
+        let place = place
+            .peer()
+            .map_or_else(|| "locally".to_owned(), |peer| format!("on {peer}"));
+        let why = self
+            .trails
+            .steps(*test)
+            .last()
+            .map_or("", |step| &step.reason);
+        format!(
+            "scheduled {} {place}{attempt}: {why}",
+            self.cases.name(*test)
+        )
+    }
+}
+
+impl Reporter for Explain {
+    fn event(&mut self, event: &Event) {
+        self.trails.event(event);
+        let mut sheet = Sheet::default();
+        match &event.kind {
+            EventKind::Placed(placement) => sheet.line(&self.scheduled(placement)),
+            EventKind::Finished(report) => {
+                if let (_, Some(time)) = self.trails.finish(event, report) {
+                    sheet.line(&format!("time of {}: {time}", report.name));
+                }
+            }
+            EventKind::RunFinished(_) => self.trails.machines.write(&mut sheet),
+            _ => {}
+        }
+        self.console.write(sheet.to_string().as_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use flotilla_messages::{PeerNews, PeerPart, Place, RunStats};
+
+    use super::*;
+
+    #[test]
+    fn a_placement_knows_when_its_test_was_listed_and_whether_peers_were_there() {
+        let listed = |tests| EventKind::Listed {
+            tests,
+            complete: false,
+        };
+        let placed = |position| {
+            EventKind::Placed(Box::new(Placement {
+                test: CaseId(0),
+                position,
+                place: Place::Local,
+                attempt: 1,
+                why: Why::Heavy,
+            }))
+        };
+        let joined = EventKind::Peer(PeerNews {
+            peer: "bob".into(),
+            part: PeerPart::Joined { sent: 0 },
+        });
+        let mut trails = Trails::default();
+        for (second, kind) in (1..).zip([listed(2), listed(5), placed(1), joined, placed(2)]) {
+            trails.event(&Event {
+                at: UNIX_EPOCH,
+                elapsed: Duration::from_secs(second),
+                stats: RunStats::default(),
+                kind,
+            });
+        }
+        let steps: Vec<_> = trails
+            .steps(CaseId(0))
+            .iter()
+            .map(|step| (step.listed, &*step.reason))
+            .collect();
+        let room = "next heavy test; peers were available, but this machine had capacity";
+        assert_eq!(
+            steps,
+            [
+                (1.0, "next heavy test; no peer was ready then"),
+                (2.0, room)
+            ]
+        );
+    }
+}

@@ -1,0 +1,503 @@
+//! `runner history`: shows the history of earlier runs. It only reads the file, so that no run has to wait.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::io::{self, Write};
+
+use chrono::{DateTime, Local, SecondsFormat, Utc};
+use clap::{Command, CommandFactory, FromArgMatches, Parser, ValueEnum};
+use flotilla_actors::history::{DatabaseError, HistoryReader, KeptTest, Record};
+use flotilla_messages::Outcome;
+use flotilla_messages::quoted::typed;
+use flotilla_report::printable::for_stdout;
+use flotilla_suites::{Options, Wanted};
+use serde::Serialize;
+
+use crate::runner::cli::Cli;
+use crate::runner::cli::selection::PrintedNames;
+use crate::runner::config::settings::Settings;
+use crate::runner::error::AppError;
+use crate::runner::session::history::{self, Name};
+use crate::runner::session::{self};
+use crate::runner::tree;
+
+options! {
+    /// The options of `runner history`.
+    #[derive(Debug, Parser)]
+    pub(crate) struct HistoryCommand {
+        /// What to show: the slowest tests, flaky tests, or tests whose outcome changed, latest first.
+        [harmless] #[arg(value_name = "slowest|flaky|changed")]
+        what: HistoryView,
+
+        /// Print a JSON array instead of text.
+        [harmless] #[arg(long)]
+        json: bool,
+
+        /// Maximum number of tests to show for each configuration; 0 shows all.
+        [harmless] #[arg(short, value_name = "N", default_value_t = 20)]
+        n: usize,
+
+        [group] #[command(flatten)]
+        run: Cli,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum HistoryView {
+    Slowest,
+    Flaky,
+    Changed,
+}
+
+/// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
+/// but hidden.
+const VISIBLE: [&str; 17] = [
+    "what",
+    "json",
+    "n",
+    "tests",
+    "root",
+    "no_config",
+    "outdir",
+    "arch",
+    "mode",
+    "arch_and_mode",
+    "test_root",
+    "shell",
+    "shell_dir",
+    "isolates",
+    "gc_stress",
+    "extra_flags",
+    "command_prefix",
+];
+
+#[derive(Debug, thiserror::Error)]
+enum HistoryError {
+    #[error(transparent)]
+    App(#[from] AppError),
+    #[error("cannot read the history: {0}")]
+    Database(#[from] DatabaseError),
+    #[error("no history: {0} has no runs of this tree")]
+    None(String),
+    #[error("no history of this configuration ({wanted}); available: {known}")]
+    Configuration { wanted: String, known: String },
+    #[error("no test in the history matches {0}")]
+    NoTests(String),
+    #[error("--exclude and --filter do not work on the history: use TESTS")]
+    Narrowed,
+    #[error("cannot write the output: {0}")]
+    Write(#[from] io::Error),
+}
+
+impl HistoryError {
+    fn exit_code(&self) -> u8 {
+        match self {
+            Self::App(error) => error.exit_code(),
+            Self::None(_) | Self::NoTests(_) | Self::Narrowed | Self::Configuration { .. } => 2,
+            Self::Database(_) | Self::Write(_) => 5,
+        }
+    }
+}
+
+/// Runs the command; the first of `words` is `history`. Returns the exit code.
+pub fn main(words: Vec<OsString>) -> u8 {
+    let parsed = HistoryCommand::from_arg_matches(&command().get_matches_from(words));
+    let command_line = parsed.unwrap_or_else(|error| error.exit());
+    match show(command_line) {
+        Ok(()) => 0,
+        // The reader has closed the pipe.
+        Err(HistoryError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(error) => {
+            notice!("runner: {error}");
+            error.exit_code()
+        }
+    }
+}
+
+/// Returns the command line of `runner history`.
+pub fn command() -> Command {
+    HistoryCommand::command()
+        .name("runner history")
+        .bin_name("runner history")
+        .override_usage("runner history [OPTIONS] <slowest|flaky|changed> [TESTS]...")
+        .about("Shows the history of a tree: durations and outcomes of earlier runs")
+        .after_help(
+            "A test is flaky if it failed and then passed in the same run (--rerun-failures-count), or if \
+             its outcome changed \
+             between two runs of the same engine, files, command and expectation.\n\n\
+             Shows all configurations. To select one, repeat the options of its runs, such as --arch, --mode, --shell, \
+             --isolates, --gc-stress or --extra-flags.\n\n\
+             Exit codes:\n  \
+             0  success\n  \
+             2  no matching history, or an invalid option\n  \
+             5  the history cannot be read",
+        )
+        .mut_args(|arg| {
+            let shown = VISIBLE.contains(&arg.get_id().as_str());
+            arg.hide(!shown)
+        })
+}
+
+fn show(
+    HistoryCommand {
+        what,
+        json,
+        n,
+        mut run,
+    }: HistoryCommand,
+) -> Result<(), HistoryError> {
+    if run.choosing.narrows() {
+        return Err(HistoryError::Narrowed);
+    }
+    run.add_listed_tests().map_err(AppError::from)?;
+    let chooses = chooses(&run);
+    let root = tree::locate(run.root.as_deref(), run.settings.test_root.is_some())?;
+    let settings = session::settings(&mut run, &root)?;
+    let root = tree::tree_root(&root, &run, &settings)?;
+    // Opened without tests: the requested ones may no longer be in the tree.
+    let options = Options {
+        build_with: run.made.variables(),
+        ..tree::options(&root, &settings, Vec::new())
+    };
+    let choices = run
+        .builds
+        .choose(&settings, &root)
+        .map_err(AppError::from)?;
+    let descriptions = tree::describe(&choices, &options)?;
+    let file = history::place(&descriptions, &root);
+    let file = file.ok_or_else(|| HistoryError::None("this machine".into()))?;
+    let reader = HistoryReader::open(&file)?
+        .ok_or_else(|| HistoryError::None(file.display().to_string()))?;
+    let mut known = reader.configurations()?;
+    if chooses {
+        let wanted = history::configuration(&descriptions, &settings);
+        if !known.contains(&wanted) {
+            let known = if known.is_empty() {
+                "none".into()
+            } else {
+                known.join("; ")
+            };
+            return Err(HistoryError::Configuration { wanted, known });
+        }
+        known.retain(|name| *name == wanted);
+    }
+    let tests = tree::texts("TESTS", &run.tests)?;
+    let printed_names = PrintedNames::of(&tests);
+    let tests = PrintedNames::selectors(&tests);
+    let wanted = Wanted::read(&Options { tests, ..options }).map_err(AppError::from)?;
+    let mut matched = BTreeSet::new();
+    let mut all = Vec::new();
+    for configuration in known {
+        let kept = reader.tests(&configuration, |test| {
+            let name = Name::of(&test.id);
+            printed_names.allow(name.path, &variation(test))
+                && wanted.takes(name.path, |text| {
+                    matched.insert(text.to_owned());
+                })
+                && belongs(what, &test.record)
+        })?;
+        all.push((configuration, sorted(what, kept)));
+    }
+    let mut unknown: Vec<&str> = wanted
+        .typed()
+        .into_iter()
+        .filter(|text| !matched.contains(*text))
+        .collect();
+    printed_names.retain_unmatched(&mut unknown, |text| text);
+    if !unknown.is_empty() {
+        return Err(HistoryError::NoTests(unknown.join(", ")));
+    }
+    let text = if json {
+        as_json(&all, n)
+    } else {
+        as_text(what, &all, n)
+    };
+    io::stdout()
+        .lock()
+        .write_all(for_stdout(&text).as_bytes())?;
+    Ok(())
+}
+
+/// Whether the command line chooses a configuration.
+fn chooses(cli: &Cli) -> bool {
+    let Settings {
+        arch,
+        mode,
+        shell,
+        isolates,
+        gc_stress,
+        no_harness,
+        command_prefix,
+        extra_flags,
+        ..
+    } = &cli.settings;
+    let any = [arch, mode, shell, command_prefix]
+        .into_iter()
+        .any(Option::is_some);
+    let Settings {
+        worker,
+        expect_fail,
+        check_deopts,
+        node_args,
+        special_command,
+        ..
+    } = &cli.settings;
+    let of_node = *worker
+        || *expect_fail
+        || *check_deopts
+        || !node_args.is_empty()
+        || special_command.is_some();
+    any || cli.builds.any()
+        || *isolates
+        || *gc_stress
+        || *no_harness
+        || !extra_flags.is_empty()
+        || of_node
+}
+
+/// Whether a list of this kind has this record.
+fn belongs(what: HistoryView, record: &Record) -> bool {
+    match what {
+        HistoryView::Slowest => record.mean.millis().is_some(),
+        HistoryView::Flaky => record.is_flaky(),
+        HistoryView::Changed => changed_from(record).is_some(),
+    }
+}
+
+/// The outcome before the last change; `None` if there was no change. Older versions of this program took a new
+/// expectation for one.
+fn changed_from(record: &Record) -> Option<Outcome> {
+    let from = record
+        .changed_from
+        .or(record.previous.map(|previous| previous.outcome));
+    from.filter(|from| record.last_change > 0 && *from != record.last.outcome)
+}
+
+/// The part of a test's printed name in brackets.
+fn variation(test: &KeptTest) -> String {
+    test.variation
+        .clone()
+        .unwrap_or_else(|| Name::of(&test.id).variation())
+}
+
+/// Sorts the tests as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
+/// by the variant's number, which depends on the variants of the run.
+fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
+    kept.sort_by(|a, b| {
+        let names = Name::of(&a.id).cmp(&Name::of(&b.id));
+        names.then(b.record.last_run.cmp(&a.record.last_run))
+    });
+    kept.dedup_by(|next, first| Name::of(&next.id) == Name::of(&first.id));
+    kept.sort_by(|a, b| {
+        let a = &a.record;
+        let b = &b.record;
+        match what {
+            HistoryView::Slowest => b
+                .mean
+                .millis()
+                .unwrap_or_default()
+                .total_cmp(&a.mean.millis().unwrap_or_default()),
+            HistoryView::Flaky => (b.last_flaky_at(), b.flaky + b.unexplained)
+                .cmp(&(a.last_flaky_at(), a.flaky + a.unexplained)),
+            HistoryView::Changed => b.last_change.cmp(&a.last_change),
+        }
+    });
+    kept
+}
+
+fn as_text(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+    let mut text = String::new();
+    for (configuration, kept) in all {
+        text.push_str(&format!("{configuration}:\n"));
+        if kept.is_empty() {
+            text.push_str(match what {
+                HistoryView::Slowest => "  no durations yet\n",
+                HistoryView::Flaky => "  no flaky tests\n",
+                HistoryView::Changed => "  no changed outcomes\n",
+            });
+        }
+        for one in kept.iter().take(limit(n)) {
+            text.push_str(&format!("  {}\n", line(what, one)));
+        }
+        if kept.len() > limit(n) {
+            text.push_str(&format!(
+                "  ... and {} more (-n 0: all)\n",
+                kept.len() - limit(n)
+            ));
+        }
+    }
+    text
+}
+
+fn limit(n: usize) -> usize {
+    if n == 0 { usize::MAX } else { n }
+}
+
+fn line(what: HistoryView, test: &KeptTest) -> String {
+    let record = &test.record;
+    let name = match variation(test) {
+        none if none.is_empty() => typed(Name::of(&test.id).path).into_owned(),
+        variation => format!("{} ({variation})", typed(Name::of(&test.id).path)),
+    };
+    let unexpected = if record.last.as_expected {
+        ""
+    } else {
+        ", unexpected"
+    };
+    let runs = if record.runs == 1 {
+        "1 run".to_owned()
+    } else {
+        format!("{} runs", record.runs)
+    };
+    match what {
+        HistoryView::Slowest => {
+            let seconds = record.mean.millis().unwrap_or_default() / 1000.0;
+            format!(
+                "{seconds:9.3} s  {name}: {}{unexpected} ({runs})",
+                record.last.outcome
+            )
+        }
+        HistoryView::Flaky => {
+            let mut reasons = Vec::new();
+            if record.flaky > 0 {
+                reasons.push(format!(
+                    "failed, then passed in the same run {}",
+                    times(record.flaky)
+                ));
+            }
+            if record.unexplained > 0 {
+                reasons.push(format!(
+                    "outcome changed {} with the same test and engine",
+                    times(record.unexplained)
+                ));
+            }
+            let reasons = reasons.join(", ");
+            let failed = record.unexpected;
+            format!(
+                "{}  {name}: {reasons}; {runs}, {failed} unexpected",
+                local(record.last_flaky_at())
+            )
+        }
+        HistoryView::Changed => {
+            let from = changed_from(record).map_or("?", Outcome::as_str);
+            format!(
+                "{}  {name}: {from} -> {}{unexpected}",
+                local(record.last_change),
+                record.last.outcome
+            )
+        }
+    }
+}
+
+fn times(count: u32) -> String {
+    match count {
+        1 => "once".to_owned(),
+        2 => "twice".to_owned(),
+        _ => format!("{count} times"),
+    }
+}
+
+fn time(seconds: u64) -> Option<DateTime<Utc>> {
+    DateTime::from_timestamp(i64::try_from(seconds).ok()?, 0)
+}
+
+/// The time in the local time zone.
+fn local(seconds: u64) -> String {
+    let time = time(seconds).map(|time| {
+        time.with_timezone(&Local)
+            .format("%Y-%m-%d %H:%M:%S")
+            .to_string()
+    });
+    time.unwrap_or_else(|| "?".to_owned())
+}
+
+/// One test in JSON. Times are in UTC.
+#[derive(Serialize)]
+struct Shown<'a> {
+    configuration: &'a str,
+    name: &'a str,
+    variant: String,
+    id: &'a str,
+    mean_seconds: Option<f32>,
+    outcome: &'static str,
+    as_expected: bool,
+    previous_outcome: Option<&'static str>,
+    changed_from: Option<&'static str>,
+    runs: u32,
+    unexpected: u32,
+    changes: u32,
+    unexplained_changes: u32,
+    flaky: bool,
+    flaky_runs: u32,
+    last_run: Option<String>,
+    last_change: Option<String>,
+    last_flaky: Option<String>,
+}
+
+fn as_json(all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+    let utc = |seconds: u64| {
+        let some = (seconds > 0).then_some(seconds)?;
+        Some(time(some)?.to_rfc3339_opts(SecondsFormat::Secs, true))
+    };
+    let mut shown = Vec::new();
+    for (configuration, kept) in all {
+        for test in kept.iter().take(limit(n)) {
+            let KeptTest { id, record, .. } = test;
+            shown.push(Shown {
+                configuration,
+                name: Name::of(id).path,
+                variant: variation(test),
+                id,
+                mean_seconds: record.mean.millis().map(|millis| millis / 1000.0),
+                outcome: record.last.outcome.as_str(),
+                as_expected: record.last.as_expected,
+                previous_outcome: record.previous.map(|previous| previous.outcome.as_str()),
+                changed_from: changed_from(record).map(Outcome::as_str),
+                runs: record.runs,
+                unexpected: record.unexpected,
+                changes: record.changes,
+                unexplained_changes: record.unexplained,
+                flaky: record.is_flaky(),
+                flaky_runs: record.flaky,
+                last_run: utc(record.last_run),
+                last_change: utc(record.last_change),
+                last_flaky: utc(record.last_flaky_at()),
+            });
+        }
+    }
+    // Cannot fail: numbers and strings only.
+    let mut text = serde_json::to_string(&shown).unwrap_or_default();
+    text.push('\n');
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_well_formed() {
+        HistoryCommand::command().debug_assert();
+    }
+
+    #[test]
+    fn names_are_read_from_identities() {
+        let shown = |id: &str| (Name::of(id).path.to_owned(), Name::of(id).variation());
+        let names = |path: &str, variation: &str| (path.to_owned(), variation.to_owned());
+        assert_eq!(
+            shown("mjsunit/a.b.VariantProc-stress-0"),
+            names("mjsunit/a.b", "stress")
+        );
+        assert_eq!(
+            shown("test262/a.VariantProc-default-strict-12"),
+            names("test262/a", "default, strict")
+        );
+        assert_eq!(
+            shown("s/a.VariantProc-default-1.no-timeout-no_timeout"),
+            names("s/a", "default")
+        );
+        assert_eq!(shown("anything"), names("anything", ""));
+        let twice = "s/a.VariantProc-b.VariantProc-default-0";
+        assert_eq!(shown(twice), names("s/a.VariantProc-b", "default"));
+    }
+}

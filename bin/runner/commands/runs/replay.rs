@@ -1,0 +1,305 @@
+//! `runner runs replay`: gives the events of a log to the reporters of a run.
+//!
+//! Only this command line chooses reporters and files. The log may be anybody's, and is only shown.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use flotilla_messages::{Cases, Event, EventKind, Reporter, Rounds};
+use flotilla_report::printable::on_one_line;
+use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
+use flotilla_report::terminal::Color;
+use flotilla_report::{Conformance, Context, Expectations, OldList, ReportFiles, Scorer};
+use flotilla_suites::Repeats;
+
+use super::{RecordPlace, RunsError, check_output, title};
+use crate::runner::cli::modes::{Control, Special};
+use crate::runner::config::settings::{Progress, Settings, ShowOutput};
+use crate::runner::error::AppError;
+use crate::runner::session::reporters;
+use crate::runner::session::run::LOST_REPORT;
+use crate::runner::tree::left_out;
+
+/// The time between two looks at the log of a run that goes on.
+const LOOK: Duration = Duration::from_millis(100);
+
+options! {
+    #[derive(Debug, Args)]
+    pub struct ReplayArgs {
+        /// The run: its number, last, last~N, an exported run, or an event log.
+        [path] #[arg(default_value_t)]
+        run: RunRef,
+        /// If the run is in progress, follow it until it finishes.
+        [harmless] #[arg(short, long)]
+        follow: bool,
+
+        /// How to show progress [default: plain; with --follow, bar on a terminal].
+        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
+        progress: Option<Progress>,
+        /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
+        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
+        show_output: Option<ShowOutput>,
+        /// When to colour output [default: auto].
+        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = "Output")]
+        color: Option<Color>,
+        /// Print the command of each test that has a result.
+        [harmless] #[arg(short, long, conflicts_with = "follow", help_heading = "Output")]
+        verbose: bool,
+        /// Print where each test ran, and why.
+        [harmless] #[arg(long, help_heading = "Output")]
+        explain: bool,
+        /// Print the slowest tests at the end.
+        [harmless] #[arg(long, help_heading = "Output")]
+        time: bool,
+
+        /// Number of slowest tests in --time and --json-test-results [default: 100].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Reports")]
+        slow_tests_cutoff: Option<usize>,
+        /// Write results to this file as JSON, in V8's format.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        json_test_results: Option<PathBuf>,
+        /// Write a JUnit XML report to this file.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        junitout: Option<PathBuf>,
+        /// Write results to this file as TAP.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        logfile: Option<PathBuf>,
+        /// Name of the test suite in the JUnit report [default: v8tests].
+        [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
+        junittestsuite: Option<String>,
+        /// Write a new list of the tests that did not pass to this file, for --expectations.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        write_expectations: Option<PathBuf>,
+        /// Write results by area and edition, or by module, to this file, as JSON or Markdown.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        conformance: Option<PathBuf>,
+        /// Append a line for each verdict to this file.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        ci_test_completion: Option<PathBuf>,
+        /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        flakiness_results: Option<PathBuf>,
+        /// Write the start and end time of every attempt to this file.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        log_test_schedule: Option<PathBuf>,
+        /// On GitHub Actions, print no annotations and write no job summary.
+        [harmless] #[arg(long, help_heading = "Reports")]
+        no_github: bool,
+    }
+}
+
+/// Replays a run, and returns its exit code.
+pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
+    args.files().try_for_each(|file| check_output(file))?;
+    let mut reader = loop {
+        match place.open(&args.run) {
+            // Its first line is not written yet.
+            Err(RunsError::Record(RecordError::Running(_))) if args.follow => {
+                std::thread::sleep(LOOK)
+            }
+            reader => break reader?,
+        }
+    };
+    // `last` may be older than the user thinks.
+    if reader.number().is_some() {
+        notice!("runner: replaying {}", title(&reader));
+    }
+    if args.verbose {
+        read_cases(place, &args.run, &reader)?;
+    }
+    let mut files = ReportFiles::default();
+    let mut reporters = args.reporters(&reader, &mut files)?;
+    loop {
+        while let Some(event) = reader.next() {
+            reporters.event(&event?, &reader);
+        }
+        if !args.follow || reader.state() != RunState::Running {
+            break;
+        }
+        let status = reader.status(SystemTime::now());
+        reporters
+            .first
+            .iter_mut()
+            .filter(|one| one.wants_ticks())
+            .for_each(|one| one.tick(&status));
+        std::thread::sleep(LOOK);
+    }
+    reader.check_ended()?;
+    if let Some(cause) = reader.cause() {
+        notice!("runner: {}", on_one_line(cause));
+    }
+    if let Some(end) = reader.missing_end() {
+        reporters.event(&end, &reader);
+        notice!(
+            "runner: {} was killed, or its log is truncated",
+            reader.name()
+        );
+    }
+    let all_written = actix_rt::System::new().block_on(files.finish(reporters::interrupted()));
+    Ok(if all_written {
+        reader.brief().conclusion.exit_code
+    } else {
+        LOST_REPORT
+    })
+}
+
+/// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
+fn read_cases(place: &RecordPlace, run: &RunRef, reader: &RunReader) -> Result<(), RunsError> {
+    for event in place.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
+        if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
+            && let Some(case) = report.case
+        {
+            reader.cases().add_case(report.test, case);
+        }
+    }
+    Ok(())
+}
+
+/// The reporters of a replay, in the order of those of a run: before and after the lines about what was left out.
+struct ReplayReporters {
+    first: Vec<Box<dyn Reporter>>,
+    last: Vec<Box<dyn Reporter>>,
+}
+
+impl ReplayReporters {
+    fn event(&mut self, event: &Event, reader: &RunReader) {
+        self.first
+            .iter_mut()
+            .for_each(|reporter| reporter.event(event));
+        if let EventKind::RunFinished(_) = event.kind {
+            left_out::not_understood(reader.not_understood());
+        }
+        self.last
+            .iter_mut()
+            .for_each(|reporter| reporter.event(event));
+    }
+}
+
+impl ReplayArgs {
+    fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        [
+            &self.json_test_results,
+            &self.junitout,
+            &self.logfile,
+            &self.write_expectations,
+            &self.conformance,
+            &self.ci_test_completion,
+            &self.flakiness_results,
+            &self.log_test_schedule,
+        ]
+        .into_iter()
+        .flatten()
+    }
+
+    /// Returns the options of a run that would give these reports.
+    fn of_run(&self) -> (Settings, Control) {
+        let settings = Settings {
+            progress: self.progress.or((!self.follow).then_some(Progress::Plain)),
+            show_output: self.show_output,
+            color: self.color,
+            explain: self.explain,
+            time: self.time,
+            slow_tests_cutoff: self.slow_tests_cutoff,
+            json_test_results: self.json_test_results.clone(),
+            junitout: self.junitout.clone(),
+            logfile: self.logfile.clone(),
+            junittestsuite: self.junittestsuite.clone(),
+            no_github: self.no_github,
+            ..Settings::default()
+        };
+        let control = Control {
+            ci_test_completion: self.ci_test_completion.clone(),
+            flakiness_results: self.flakiness_results.clone(),
+            log_test_schedule: self.log_test_schedule.clone(),
+            ..Control::default()
+        };
+        (settings, control)
+    }
+
+    fn reporters(
+        &self,
+        reader: &RunReader,
+        files: &mut ReportFiles,
+    ) -> Result<ReplayReporters, RunsError> {
+        let (settings, control) = &self.of_run();
+        let special = &Special::default();
+        let repeats = repeats(reader.header().rounds);
+        let (shows, reported) = reporters::shown(settings, repeats);
+        let context = &Context {
+            shows,
+            reported,
+            ..Context::of_record(reader)
+        };
+        let cases: Arc<dyn Cases> = reader.cases();
+
+        let mut first = reporters::of_header(settings, true);
+        first.extend(reporters::of_console(
+            settings,
+            special,
+            self.verbose,
+            context,
+            Arc::clone(&cases),
+        ));
+        first.extend(reporters::of_special_runs(
+            settings, special, repeats, context, files,
+        ));
+        let recorded = reader.cases();
+        if let Some(scorer) =
+            Scorer::of_record(reader.info(), Box::new(move |test| recorded.labels(test)))
+        {
+            let file = self
+                .conformance
+                .as_ref()
+                .map(|path| files.file(path))
+                .transpose()?;
+            first.push(Box::new(Conformance::new(
+                reporters::console(settings),
+                file,
+                scorer,
+            )));
+        } else if self.conformance.is_some() {
+            return Err(AppError::NoConformance.into());
+        }
+
+        let mut last = Vec::from_iter(reporters::of_github(settings, control, context, files));
+        let rerun = reader.info().rerun.clone().map(Into::into);
+        last.push(reporters::of_ending(
+            settings,
+            repeats,
+            Arc::clone(&cases),
+            rerun,
+        ));
+        for reporter in reporters::of_files(settings, control, context, &cases, files) {
+            last.push(reporter?);
+        }
+        if let Some(path) = &self.write_expectations {
+            if !flotilla_suites::expectations::may_be_plain_list(path) {
+                return Err(AppError::NoListName(path.clone()).into());
+            }
+            let old = OldList::replaced(path, context);
+            let find = Box::new(|_: &_| BTreeMap::new());
+            last.push(Box::new(Expectations::new(
+                files.file(path)?,
+                old,
+                find,
+                cases,
+            )));
+        }
+        last.extend(reporters::of_logs(settings, control, false, files)?);
+        Ok(ReplayReporters { first, last })
+    }
+}
+
+fn repeats(rounds: Option<Rounds>) -> Repeats {
+    match rounds.map(|rounds| (rounds.count.and_then(NonZeroU32::new), rounds.seeds)) {
+        None => Repeats::Once,
+        Some((Some(count), false)) => Repeats::Same(count),
+        Some((Some(count), true)) => Repeats::Seeds(count),
+        Some((None, false)) => Repeats::EndlessSame,
+        Some((None, true)) => Repeats::Endless,
+    }
+}

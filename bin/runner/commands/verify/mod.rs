@@ -1,0 +1,272 @@
+//! `runner verify`: compares the tests that a run would have with those of the tree's own runner.
+
+mod difference;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use flotilla_messages::Cases;
+use flotilla_report::Console;
+use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Products, Tree};
+
+use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
+
+/// The number of causes that are shown.
+const MAX_CAUSES: usize = 20;
+
+/// Compares each build's tests, which were selected by `options`, and prints the result. Returns the exit code: 0 if the
+/// runners agree, else 1.
+///
+/// # Errors
+/// The tree's runner cannot be asked.
+pub fn verify(products: &Products, options: &Options) -> Result<u8, OwnRunnerError> {
+    let mut console = Console::monochrome();
+    let mut agree = true;
+    for tree in products.trees() {
+        let listing = tree.own_listing()?;
+        let conditions = Conditions::new(&options.root, tree.keeps_lang());
+        let mut comparison = Comparison {
+            tree,
+            options,
+            conditions,
+            findings: Findings::default(),
+        };
+        comparison.compare(&listing)?;
+        if products.trees().count() > 1
+            && let Some(dir) = tree.description().build_dir
+        {
+            console.line(&format!("Build: {}", dir.display()));
+        }
+        for line in comparison.findings.lines(&listing) {
+            console.line(&line);
+        }
+        agree &= comparison.findings.different == 0;
+    }
+    Ok(u8::from(!agree))
+}
+
+/// A test that `runner` lists.
+struct OurTest {
+    listed: Listed,
+    /// Whether a test of the tree's runner was compared with it.
+    is_paired: bool,
+}
+
+/// The comparison of one build's tests.
+struct Comparison<'a> {
+    tree: &'a Tree,
+    options: &'a Options,
+    conditions: Conditions<'a>,
+    findings: Findings,
+}
+
+impl Comparison<'_> {
+    fn compare(&mut self, listing: &OwnListing<'_>) -> Result<(), OwnRunnerError> {
+        // Name and variant do not tell all tests apart: test262 has strict and sloppy ones, Node `.js` and `.mjs`.
+        let mut ours: BTreeMap<(String, String), Vec<OurTest>> = BTreeMap::new();
+        for listed in self.tree.listing() {
+            let Some(name) = self.tree.name_of(listed.id) else {
+                continue;
+            };
+            if !listing.left_out.contains_key(&name.suite) {
+                ours.entry((name.path(), name.variant))
+                    .or_default()
+                    .push(OurTest {
+                        listed,
+                        is_paired: false,
+                    });
+            }
+        }
+        for own in listing.tests() {
+            let own = own?;
+            self.findings.unjudged += u64::from(!own.facts.contains_key(EXPECTED_FILE));
+            let key = (own.name.clone(), own.variant.clone());
+            // A test that is skipped before it gets variants is listed without one.
+            let key = if ours.contains_key(&key) {
+                key
+            } else {
+                (key.0, String::new())
+            };
+            let namesakes = ours
+                .get_mut(&key)
+                .map(Vec::as_mut_slice)
+                .unwrap_or_default();
+            let (differences, rule) = self.pair(&own, namesakes);
+            self.add(&own.name, &own.variant, differences, &rule);
+        }
+        for ((name, variant), namesakes) in &ours {
+            for _ in namesakes
+                .iter()
+                .filter(|test| !test.is_paired && test.listed.skipped.is_none())
+            {
+                self.add(name, variant, vec![TestDifference::OnlyOurs], "");
+            }
+        }
+        Ok(())
+    }
+
+    /// Pairs a test of the tree's runner with the most similar one of the same name and variant. Returns how they differ,
+    /// and the rule from which `runner` has its expectation.
+    fn pair(&self, own: &OwnTest, namesakes: &mut [OurTest]) -> (Vec<TestDifference>, String) {
+        let mut lack = TestDifference::OnlyTheirs("has no such test".into());
+        let mut candidates = Vec::new();
+        for test in namesakes {
+            if let Some(skip) = &test.listed.skipped {
+                lack = TestDifference::OnlyTheirs(format!("skips it: {skip}"));
+                continue;
+            }
+            match self.tree.case(test.listed.id) {
+                Ok(case) if !test.is_paired => {
+                    let differences = self.conditions.differences(&case, own);
+                    candidates.push((
+                        test,
+                        differences,
+                        case.expectation.reason.unwrap_or_default(),
+                    ));
+                }
+                Ok(case) if self.conditions.argv(&case) == own.argv => {
+                    lack = TestDifference::Repeated
+                }
+                Ok(_) => {}
+                Err(unrunnable) => {
+                    test.is_paired = true;
+                    lack = TestDifference::OnlyTheirs(format!("cannot run it: {unrunnable}"));
+                }
+            }
+        }
+        match candidates
+            .into_iter()
+            .min_by_key(|(_, differences, _)| differences.len())
+        {
+            Some((test, differences, rule)) => {
+                test.is_paired = true;
+                (differences, rule)
+            }
+            None => (vec![lack], String::new()),
+        }
+    }
+
+    /// Counts a test with its differences.
+    fn add(&mut self, name: &str, variant: &str, differences: Vec<TestDifference>, rule: &str) {
+        let findings = &mut self.findings;
+        if differences != [TestDifference::Repeated] {
+            findings.tests += 1;
+        }
+        let mut differs = false;
+        for difference in differences {
+            if let Some(intention) =
+                intention(&difference, name, rule, &self.conditions, self.options)
+            {
+                *findings.intended.entry(intention).or_default() += 1;
+                continue;
+            }
+            differs = true;
+            let first = || CauseGroup {
+                count: 0,
+                example: format!("{name} ({variant})"),
+                sides: difference.sides(),
+            };
+            findings
+                .causes
+                .entry(difference.cause())
+                .or_insert_with(first)
+                .count += 1;
+        }
+        findings.different += u64::from(differs);
+    }
+}
+
+/// The result of a comparison.
+#[derive(Default)]
+struct Findings {
+    /// The number of tests that either runner would run.
+    tests: u64,
+    /// The number of those with a difference that is not intended.
+    different: u64,
+    /// The number of tests for which the tree's runner has no judge.
+    unjudged: u64,
+    causes: BTreeMap<String, CauseGroup>,
+    /// The number of tests with each intended difference.
+    intended: BTreeMap<&'static str, u64>,
+}
+
+/// The tests that differ for one cause.
+struct CauseGroup {
+    count: u64,
+    /// The name of the first one.
+    example: String,
+    /// What each runner would do with it.
+    sides: [String; 2],
+}
+
+impl Findings {
+    /// Formats the causes, the most frequent first, and ends with the verdict.
+    fn lines(&self, listing: &OwnListing<'_>) -> Vec<String> {
+        let runner = listing.runner;
+        let mut causes = Vec::from_iter(&self.causes);
+        causes.sort_by_key(|(_, group)| Reverse(group.count));
+        let mut lines = Vec::new();
+        for (
+            cause,
+            CauseGroup {
+                count,
+                example,
+                sides: [ours, theirs],
+            },
+        ) in causes.iter().take(MAX_CAUSES)
+        {
+            lines.push(format!("{}: {cause}", tests(*count)));
+            lines.push(format!("    for example {example}"));
+            lines.push(format!(
+                "    {:>width$}: {ours}",
+                "runner",
+                width = runner.len()
+            ));
+            lines.push(format!("    {runner}: {theirs}"));
+        }
+        if causes.len() > MAX_CAUSES {
+            lines.push(format!("... and {} more causes", causes.len() - MAX_CAUSES));
+        }
+        for (suite, reason) in &listing.left_out {
+            lines.push(format!("Not compared: {suite}, because {reason}"));
+        }
+        if self.unjudged > 0 {
+            lines.push(format!(
+                "Not compared: the judges of {}, because {runner} fails to make them",
+                tests(self.unjudged)
+            ));
+        }
+        for (intention, count) in &self.intended {
+            lines.push(format!(
+                "Intended difference in {}: {intention}",
+                tests(*count)
+            ));
+        }
+        lines.push(match self.different {
+            0 => format!("{}: the same as {runner}", tests(self.tests)),
+            different => format!(
+                "{} of {}: different from {runner}",
+                grouped(different),
+                tests(self.tests)
+            ),
+        });
+        lines
+    }
+}
+
+fn tests(count: u64) -> String {
+    if count == 1 {
+        "1 test".into()
+    } else {
+        format!("{} tests", grouped(count))
+    }
+}
+
+/// Formats a number with commas between its thousands.
+fn grouped(number: u64) -> String {
+    if number < 1000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", grouped(number / 1000), number % 1000)
+    }
+}

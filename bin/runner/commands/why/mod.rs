@@ -1,0 +1,380 @@
+//! `runner why`: collects what records and the tree say. [`report::why`](flotilla_report::why) makes the answers.
+
+mod records;
+mod today;
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
+use flotilla_messages::nearest::hint;
+use flotilla_messages::quoted::{PrintedName, unquote};
+use flotilla_messages::shell_words;
+use flotilla_report::printable::{for_stdout, printable_json};
+use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
+use flotilla_report::why::finding::AskedTest;
+use flotilla_report::why::machines::MachineParts;
+use flotilla_report::why::sheet::some_of;
+use flotilla_report::why::{MachinesAnswer, TestAnswer};
+
+use self::today::TodaysTree;
+use crate::runner::cli::Cli;
+use crate::runner::commands::runs::{RecordPlace, RunsError};
+use crate::runner::error::AppError;
+use crate::runner::tree;
+
+options! {
+    /// The options of `runner why`.
+    #[derive(Debug, Parser)]
+    pub(crate) struct WhyCommand {
+        /// Explain the machines of a run instead of a test: what each did, or why it was not used.
+        [harmless] #[arg(long)]
+        peers: bool,
+
+        /// Print a JSON object instead of text.
+        [harmless] #[arg(long)]
+        json: bool,
+
+        [group] #[command(flatten)]
+        run: Cli,
+    }
+}
+
+/// The options that `--help` shows. A run's other options are accepted, but hidden.
+const VISIBLE: [&str; 9] = [
+    "peers",
+    "json",
+    "root",
+    "outdir",
+    "arch",
+    "mode",
+    "shell",
+    "variants",
+    "expectations",
+];
+
+const AFTER_HELP: &str = "\
+TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
+RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
+
+Rules, flags and variants are read from the current tree, with the options of the run.
+Any option of a run can be given here, to see what it would change.
+
+Exit codes:
+  0  success, whatever the test's outcome was
+  2  no such test or run, or an invalid option
+  5  the tree cannot be read";
+
+/// Returns the command line of `runner why`.
+pub fn command() -> Command {
+    WhyCommand::command()
+        .name("runner why")
+        .bin_name("runner why")
+        .override_usage("runner why [OPTIONS] TEST [RUN]\n       runner why [OPTIONS] --peers [RUN]")
+        .about(
+            "Explains why a test was skipped, where it ran, where the time went, and when it started failing",
+        )
+        .after_help(AFTER_HELP)
+        .mut_args(|arg| {
+            let shown = VISIBLE.contains(&arg.get_id().as_str());
+            arg.hide(!shown)
+        })
+}
+
+/// Runs the command; the first of `words` is `why`. Returns the exit code.
+pub fn main(words: Vec<OsString>) -> u8 {
+    let given = command().get_matches_from(words);
+    let WhyCommand { peers, json, run } =
+        WhyCommand::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let place = RecordPlace::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
+        command()
+            .error(
+                ErrorKind::WrongNumberOfValues,
+                "expected one TEST or --peers, and at most one RUN",
+            )
+            .exit()
+    };
+    let inquiry = Inquiry {
+        given,
+        place,
+        run: run.first().cloned().map(RunRef::from),
+    };
+    match inquiry.print(test, json) {
+        Ok(()) => 0,
+        // The reader has closed the pipe.
+        Err(RunsError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(error) => {
+            notice!("runner: {error}");
+            error.exit_code()
+        }
+    }
+}
+
+/// Where to look for an answer.
+struct Inquiry {
+    given: ArgMatches,
+    place: RecordPlace,
+    /// The run, if one is named.
+    run: Option<RunRef>,
+}
+
+impl Inquiry {
+    fn print(&self, test: &[OsString], as_json: bool) -> Result<(), RunsError> {
+        let (text, json) = match tree::texts("TEST", test)?.first() {
+            Some(test) => self
+                .about_test(test)
+                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
+            None => self
+                .about_machines()
+                .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
+        };
+        let shown = if as_json {
+            printable_json(&json.map_err(io::Error::from)?) + "\n"
+        } else {
+            for_stdout(&text).into_owned()
+        };
+        Ok(io::stdout().lock().write_all(shown.as_bytes())?)
+    }
+
+    fn named_or_last(&self) -> Result<RunReader, RunsError> {
+        self.place.open(&self.run.clone().unwrap_or_default())
+    }
+
+    fn about_machines(&self) -> Result<MachinesAnswer, RunsError> {
+        let mut reader = self.named_or_last()?;
+        let mut machines = MachineParts::default();
+        reader.play(&mut |event| machines.event(event))?;
+        Ok(MachinesAnswer {
+            run: records::label(&reader),
+            machines,
+        })
+    }
+
+    fn about_test(&self, text: &str) -> Result<TestAnswer, RunsError> {
+        let store = self.place.store();
+        let mut reader = if self.run.is_some() {
+            Some(self.named_or_last()?)
+        } else {
+            self.named_or_last().ok()
+        };
+        let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+        let test = asked_test(
+            text,
+            &tree.as_ref().map(TodaysTree::names).unwrap_or_default(),
+        )?;
+        let mut answer = TestAnswer {
+            test: test.path.clone(),
+            asked: test.name(),
+            ..TestAnswer::default()
+        };
+        let mentions = store
+            .as_ref()
+            .map(|store| records::mentions(store, &test, &mut answer.notes))
+            .unwrap_or_default();
+        let last = reader.as_ref().and_then(RunReader::number);
+        let best = mentions
+            .iter()
+            .max_by_key(|one| (!one.findings.is_empty(), one.number))
+            .map(|one| one.number);
+        if self.run.is_none() && best != last {
+            let lacking = mentions.iter().find(|one| Some(one.number) == last);
+            answer
+                .notes
+                .extend(lacking.zip(reader.as_ref()).map(|(last, run)| {
+                    let cause = cause(run, last.state, &test, tree.as_ref().ok());
+                    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                    format!(
+                        "The last run ({}) does not have this test{cause}.",
+                        last.number
+                    )
+                }));
+            reader = best
+                .map(|number| self.place.open(&RunRef::Number(number)))
+                .transpose()?;
+            tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+        }
+        match reader {
+            Some(mut run) => {
+                add_run(&mut answer, &mut run, &test, mentions)?;
+                if answer.results.is_empty() {
+                    answer.absent = cause(&run, run.state(), &test, tree.as_ref().ok());
+                }
+                // The history knows only the latest change, and only of runs on this build.
+                if let Ok(store) = &store
+                    && run.is_own()
+                    && run.number() == best
+                {
+                    match records::older_changes(
+                        store,
+                        &run.info().configuration,
+                        &test,
+                        &answer.results,
+                    ) {
+                        Ok(changes) => answer.history = changes,
+                        Err(error) => answer.notes.push(format!("Left out: {error}")),
+                    }
+                }
+            }
+            None => answer.notes.push("No recorded runs for this build.".into()),
+        }
+        for warning in tree.iter().flat_map(TodaysTree::warnings) {
+            notice!("runner: warning: {warning}");
+        }
+        answer.today = tree
+            .as_ref()
+            .map(|tree| tree.answers(&test))
+            .unwrap_or_default();
+        match tree {
+            _ if !answer.today.is_empty() => {}
+            tree if answer.results.is_empty() => {
+                return Err(self.no_such_test(text, &test, tree).into());
+            }
+            Ok(_) => answer
+                .notes
+                .push("The current tree does not have this test.".into()),
+            Err(error) => answer.notes.push(format!(
+                "Nothing from the current tree: {}",
+                error.to_string().lines().next().unwrap_or_default()
+            )),
+        }
+        Ok(answer)
+    }
+
+    fn no_such_test(
+        &self,
+        text: &str,
+        test: &AskedTest,
+        tree: Result<TodaysTree, AppError>,
+    ) -> AppError {
+        let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
+        let message =
+            |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
+        AppError::Unmatched(match tree {
+            Ok(tree) if tree.names().is_empty() => {
+                tree.misspelt().unwrap_or_else(|| message(recorded()))
+            }
+            Ok(_) => format!(
+                "no test matches '{text}': {} has no such variant",
+                test.path
+            ),
+            Err(error) => match recorded().filter(|_| error.exit_code() == 2) {
+                None => return error,
+                near => message(near),
+            },
+        })
+    }
+}
+
+/// Returns the test that a text means, given the `names` that it selects in the current tree.
+fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
+    // A test's own name may end in brackets.
+    let printed = PrintedName::of(text).filter(|_| names != [text]);
+    let typed = match (&printed, unquote(text)) {
+        (Some(printed), _) => printed.name.to_string(),
+        (None, Some(Ok((name, "")))) => name,
+        (None, _) => text.to_owned(),
+    };
+    let path = match names {
+        [one] => one.clone(),
+        _ if names.is_empty() || names.contains(&typed) => typed,
+        _ => {
+            return Err(AppError::Unmatched(format!(
+                "'{text}' matches {} tests; name one: {}",
+                names.len(),
+                some_of(names)
+            )));
+        }
+    };
+    Ok(AskedTest {
+        path,
+        variation: printed.map(|printed| printed.variation.to_owned()),
+    })
+}
+
+/// Adds what a run says, compared with the runs of its configuration before it.
+fn add_run(
+    answer: &mut TestAnswer,
+    reader: &mut RunReader,
+    test: &AskedTest,
+    all: Vec<records::Mention>,
+) -> Result<(), RunsError> {
+    let (mut results, machines) = records::search(reader, test)?;
+    let earlier = records::earlier(all, reader, &results);
+    results
+        .iter_mut()
+        .for_each(|finding| finding.recall(&earlier));
+    answer.run = Some(records::label(reader));
+    answer.results = results;
+    answer.machines = Some(machines);
+    Ok(())
+}
+
+/// Returns the cause, or the possible ones; `None` if the run gives no hint.
+pub fn cause(
+    run: &RunReader,
+    state: RunState,
+    test: &AskedTest,
+    tree: Option<&TodaysTree>,
+) -> Option<String> {
+    let info = run.info();
+    let builds = run.header().builds;
+    let Some(build) = builds.first() else {
+        return Some("the run ended before any test started".into());
+    };
+    if let Some(variant) = test
+        .variation
+        .as_ref()
+        .and_then(|variation| variation.split(',').next())
+        && !builds
+            .iter()
+            .flat_map(|build| &build.variants)
+            .any(|selected| selected == variant)
+    {
+        return Some(format!(
+            "the run did not select this variant, only {}",
+            build.variants.join(", ")
+        ));
+    }
+    // The tree's part of the answer explains a test that no run would have.
+    let tree = tree.filter(|tree| {
+        tree.answers(test)
+            .iter()
+            .any(|one| !one.test.instances.is_empty())
+    })?;
+    // A merged run has only the command line of its first part.
+    let cli = Cli::try_parse_from(info.argv.iter().map(|word| os_string(word)))
+        .ok()
+        .filter(|_| info.merged == 0)?;
+    let selects = |texts: &[OsString]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);
+    if selects(&cli.tests) == Some(false) {
+        return Some("the run selected other tests".into());
+    }
+    if let Some(text) = cli
+        .choosing
+        .exclude
+        .chunks(1)
+        .find(|text| selects(text) == Some(true))
+    {
+        return Some(format!(
+            "it was left out by --exclude {}",
+            String::from_utf8_lossy(&shell_words::words(text))
+        ));
+    }
+    let possible = [
+        info.shard
+            .as_ref()
+            .map(|shard| format!("it is not in shard {} of {}", shard.number, shard.count)),
+        (!cli.choosing.filter.is_empty()).then(|| "--filter did not select it".into()),
+        cli.control
+            .rerun_failed
+            .map(|_| "--rerun-failed did not select it".into()),
+        (state == RunState::Running).then(|| "the run has not reached it yet".into()),
+        (state == RunState::Cut).then(|| "the log ends before the run reached it".into()),
+    ];
+    possible
+        .into_iter()
+        .flatten()
+        .reduce(|all, one| format!("{all}, or {one}"))
+}

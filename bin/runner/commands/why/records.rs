@@ -1,0 +1,199 @@
+//! Finds a test in recorded runs.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_actors::history::{DatabaseError, HistoryReader, KeptTest};
+use flotilla_messages::nearest::nearest;
+use flotilla_messages::{Cases, EventKind, shell_words};
+use flotilla_report::format::date;
+use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
+use flotilla_report::why::RunLabel;
+use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
+use flotilla_report::why::machines::MachineParts;
+
+use super::today::deciding_options;
+use crate::runner::session::history::Name;
+
+/// What a recorded run says about a test, without where it ran and why.
+pub struct Mention {
+    /// The run's number.
+    pub number: u64,
+    /// How far it is.
+    pub state: RunState,
+    configuration: String,
+    started: SystemTime,
+    is_copy: bool,
+    /// Empty if the run does not have the test.
+    pub findings: Vec<Finding>,
+}
+
+/// Looks for a test in all runs of a store, and returns them in the order of their starts. Those that cannot be read
+/// get a note instead.
+pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) -> Vec<Mention> {
+    let name = test
+        .path
+        .split_once('/')
+        .map_or(test.path.as_str(), |(_, name)| name);
+    let read = |number| {
+        let mut reader = store.open(&RunRef::Number(number))?.only_lines_with(name);
+        let (findings, _) = search(&mut reader, test)?;
+        let state = store
+            .brief(number)
+            .map_or(reader.state(), |_| RunState::Finished);
+        let configuration = reader.info().configuration.clone();
+        Ok(Mention {
+            number,
+            state,
+            configuration,
+            started: reader.started(),
+            is_copy: is_copy(&reader),
+            findings,
+        })
+    };
+    let mut note = |error: RecordError| notes.push(format!("Left out: {error}"));
+    let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
+    let mut all: Vec<_> = numbers
+        .into_iter()
+        .filter_map(|number| read(number).map_err(&mut note).ok())
+        .collect();
+    // An imported run has a new number, however old it is.
+    all.sort_by_key(|mention| mention.started);
+    all
+}
+
+fn is_copy(run: &RunReader) -> bool {
+    run.info().imported || run.info().merged > 0
+}
+
+/// Returns the findings of the runs of the same configuration before `run`, which has `results`; a file has none before
+/// it. What imported or merged runs repeat counts once.
+pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
+    all.truncate(
+        all.iter()
+            .position(|one| Some(one.number) == run.number())
+            .unwrap_or(0),
+    );
+    all.retain(|one| one.configuration == run.info().configuration);
+    let key = |finding: &Finding, started: SystemTime| {
+        let (name, duration) = finding.signature();
+        (name, duration.ok_or(started))
+    };
+    let mut seen: HashMap<_, _> = results
+        .iter()
+        .map(|one| (key(one, run.started()), is_copy(run)))
+        .collect();
+    for Mention {
+        findings,
+        started,
+        is_copy,
+        ..
+    } in &mut all
+    {
+        findings.retain(|one| {
+            seen.insert(key(one, *started), *is_copy)
+                .is_none_or(|was_copy| !was_copy && !*is_copy)
+        });
+    }
+    all.into_iter().map(|one| one.findings).collect()
+}
+
+/// Returns the changes of a test's outcome that its latest `results` do not show: the history outlasts the records.
+pub fn older_changes(
+    store: &RecordStore,
+    configuration: &str,
+    test: &AskedTest,
+    results: &[Finding],
+) -> Result<Vec<String>, DatabaseError> {
+    let Some(history) = HistoryReader::open(&store.history())? else {
+        return Ok(Vec::new());
+    };
+    let line = |KeptTest {
+                    id,
+                    variation,
+                    record,
+                }: KeptTest| {
+        let variation = variation.unwrap_or_else(|| Name::of(&id).variation());
+        let is_news = results.is_empty()
+            || results
+                .iter()
+                .any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
+        let before = record
+            .changed_from
+            .filter(|_| is_news && test.includes(&variation))?;
+        let now = record.last.outcome;
+        let since = date(record.last_change);
+        Some(format!(
+            "({variation}) {now} since {since}, {before} before that (from the history)"
+        ))
+    };
+    let kept = history.tests(configuration, |kept| Name::of(&kept.id).path == test.path)?;
+    Ok(Vec::from_iter(
+        kept.into_iter().filter_map(line).collect::<BTreeSet<_>>(),
+    ))
+}
+
+/// Reads a run to its end, and returns what it says about a test and about its machines.
+pub fn search(
+    reader: &mut RunReader,
+    test: &AskedTest,
+) -> Result<(Vec<Finding>, MachineParts), RecordError> {
+    let run = label(reader);
+    let cases = reader.cases();
+    let mut search = TestSearch::new(
+        test,
+        &run.name,
+        run.commit.as_deref(),
+        deciding_options(reader),
+    );
+    reader.play(&mut |event| search.event(event, &*cases))?;
+    Ok(search.finish())
+}
+
+/// Describes a run. Whether it is complete is known only once it is read.
+pub fn label(reader: &RunReader) -> RunLabel {
+    let info = reader.info();
+    let words = ["runner".into()]
+        .into_iter()
+        .chain(info.argv.iter().skip(1).map(|word| os_string(word)));
+    RunLabel {
+        name: reader
+            .number()
+            .map_or_else(|| reader.name(), |number| number.to_string()),
+        started: reader
+            .started()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs(),
+        machine: info.machine.clone(),
+        commit: info.commit.clone(),
+        command: String::from_utf8_lossy(&shell_words::words(words)).into_owned(),
+        incomplete: match reader.state() {
+            RunState::Running => Some("still running"),
+            RunState::Cut => Some("it was killed, or its record is truncated"),
+            RunState::Finished => None,
+        },
+    }
+}
+
+/// Returns the test of a run that may have been meant.
+pub fn nearest_test(mut reader: RunReader, text: &str) -> Option<String> {
+    let mut names = BTreeSet::new();
+    for event in reader.by_ref().flatten() {
+        if let EventKind::Finished(report) = event.kind {
+            names.insert(report.name.path());
+        }
+    }
+    names.extend(
+        reader
+            .cases()
+            .skipped_tests()
+            .map(|skipped| skipped.name.path()),
+    );
+    let names = || names.iter().map(String::as_str);
+    let end = format!("/{text}");
+    names()
+        .find(|name| name.ends_with(&end))
+        .or_else(|| nearest(text, names()))
+        .map(String::from)
+}

@@ -1,0 +1,283 @@
+//! One `runner.toml`: the user's, or that of a tree.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Component, Path, PathBuf};
+
+use flotilla_actors::kit::other_owner;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_report::is_protected;
+use flotilla_roots::ReadRoot;
+use toml::{Table, Value};
+
+use crate::options::{Class, ConfigError, Declares, all, parse, paths};
+use crate::runner::config;
+use crate::runner::config::settings::Settings;
+use crate::runner::tree::owner;
+
+/// The maximum size of the file in bytes.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// A valid file.
+pub struct ConfigFile {
+    /// Where it is.
+    pub path: PathBuf,
+    /// Its settings, without the profiles.
+    pub settings: Table,
+    /// Its profiles, by name.
+    pub profiles: Table,
+    /// Whether it is the user's, closed to others, and not a link to some other private file.
+    pub private: bool,
+}
+
+impl ConfigFile {
+    /// Reads a file, if there is one. With `way_out`, which is advice for the error, it must belong to the user or root.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if it cannot be read, is another user's, or is invalid.
+    pub fn read(
+        root: &ReadRoot,
+        path: PathBuf,
+        way_out: Option<&'static str>,
+    ) -> Result<Option<Self>, ConfigError> {
+        let unreadable = |source| ConfigError::Read {
+            path: path.clone(),
+            source,
+        };
+        let opened = open(root, &path);
+        // The owner of what was opened counts as well: the name may lead to another file by now.
+        let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
+        if let Some(way_out) = way_out
+            && let Some(uid) = owner(&path).or_else(of_opened)
+        {
+            return Err(ConfigError::OtherOwner { path, uid, way_out });
+        }
+        let Some((file, found)) = opened.map_err(unreadable)? else {
+            return Ok(None);
+        };
+        let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
+        let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
+            if config::are_in(&text) {
+                config::without_values(error)
+            } else {
+                error
+            }
+        })?;
+        let checked = std::iter::once(&typed)
+            .chain(typed.profiles.settings())
+            .try_for_each(Settings::check);
+        checked.map_err(|detail| ConfigError::Content {
+            path: path.clone(),
+            detail: detail.into(),
+        })?;
+        let profiles = match settings.remove("profile") {
+            Some(Value::Table(profiles)) => profiles,
+            _ => Table::new(),
+        };
+        let is_closed = matches!(found.mode() & 0o777, 0o600 | 0o400);
+        let private = is_closed && other_owner(&found).is_none() && !path.is_symlink();
+        Ok(Some(Self {
+            path,
+            settings,
+            profiles,
+            private,
+        }))
+    }
+
+    /// Whether the file, with this profile, switches the sandbox on.
+    pub fn asks_for_sandbox(&self, profile: Option<&str>) -> bool {
+        let of_profile = profile.and_then(|name| self.profiles.get(name)?.get("sandbox"));
+        [of_profile, self.settings.get("sandbox")]
+            .into_iter()
+            .flatten()
+            .any(|it| it.as_bool() == Some(true))
+    }
+}
+
+/// Opens a small regular file. A pipe or a device in its place neither blocks nor fills the memory.
+fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
+    let is_missing = |error: &io::Error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+        )
+    };
+    let file = match root.open_any(path) {
+        Err(error) if is_missing(&error) && !path.is_symlink() => return Ok(None),
+        opened => opened?,
+    };
+    let found = file.metadata()?;
+    if !found.is_file() || found.len() > MAX_BYTES {
+        return Err(io::Error::other("not a regular file of at most 1 MiB"));
+    }
+    Ok(Some((file, found)))
+}
+
+/// Where a refused setting is accepted.
+const ELSEWHERE: &str =
+    "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
+
+/// The rights of a tree's file.
+#[derive(Clone, Copy, Debug)]
+pub struct TreeRights<'a> {
+    /// The root of the tree.
+    pub root: &'a Path,
+    /// Whether `--untrusted-tree` or `--sandbox` is set.
+    pub untrusted: bool,
+    /// Whether the file is the user's and closed to others, which files of a checkout normally are not.
+    pub private: bool,
+}
+
+impl TreeRights<'_> {
+    /// Checks the settings of the file or of one profile, and makes its paths absolute.
+    ///
+    /// # Errors
+    /// Which setting is refused, why, and the way out.
+    pub fn admit(self, layer: &mut Table) -> Result<(), String> {
+        // A tree may switch the sandbox on, but not off.
+        layer.retain(|key, value| key != "sandbox" || value.as_bool() == Some(true));
+        for option in all(Settings::OPTIONS) {
+            let key = option.key();
+            let Some(value) = layer.get_mut(&key) else {
+                continue;
+            };
+            let admitted = match option.class {
+                Class::Path => self.anchor(value),
+                Class::Program | Class::Network | Class::Secret if self.untrusted => Err(
+                    "is refused with --untrusted-tree and --sandbox (--no-config ignores the file)"
+                        .to_owned(),
+                ),
+                Class::Secret if !self.private => Err(
+                    "sends private data to peers, which a tree's file may do only with mode 0600"
+                        .to_owned(),
+                ),
+                Class::Program | Class::Network | Class::Secret
+                    if value.to_string().len() > LONG / 2 =>
+                {
+                    Err("is too long to be shown to you".to_owned())
+                }
+                Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
+            };
+            admitted.map_err(|why| format!("{key} {why}; {ELSEWHERE}"))?;
+        }
+        Ok(())
+    }
+
+    /// Replaces a path by the absolute one, if that is below the root.
+    fn anchor(self, value: &mut Value) -> Result<(), String> {
+        // Read as the settings will read it: a path may be written in hexadecimal digits.
+        let path: Option<PathBuf> =
+            paths::deserialize(value.clone()).map_err(|_| "is not a path")?;
+        let path = below(self.root, &path.unwrap_or_default());
+        let path =
+            path.map_err(|why| format!("must stay below the root, but {} {why}", shown(value)))?;
+        *value = Value::String(paths::text(&path));
+        Ok(())
+    }
+}
+
+/// Returns the absolute form of a path below the root, or how it may lead elsewhere.
+fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
+    let mut reached = root.to_owned();
+    for component in path.strip_prefix(root).unwrap_or(path).components() {
+        match component {
+            Component::CurDir => continue,
+            Component::Normal(name) if is_protected(name.as_ref()) => {
+                return Err("belongs to version control or the settings");
+            }
+            Component::Normal(name) => reached.push(name),
+            Component::ParentDir => return Err("contains '..'"),
+            Component::RootDir | Component::Prefix(_) => return Err("is outside it"),
+        }
+        if reached.is_symlink() {
+            return Err("follows a symbolic link");
+        }
+    }
+    Ok(reached)
+}
+
+/// Returns the settings of a tree's layer that the user must be told about, as `key = value`. `replaced` says whether a
+/// higher layer has a key.
+pub fn notable(layer: &Table, replaced: impl Fn(&str) -> bool) -> Vec<String> {
+    let options = all(Settings::OPTIONS).into_iter();
+    let notable = options.filter(|option| !matches!(option.class, Class::Harmless | Class::Path));
+    let used = notable
+        .filter(|option| option.rule.append || option.rule.table || !replaced(&option.key()));
+    used.filter_map(|option| {
+        Some(format!(
+            "{} = {}",
+            option.key(),
+            shown(&without_headers(layer.get(&option.key())?))
+        ))
+    })
+    .collect()
+}
+
+/// Headers have credentials, and the line may end up in a public log.
+fn without_headers(value: &Value) -> Value {
+    let mut value = value.clone();
+    if let Some(headers) = value.get_mut("headers") {
+        *headers = "...".into();
+    }
+    value
+}
+
+fn shown(value: &Value) -> String {
+    untrusted_text(value.to_string(), LONG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn admitted(key: &str, value: &str, untrusted: bool, private: bool) -> Option<Table> {
+        let mut layer = Table::from_iter([(key.to_owned(), value.into())]);
+        TreeRights {
+            root: Path::new("/no/tree"),
+            untrusted,
+            private,
+        }
+        .admit(&mut layer)
+        .ok()
+        .map(|()| layer)
+    }
+
+    #[test]
+    fn the_class_decides_for_every_option() {
+        for option in all(Settings::OPTIONS) {
+            let key = option.key();
+            let may = |untrusted, private| admitted(&key, "x", untrusted, private).is_some();
+            let named = !notable(&admitted(&key, "x", false, true).unwrap(), |_| false).is_empty();
+            let expected = match option.class {
+                Class::Harmless | Class::Path => (true, true, false),
+                Class::Program | Class::Network => (true, false, true),
+                Class::Secret => (false, false, true),
+            };
+            assert_eq!(
+                (may(false, false), may(true, true), named),
+                expected,
+                "{key}"
+            );
+        }
+    }
+
+    #[test]
+    fn paths_stay_below_the_root_however_they_are_written() {
+        let report =
+            |path| admitted("junitout", path, false, true).map(|layer| layer["junitout"].clone());
+        for path in ["out/r", "./out//r", "/no/tree/out/r"] {
+            assert_eq!(report(path), Some("/no/tree/out/r".into()), "{path}");
+        }
+        for path in [
+            "/r",
+            "/no/tree2/r",
+            "/no/tree/../r",
+            "a/../../r",
+            "a/.Git/config",
+            "\0bytes 2f72",
+        ] {
+            assert_eq!(report(path), None, "{path:?}");
+        }
+    }
+}

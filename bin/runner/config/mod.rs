@@ -1,0 +1,723 @@
+//! The sources of a run's settings: defaults < the user's `runner.toml` < the tree's < a profile of these <
+//! environment < command line.
+
+pub mod executors;
+pub mod file;
+pub mod settings;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::with_bytes_shown;
+use flotilla_roots::ReadRoot;
+use serde::Deserialize;
+use serde::de::Error as _;
+use toml::{Table, Value};
+
+use self::executors::RemoteUrl;
+use self::file::{ConfigFile, TreeRights, notable};
+use self::settings::Settings;
+use crate::options::{ConfigError, Declares, Section, environment, hint_for, lay};
+
+/// The value of `--shell` for the built-in shell.
+pub const BUILTIN: &str = "builtin";
+
+/// The file's name, in the root of the tree or in the user's configuration directory.
+const NAME: &str = "runner.toml";
+/// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
+const SECTION: &str = "runner";
+/// The settings as a section.
+const SECTIONS: &[Section] = &[Section {
+    name: SECTION,
+    options: Settings::OPTIONS,
+}];
+/// The prefix of variables that are settings, or that look like one and get a warning.
+const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
+/// The variable that chooses a profile if `--profile` does not.
+const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
+
+/// The sources of the settings of one invocation.
+pub struct Sources<'a> {
+    /// The root of the tree.
+    pub root: &'a Path,
+    /// Whether the user has named the root, and so accepts a file there whoever owns it.
+    pub root_given: bool,
+    /// Whether `--untrusted-tree` was given.
+    pub untrusted: bool,
+    /// The user's configuration directory.
+    pub user_directory: Option<PathBuf>,
+    /// Whether `runner.toml` is read.
+    pub file: bool,
+    /// The profile that `--profile` names.
+    pub profile: Option<&'a str>,
+    /// The environment.
+    pub variables: Vec<(OsString, OsString)>,
+    /// The options of the command line.
+    pub options: Settings,
+}
+
+/// The merged settings.
+#[derive(Debug)]
+pub struct RunnerConfig {
+    /// The settings.
+    pub settings: Settings,
+    /// One line for each variable that is ignored.
+    pub warnings: Vec<String>,
+    /// The settings of the tree's file that choose programs, peers or what they see, as `key = value`.
+    pub from_tree: Vec<String>,
+    /// Whether the sandbox is on without the tree's file too.
+    pub asks_for_sandbox: bool,
+}
+
+/// The settings as the section `runner`.
+#[derive(Debug, Deserialize)]
+struct Sections {
+    #[serde(default)]
+    runner: Settings,
+}
+
+/// Merges all layers. The files are `runner.toml` in the root and in the user's configuration directory; both are
+/// optional.
+///
+/// # Errors
+/// [`ConfigError`] if a layer is invalid, or there is no such profile.
+pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
+    let named = sources
+        .variables
+        .iter()
+        .find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
+    let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
+    // With --no-config, the variable that names a profile is ignored.
+    let profile = sources
+        .profile
+        .map(str::to_owned)
+        .or(named.filter(|_| sources.file));
+    let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
+    let (variables, warnings) = environment(
+        SECTIONS,
+        foreign,
+        std::mem::take(&mut sources.variables),
+        check,
+    )
+    .map_err(without_values)?;
+    let mut above = Vec::new();
+    for layer in variables {
+        // Cannot fail: `check` has read the layer.
+        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
+            continue;
+        };
+        let given = |key: &str, _: &Value| {
+            layer
+                .get(SECTION)
+                .is_some_and(|keys| keys.get(key).is_some())
+        };
+        above.push(layer_of(&from_here(runner)?, given)?);
+    }
+    above.push(layer_of(
+        &from_here(std::mem::take(&mut sources.options))?,
+        is_given,
+    )?);
+    let sandbox = above
+        .iter()
+        .rev()
+        .find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool());
+    let files = if sources.file {
+        file_layers(&sources, profile.as_deref(), sandbox)?
+    } else {
+        Vec::new()
+    };
+    let mut layers: Vec<Table> = files
+        .iter()
+        .map(|file| section(file.settings.clone()))
+        .chain(above)
+        .collect();
+    let from_tree = from_tree(&files, &layers);
+    keep_with_their_server(&mut layers, SECTION);
+    let Sections { runner: settings } = lay(SECTIONS, layers)?;
+    let mut of_user = files.iter().filter(|file| !file.of_tree).rev();
+    let asks_for_sandbox =
+        sandbox.or_else(|| of_user.find_map(|file| file.settings.get("sandbox")?.as_bool()));
+    Ok(RunnerConfig {
+        settings,
+        warnings,
+        from_tree,
+        asks_for_sandbox: asks_for_sandbox == Some(true),
+    })
+}
+
+/// Returns the options of the command line, with the environment if that is valid.
+pub fn without_files(options: Settings) -> Settings {
+    let sources = Sources {
+        root: Path::new(""),
+        root_given: false,
+        untrusted: false,
+        user_directory: None,
+        file: false,
+        profile: None,
+        variables: std::env::vars_os().collect(),
+        options: options.clone(),
+    };
+    load(sources).map_or(options, |config| config.settings)
+}
+
+/// The settings of a file, or of one of its profiles.
+struct FileLayer {
+    settings: Table,
+    of_tree: bool,
+}
+
+/// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
+/// `sandbox` is what the layers above say about it.
+fn file_layers(
+    sources: &Sources<'_>,
+    profile: Option<&str>,
+    sandbox: Option<bool>,
+) -> Result<Vec<FileLayer>, ConfigError> {
+    let user = sources.user_directory.as_ref().map(|dir| dir.join(NAME));
+    let user = user
+        .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
+        .transpose()?
+        .flatten();
+    let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
+    let asks = |file: &Option<ConfigFile>| {
+        file.as_ref()
+            .is_some_and(|file| file.asks_for_sandbox(profile))
+    };
+    let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
+    let path = sources.root.join(NAME);
+    let root = if is_untrusted {
+        ReadRoot::confined(sources.root, [])
+    } else {
+        Ok(sources.root.into())
+    };
+    let root = root.map_err(|source| ConfigError::Read {
+        path: path.clone(),
+        source,
+    })?;
+    let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
+    // The tests of an earlier run in the sandbox may have written the file, with any mode.
+    let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
+    let mut layers = Vec::new();
+    let mut of_profile = Vec::new();
+    for (file, of_tree) in [(&user, false), (&tree, true)] {
+        let Some(file) = file else { continue };
+        let rights = TreeRights {
+            root: sources.root,
+            untrusted,
+            private: file.private,
+        };
+        let layer = |settings: &Table| {
+            let mut settings = settings.clone();
+            let admitted = if of_tree {
+                rights.admit(&mut settings)
+            } else {
+                Ok(())
+            };
+            let refused = |detail| ConfigError::Content {
+                path: file.path.clone(),
+                detail,
+            };
+            admitted
+                .map(|()| FileLayer { settings, of_tree })
+                .map_err(refused)
+        };
+        layers.push(layer(&file.settings)?);
+        of_profile.extend(
+            profile
+                .and_then(|name| file.profiles.get(name)?.as_table())
+                .map(layer)
+                .transpose()?,
+        );
+    }
+    if let Some(name) = profile.filter(|_| of_profile.is_empty()) {
+        let file = tree
+            .or(user)
+            .ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
+        let hint = other_profiles(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
+        return Err(ConfigError::Profile {
+            name: name.to_owned(),
+            path: file.path,
+            hint,
+        });
+    }
+    layers.append(&mut of_profile);
+    Ok(layers)
+}
+
+/// The tree's settings that are in use and that the user must be told about. `layers` begin with those of `files`.
+fn from_tree(files: &[FileLayer], layers: &[Table]) -> Vec<String> {
+    let of_tree = files.iter().enumerate().filter(|(_, file)| file.of_tree);
+    let above = |at: usize| {
+        layers
+            .iter()
+            .skip(at + 1)
+            .filter_map(|layer| layer.get(SECTION))
+    };
+    of_tree
+        .flat_map(|(at, file)| {
+            notable(&file.settings, |key| {
+                above(at).any(|keys| keys.get(key).is_some())
+            })
+        })
+        .collect()
+}
+
+/// The nearest profile name as a hint, else the list of profiles.
+fn other_profiles(name: &str, known: &[String]) -> String {
+    match hint_for(name, known) {
+        hint if !hint.is_empty() => hint,
+        _ if known.is_empty() => "; it has none".into(),
+        _ => format!("; it has {}", known.join(", ")),
+    }
+}
+
+/// The settings that were given, as a layer.
+fn layer_of(
+    settings: &Settings,
+    given: impl Fn(&str, &Value) -> bool,
+) -> Result<Table, ConfigError> {
+    let mut table = Table::try_from(settings)?;
+    table.retain(|key, value| given(key, value));
+    Ok(section(table))
+}
+
+/// Whether a command line with this value has the option: a flag there cannot be false, and an empty list means none
+/// was given.
+fn is_given(_: &str, value: &Value) -> bool {
+    match value {
+        Value::Boolean(given) => *given,
+        Value::Array(values) => !values.is_empty(),
+        _ => true,
+    }
+}
+
+fn section(table: Table) -> Table {
+    Table::from_iter([(SECTION.to_owned(), Value::Table(table))])
+}
+
+/// Checks one layer.
+fn check(table: Table) -> Result<(), toml::de::Error> {
+    let Sections { runner } = Sections::deserialize(table)?;
+    runner.check().map_err(toml::de::Error::custom)
+}
+
+/// Makes paths absolute: those of the command line and the environment are relative to the current directory. Paths in
+/// `runner.toml` are relative to the root, as `--outdir` always is.
+///
+/// # Errors
+/// [`ConfigError::Path`]
+fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
+    let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
+    settings.test_root = settings.test_root.map(absolute);
+    settings.expectations = settings.expectations.into_iter().map(absolute).collect();
+    settings.shell_dir = settings.shell_dir.map(absolute);
+    settings.temp_dir = settings.temp_dir.map(absolute);
+    // Either a file, or the name of a kind of host.
+    let host = settings.host.map(|host| {
+        let is_kind =
+            flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
+        match !is_kind && Path::new(&host).is_file() {
+            true => text("host", absolute(host.into())),
+            false => Ok(host),
+        }
+    });
+    settings.host = host.transpose()?;
+    let shell = settings.shell.map(|shell| match shell.as_str() {
+        BUILTIN => Ok(shell),
+        _ => text(
+            "shell",
+            in_path(&shell).unwrap_or_else(|| absolute(shell.into())),
+        ),
+    });
+    settings.shell = shell.transpose()?;
+    Ok(settings)
+}
+
+fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
+    let shown = |path: OsString| with_bytes_shown(path.as_encoded_bytes()).into_owned();
+    path.into_os_string()
+        .into_string()
+        .map_err(|path| ConfigError::Path {
+            option,
+            path: shown(path),
+        })
+}
+
+/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in the current directory has that name.
+fn in_path(name: &str) -> Option<PathBuf> {
+    if name.contains('/') || Path::new(name).exists() {
+        return None;
+    }
+    which::which(name).ok()
+}
+
+/// `$XDG_CONFIG_HOME/flotilla`, else `~/.config/flotilla`.
+pub fn user_directory() -> Option<PathBuf> {
+    let base = std::env::var_os("XDG_CONFIG_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute())
+        .or_else(|| std::env::home_dir().map(|home| home.join(".config")))?;
+    Some(base.join("flotilla"))
+}
+
+/// Removes `[remote]` from all layers below one that names another server. `section` has the settings of a layer.
+pub fn keep_with_their_server(layers: &mut [Table], section: &str) {
+    let mut known = None;
+    for at in 0..layers.len() {
+        let url = layers[at]
+            .get(section)
+            .and_then(|settings| settings.get("remote")?.get("url")?.as_str());
+        let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else {
+            continue;
+        };
+        if known
+            .replace(url.clone())
+            .is_some_and(|known| !known.is_same_server(&url))
+        {
+            let below = layers[..at]
+                .iter_mut()
+                .filter_map(|layer| layer.get_mut(section));
+            below
+                .filter_map(Value::as_table_mut)
+                .for_each(|settings| drop(settings.remove("remote")));
+        }
+    }
+}
+
+/// Whether the text of a file may have credentials.
+pub fn are_in(text: &str) -> bool {
+    let mut lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    lines.any(|line| line.contains("headers") || line.contains("grpc") && line.contains('@'))
+}
+
+/// Returns an error with its place, but without any value.
+pub fn without_values(error: ConfigError) -> ConfigError {
+    let cleaned = |detail: String| {
+        let is_excerpt = |line: &&str| {
+            line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit())
+                .starts_with('|')
+        };
+        let unquoted = |line: &str| match line.find('"').zip(line.rfind('"')) {
+            Some((first, last)) => format!("{}...{}", &line[..=first], &line[last..]),
+            None => line.into(),
+        };
+        detail
+            .lines()
+            .filter(|line| !is_excerpt(line))
+            .map(unquoted)
+            .collect::<Vec<_>>()
+            .join(": ")
+    };
+    match error {
+        ConfigError::Content { path, detail } => ConfigError::Content {
+            path,
+            detail: cleaned(detail),
+        },
+        ConfigError::Variable { name, detail, .. } if name.contains("__REMOTE") => {
+            ConfigError::Variable {
+                name,
+                value: "...".into(),
+                detail: cleaned(detail),
+            }
+        }
+        error => error,
+    }
+}
+
+/// `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
+pub fn cache_directory() -> Option<PathBuf> {
+    let base = std::env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute())
+        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))?;
+    Some(base.join("flotilla"))
+}
+
+/// Expands `~`, which no shell has seen if the path comes from `runner.toml`.
+pub fn expanded(path: &Path) -> Option<PathBuf> {
+    path.strip_prefix("~").map_or_else(
+        |_| Some(path.into()),
+        |rest| Some(std::env::home_dir()?.join(rest)),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::settings::{Filter, Progress};
+    use super::*;
+    use crate::runner::cli::Cli;
+
+    /// Loads the settings of a tree with this file, these variables and this command line.
+    fn loaded(
+        file: &str,
+        variables: &[(&str, &str)],
+        words: &[&str],
+    ) -> Result<RunnerConfig, String> {
+        let root = tempfile::tempdir().unwrap();
+        if !file.is_empty() {
+            std::fs::write(root.path().join(NAME), file).unwrap();
+            // Private, so that it may hold every key.
+            rustix::fs::chmod(
+                root.path().join(NAME),
+                rustix::fs::Mode::from_raw_mode(0o600),
+            )
+            .unwrap();
+        }
+        let cli = Cli::parse_from(std::iter::once("runner").chain(words.iter().copied()));
+        let sources = Sources {
+            root: root.path(),
+            root_given: true,
+            untrusted: false,
+            user_directory: None,
+            file: !cli.no_config,
+            profile: cli.profile.as_deref(),
+            variables: variables
+                .iter()
+                .map(|(name, value)| ((*name).into(), (*value).into()))
+                .collect(),
+            options: cli.settings,
+        };
+        load(sources).map_err(|error| error.to_string())
+    }
+
+    fn settings(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Settings {
+        loaded(file, variables, words).unwrap().settings
+    }
+
+    #[test]
+    fn keys_are_the_options_names() {
+        let settings = settings(
+            "jobs = 3\nslow-tests = \"skip\"\nprogress = \"dots\"\n",
+            &[],
+            &[],
+        );
+        assert_eq!(settings.jobs, Some(3));
+        assert_eq!(settings.slow_tests, Some(Filter::Skip));
+        assert_eq!(settings.progress, Some(Progress::Dots));
+    }
+
+    #[test]
+    fn each_layer_comes_before_the_one_below() {
+        let file = "timeout = 1\n[profile.ci]\ntimeout = 2\n";
+        let variable = [("FLOTILLA_RUNNER__TIMEOUT", "3")];
+        let timeout = |variables: &[_], words: &[_]| settings(file, variables, words).timeout;
+        assert_eq!(timeout(&[], &[]), Some(1));
+        assert_eq!(timeout(&[], &["--profile=ci"]), Some(2));
+        assert_eq!(timeout(&[(PROFILE_VARIABLE, "ci")], &[]), Some(2));
+        assert_eq!(timeout(&variable, &["--profile=ci"]), Some(3));
+        assert_eq!(timeout(&variable, &["-t4"]), Some(4));
+        assert_eq!(timeout(&[], &["--no-config"]), None);
+        assert_eq!(timeout(&[(PROFILE_VARIABLE, "ci")], &["--no-config"]), None);
+        assert_eq!(
+            timeout(&[("FLOTILLA_RUNNER__TIMEOUT", "")], &[]),
+            Some(1),
+            "an empty variable says nothing"
+        );
+    }
+
+    #[test]
+    fn lists_that_may_be_given_several_times_are_added_to_and_others_replaced() {
+        let file =
+            "extra-flags = [\"--a\"]\npeer = [\"a\"]\n[profile.p]\nextra-flags = [\"--b\"]\n";
+        let variables = [("FLOTILLA_RUNNER__EXTRA_FLAGS", "--c")];
+        let words = ["--profile=p", "--extra-flags=--d", "--peer=b", "--peer=c"];
+        let settings = settings(file, &variables, &words);
+        assert_eq!(settings.extra_flags, ["--a", "--b", "--c", "--d"]);
+        assert_eq!(settings.peer, ["b", "c"]);
+    }
+
+    #[test]
+    fn options_that_exclude_one_another_replace_what_lower_layers_say() {
+        let variants = |file: &str, words: &[_]| settings(file, &[], words).chosen_variants();
+        let text = |text: &str| Some(text.to_owned());
+        assert_eq!(
+            variants("exhaustive-variants = true\n", &["--variants=stress"]),
+            text("stress")
+        );
+        assert_eq!(
+            variants("exhaustive-variants = true\n", &["--no-variants"]),
+            text("default")
+        );
+        assert_eq!(
+            variants("variants = \"stress\"\n", &["--exhaustive-variants"]),
+            text("exhaustive")
+        );
+        assert_eq!(
+            variants("variants = \"stress\"\nno-variants = false\n", &[]),
+            text("stress")
+        );
+        let network = |file: &str, words: &[_]| {
+            let settings = settings(file, &[], words);
+            (settings.network, settings.no_network)
+        };
+        assert_eq!(
+            network("no-network = true\n", &["--network"]),
+            (true, false)
+        );
+        assert_eq!(
+            network("no-network = true\n", &["--peer=a"]),
+            (false, false)
+        );
+        assert_eq!(
+            network("network = true\n", &["--no-network"]),
+            (false, true)
+        );
+    }
+
+    #[test]
+    fn a_profile_can_switch_a_flag_off() {
+        let file = "time = true\n[profile.quiet]\ntime = false\n";
+        assert!(settings(file, &[], &[]).time);
+        assert!(!settings(file, &[], &["--profile=quiet"]).time);
+    }
+
+    #[test]
+    fn a_variable_can_switch_a_flag_off() {
+        let off = [("FLOTILLA_RUNNER__TIME", "false")];
+        assert!(!settings("time = true\n", &off, &[]).time);
+        assert!(settings("time = true\n", &off, &["--time"]).time);
+    }
+
+    #[test]
+    fn an_unknown_profile_is_refused_with_the_nearest_name() {
+        let refused = |file: &str, words: &[_]| loaded(file, &[], words).unwrap_err();
+        let file = "[profile.ci]\n[profile.nightly]\n";
+        assert!(refused(file, &["--profile=nihgtly"]).contains("did you mean 'nightly'?"));
+        assert!(refused(file, &["--profile=other"]).ends_with("it has ci, nightly"));
+        assert!(refused("jobs = 1\n", &["--profile=ci"]).ends_with("it has none"));
+        assert!(refused("", &["--profile=ci"]).ends_with("no runner.toml found"));
+        let error = refused("[profile.a]\ntimeoot = 4\n", &[]);
+        assert!(
+            error.contains("line 2, column 1") && error.contains("timeoot"),
+            "{error}"
+        );
+        let error = refused("[profile.a.profile.b]\ntimeout = 4\n", &[]);
+        assert!(
+            error.contains("a profile cannot contain profiles"),
+            "{error}"
+        );
+        assert!(refused("[profile.a]\ntimeout = 0\n", &[]).contains("timeout must be"));
+    }
+
+    #[test]
+    fn an_unknown_key_is_refused_with_its_place() {
+        let error = loaded("jobs = 3\ntimeoot = 4\n", &[], &[]).unwrap_err();
+        assert!(error.contains("line 2, column 1"), "{error}");
+        assert!(error.contains("timeoot"), "{error}");
+    }
+
+    #[test]
+    fn contradictions_and_zero_deadlines_are_refused() {
+        assert!(loaded("no-variants = true\nvariants = \"stress\"\n", &[], &[]).is_err());
+        assert!(loaded("timeout = 0\n", &[], &[]).is_err());
+        let error = loaded("", &[("FLOTILLA_RUNNER__TIMEOUT", "0")], &[]).unwrap_err();
+        assert!(
+            error.contains("FLOTILLA_RUNNER__TIMEOUT='0'") && error.contains("1 second"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn a_variable_is_a_setting_or_ignored_with_a_warning() {
+        let variables = [
+            ("FLOTILLA_RUNNER__PROGRESS", "dots"),
+            ("FLOTILLA_RUNNER__JOB", "1"),
+            ("FLOTILLA_WORK__JOBS", "1"),
+            ("FLOTILLA_RUN", "1.2"),
+            ("FLOTILLA_HOME", "/x"),
+        ];
+        let loaded = loaded("", &variables, &[]).unwrap();
+        assert_eq!(
+            loaded.settings,
+            Settings {
+                progress: Some(Progress::Dots),
+                ..Settings::default()
+            }
+        );
+        let near = "unknown setting in the environment: FLOTILLA_RUNNER__JOB; did you mean 'FLOTILLA_RUNNER__JOBS'?";
+        assert_eq!(loaded.warnings, [near]);
+    }
+
+    #[test]
+    fn a_path_of_the_command_line_keeps_its_bytes() {
+        use std::ffi::OsStr;
+        use std::os::unix::ffi::OsStrExt;
+        let odd = PathBuf::from(OsStr::from_bytes(b"/a\xff b"));
+        let options = Settings {
+            outdir: Some(odd.clone()),
+            inputs: vec![odd.clone()],
+            ..Settings::default()
+        };
+        let root = tempfile::tempdir().unwrap();
+        // With a file there is a layer below, so that the path goes through one.
+        std::fs::write(root.path().join(NAME), "jobs = 1\n").unwrap();
+        let sources = Sources {
+            root: root.path(),
+            root_given: true,
+            untrusted: false,
+            user_directory: None,
+            file: true,
+            profile: None,
+            variables: Vec::new(),
+            options,
+        };
+        let settings = load(sources).unwrap().settings;
+        assert_eq!(
+            (settings.outdir, settings.inputs),
+            (Some(odd.clone()), vec![odd])
+        );
+    }
+
+    #[test]
+    fn the_example_file_holds_every_key() {
+        let example = include_str!("../../../conf/runner.toml");
+        let uncommented: String = example
+            .lines()
+            .map(|line| {
+                line.strip_prefix("# ")
+                    .filter(|rest| rest.contains(" = ") || rest.starts_with('['))
+                    .unwrap_or(line)
+            })
+            .map(|line| format!("{line}\n"))
+            .collect();
+        let table: Table = uncommented.parse().unwrap();
+        let known = crate::options::all(Settings::OPTIONS);
+        let missing: Vec<_> = known
+            .iter()
+            .map(crate::options::Declared::key)
+            .filter(|key| !table.contains_key(key))
+            .collect();
+        assert_eq!(missing, [""; 0]);
+        let variants = |line: &&str| {
+            !line.starts_with("no-variants") && !line.starts_with("exhaustive-variants")
+        };
+        let one_of_three: Vec<&str> = uncommented.lines().filter(variants).collect();
+        let settings = settings(&one_of_three.join("\n"), &[], &["--profile=ci"]);
+        assert_eq!(
+            (settings.progress, settings.timeout),
+            (Some(Progress::Ci), Some(60))
+        );
+    }
+
+    /// Regression: only `--remote` dropped them, but not a profile, a tree's file or a variable.
+    #[test]
+    fn headers_do_not_follow_a_change_of_the_server() {
+        for (url, is_kept) in [
+            ("grpcs://a/other", true),
+            ("grpc://a", false),
+            ("grpcs://b", false),
+        ] {
+            let texts = [
+                "s.remote = { url = 'grpcs://a', headers.key = 'secret' }",
+                &format!("s.remote.url = '{url}'"),
+            ];
+            let mut layers = texts.map(|text| text.parse::<Table>().unwrap());
+            keep_with_their_server(&mut layers, "s");
+            assert_eq!(layers[0].to_string().contains("secret"), is_kept, "{url}");
+        }
+    }
+}

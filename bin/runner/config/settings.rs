@@ -1,0 +1,572 @@
+//! Options that both the command line and `runner.toml` have, and their values.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use flotilla_report::terminal::Color;
+use serde::{Deserialize, Serialize};
+
+use crate::runner::cli::modes::{ChangingInputs, Flaky};
+use crate::runner::config::executors::{LaunchTable, RemoteTable};
+
+options! {
+    /// The options that `runner.toml` may hold, by the same names; `jobs` is -j.
+    #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize, Serialize)]
+    #[cfg_attr(test, derive(schemars::JsonSchema))]
+    #[serde(rename_all = "kebab-case", deny_unknown_fields, default, expecting = "a table")]
+    pub struct Settings {
+        /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or DIR/Release contains
+        /// node. Separate several with commas [default: out].
+        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub outdir: Option<PathBuf>,
+
+        /// Target architecture. It must match the build; without a build, it selects rules in status files. Separate
+        /// several with commas: each runs in each mode.
+        [program] #[arg(long, value_name = "ARCH", help_heading = "Tree and engine")]
+        pub arch: Option<String>,
+
+        /// Build mode, debug or release. Without a build, it selects rules in status files. Separate several with
+        /// commas.
+        [program] #[arg(short, long, value_name = "MODE", help_heading = "Tree and engine")]
+        pub mode: Option<String>,
+
+        /// Directory that contains the suites [default: test in the root].
+        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub test_root: Option<PathBuf>,
+
+        /// JavaScript engine to test: builtin, or the name or path of a shell [default: the tree's own, else
+        /// builtin].
+        [program] #[arg(long, value_name = "builtin|PATH", help_heading = "Tree and engine")]
+        pub shell: Option<String>,
+
+        /// For test262 and Node.js: the kind of shell, as in conf/hosts, or a host file [default: by the shell's
+        /// name].
+        [program] #[arg(long, value_name = "KIND|FILE", help_heading = "Tree and engine")]
+        pub host: Option<String>,
+
+        /// Directory with the engine's binaries [default: the build directory].
+        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub shell_dir: Option<PathBuf>,
+
+        /// Variants to run, by name or alias, separated by commas [default: dev].
+        [harmless, clears "no-variants" "exhaustive-variants"]
+        #[arg(long, value_name = "LIST", help_heading = "Test selection")]
+        pub variants: Option<String>,
+
+        /// Same as --variants=default.
+        [harmless, clears "variants" "exhaustive-variants"]
+        #[arg(long, alias = "novariants", conflicts_with_all = ["variants", "quickcheck"], help_heading = "Test selection")]
+        pub no_variants: bool,
+
+        /// Same as --variants=exhaustive.
+        [harmless, clears "variants" "no-variants"]
+        #[arg(long, conflicts_with_all = ["variants", "no_variants", "quickcheck"], help_heading = "Test selection")]
+        pub exhaustive_variants: bool,
+
+        /// What to do with tests marked SLOW [default: dontcare].
+        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = "Test selection")]
+        pub slow_tests: Option<Filter>,
+
+        /// What to do with tests that are expected to either pass or fail [default: dontcare].
+        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = "Test selection")]
+        pub pass_fail_tests: Option<Filter>,
+
+        /// Also run tests that status files skip.
+        [harmless] #[arg(long, help_heading = "Test selection")]
+        pub run_skipped: bool,
+
+        /// What to do if programs of a group's suites are not built. These suites are skipped in any case [default:
+        /// fail].
+        [harmless] #[arg(long, value_name = "fail|skip", help_heading = "Test selection")]
+        pub missing: Option<OnMissing>,
+
+        /// Override the tree's expectations with those in this file: a status file, TOML or a plain list. Can be
+        /// repeated.
+        [program, append] #[arg(long, value_name = "FILE", help_heading = "Test selection")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        pub expectations: Vec<PathBuf>,
+
+        /// Time limit for each command that lists tests, in seconds [default: 60].
+        [harmless]
+        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Test selection")]
+        pub list_timeout: Option<u32>,
+
+        /// Flags to pass to every test. Can be repeated.
+        [program, append]
+        #[arg(long, value_name = "FLAGS", allow_hyphen_values = true, help_heading = "Execution")]
+        pub extra_flags: Vec<String>,
+
+        /// Prefix for each test command, such as 'nice -n 5'.
+        [program] #[arg(long, value_name = "WORDS", help_heading = "Execution")]
+        pub command_prefix: Option<String>,
+
+        /// Random seed to pass to every test; 0 picks one for the run [default: 0].
+        [harmless]
+        #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Execution")]
+        pub random_seed: Option<i32>,
+
+        /// Time limit for each test in seconds, before the factors for modes and variants [default: 60; Node.js: 120].
+        [harmless]
+        #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Execution")]
+        pub timeout: Option<u32>,
+
+        /// Number of tests to run in parallel; 0 means one per processor [default: 0].
+        [harmless] #[arg(short = 'j', value_name = "N", help_heading = "Execution")]
+        pub jobs: Option<usize>,
+
+        /// Number of tests marked HEAVY to run in parallel [default: 1].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
+        pub max_heavy_tests: Option<NonZeroUsize>,
+
+        /// Stop the run after N unexpected outcomes; 0 means never [default: 100; never for test262 and Node.js].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
+        pub exit_after_n_failures: Option<u64>,
+
+        /// Start tests in the order in which they are found, not longest first.
+        [harmless] #[arg(long, alias = "nosorting", help_heading = "Execution")]
+        pub no_sorting: bool,
+
+        /// Stop the run after this many seconds. The summary counts the tests that did not run.
+        [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Execution")]
+        pub total_timeout_sec: Option<u32>,
+
+        /// What to do if the engine, its libraries or its snapshots change during the run [default: stop].
+        [harmless] #[arg(long, value_name = "stop|allow", help_heading = "Execution")]
+        pub changing_inputs: Option<ChangingInputs>,
+
+        /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Repeats and reruns")]
+        pub rerun_failures_count: Option<u32>,
+
+        /// Rerun nothing if more than N tests fail [default: 100].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Repeats and reruns")]
+        pub rerun_failures_max: Option<u64>,
+
+        /// How to count flaky tests [default: fail in trees of V8 12.0 and later, else pass].
+        [harmless] #[arg(long, value_name = "fail|pass", help_heading = "Repeats and reruns")]
+        pub flaky: Option<Flaky>,
+
+        /// Neither use nor record the history of runs. Implies --no-record.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub no_history: bool,
+
+        /// Do not record this run for runner runs.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub no_record: bool,
+
+        /// Run tests without their suite's harness files where possible.
+        [harmless] #[arg(long, alias = "noharness", help_heading = "Execution")]
+        pub no_harness: bool,
+
+        /// Run each test in two isolates.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub isolates: bool,
+
+        /// Pass flags that stress the garbage collector.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub gc_stress: bool,
+
+        /// Pass flags that stress the garbage collector at random.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub random_gc_stress: bool,
+
+        /// Maximum number of bytes to keep of each output stream: the first and the last half of that; 0 keeps
+        /// everything (on peers: 1.5 MiB). Verdicts always depend on the full output [default: 1 MiB].
+        [harmless] #[arg(long, value_name = "BYTES", help_heading = "Execution")]
+        pub max_output: Option<usize>,
+
+        /// Confine the tests on this machine, and the commands that list them, as peers do: they get the tree, the
+        /// engine, --inputs and the installed system, but not your home directory, other processes or the network.
+        /// Refuses the settings and links that --untrusted-tree refuses.
+        [harmless] #[arg(long, help_heading = "Execution")]
+        pub sandbox: bool,
+
+        /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].
+        [network, clears "no-network"]
+        #[arg(long, overrides_with = "no_network", help_heading = "Other machines")]
+        pub network: bool,
+
+        /// Run all tests on this machine.
+        [network, clears "network"]
+        #[arg(long, alias = "nonetwork", conflicts_with = "peer", help_heading = "Other machines")]
+        pub no_network: bool,
+
+        /// Also run tests on this peer, from the start, and on no other peers. The two machines must trust each
+        /// other. Can be repeated.
+        [network, clears "no-network"]
+        #[arg(long, value_name = "HOST[:PORT]", help_heading = "Other machines")]
+        pub peer: Vec<String>,
+
+        /// Number of tests to run in parallel on this machine; 0 runs all tests on peers [default: as -j].
+        [network] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        pub local_jobs: Option<usize>,
+
+        /// Use peers only in runs that last longer than this, in seconds [default: as soon as they are expected to
+        /// save time; 0 with --peer or --local-jobs=0].
+        [network] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        pub network_min_seconds: Option<u32>,
+
+        /// Give up a peer that makes no progress for this many seconds beyond the time limits of its tests [default:
+        /// 120].
+        [harmless]
+        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Other machines")]
+        pub peer_timeout: Option<u32>,
+
+        /// If peers keep dying under a test, run it alone up to N times before it is an infrastructure error [default: 3].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        pub infra_retries: Option<u32>,
+
+        /// With --local-jobs=0, wait this many seconds for a peer to come back when none is left [default: 60].
+        [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        pub infra_wait: Option<u32>,
+
+        /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
+        [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
+        pub confirm_failures: Option<Confirm>,
+
+        /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links lead to
+        /// it, and let tests in the sandbox read it. Can be repeated.
+        [secret, append] #[arg(long, value_name = "PATH", help_heading = "Other machines")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        pub inputs: Vec<PathBuf>,
+
+        /// Also pass this environment variable to tests on peers and in the sandbox. Can be repeated.
+        [secret, append] #[arg(long, value_name = "NAME", help_heading = "Other machines")]
+        pub env: Vec<String>,
+
+        /// How to show progress [default: bar on a terminal, else plain].
+        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
+        pub progress: Option<Progress>,
+
+        /// Print no header and, unless --progress is given, no progress: only failures and the summary.
+        [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = "Output")]
+        pub quiet: bool,
+
+        /// Print the usual output even if a variable is set at which V8's own runner turns quiet (V8 15.6).
+        [harmless, clears "quiet"] #[arg(long, help_heading = "Output")]
+        pub no_quiet: bool,
+
+        /// Which tests' output to show. Without this option, a terminal gets only the first 30 failures in full
+        /// [default: failed].
+        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
+        pub show_output: Option<ShowOutput>,
+
+        /// When to colour output [default: auto].
+        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = "Output")]
+        pub color: Option<Color>,
+
+        /// Do not read keys during the run, and leave the terminal's settings alone.
+        [harmless] #[arg(long, help_heading = "Output")]
+        pub no_input_handler: bool,
+
+        /// Print where each test runs, why, and where the time goes, as 'runner why' does later.
+        /// Without --progress, the style is plain.
+        [harmless] #[arg(long, help_heading = "Output")]
+        pub explain: bool,
+
+        /// Print the slowest tests at the end.
+        [harmless] #[arg(long, help_heading = "Output")]
+        pub time: bool,
+
+        /// Number of slowest tests in --time and --json-test-results [default: 100].
+        [harmless] #[arg(long, value_name = "N", help_heading = "Reports")]
+        pub slow_tests_cutoff: Option<usize>,
+
+        /// Write results to this file as JSON, in V8's format.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub json_test_results: Option<PathBuf>,
+
+        /// Write a list of the tests that did not pass to this file, for --expectations.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub write_expectations: Option<PathBuf>,
+
+        /// Write a JUnit XML report to this file.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub junitout: Option<PathBuf>,
+
+        /// Name of the test suite in the JUnit report [default: v8tests].
+        [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
+        pub junittestsuite: Option<String>,
+
+        /// Write results to this file as TAP, while the tests run.
+        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub logfile: Option<PathBuf>,
+
+        /// On GitHub Actions, print no annotations and write no job summary.
+        [harmless] #[arg(long, help_heading = "Reports")]
+        pub no_github: bool,
+
+        /// Run serial tests side by side, each in a network namespace of its own. One that fails runs again alone.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub isolate_network: bool,
+
+        /// What to do with tests marked FLAKY [default: run].
+        [harmless] #[arg(long, value_name = "MODE", help_heading = "Node.js")]
+        pub flaky_tests: Option<OnFlaky>,
+
+        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without --flaky-tests, the mode is
+        /// keep_retrying.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub flaky_from_history: bool,
+
+        /// One argument for node, before each test's file. Can be repeated.
+        [program, append] #[arg(long, value_name = "ARG", allow_hyphen_values = true, help_heading = "Node.js")]
+        pub node_args: Vec<String>,
+
+        /// Words before and after each test's command, URL-encoded.
+        [program] #[arg(long, value_name = "PREFIX@SUFFIX", help_heading = "Node.js")]
+        pub special_command: Option<String>,
+
+        /// Run each test in a worker thread, through tools/run-worker.js.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub worker: bool,
+
+        /// Expect every test to fail.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub expect_fail: bool,
+
+        /// Make V8 optimize all functions, and fail tests in which it gives up on one.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub check_deopts: bool,
+
+        /// Send SIGABRT to a test that exceeds its time limit, so that it leaves a core file.
+        [harmless] #[arg(long, help_heading = "Node.js")]
+        pub abort_on_timeout: bool,
+
+        /// Value of $type in status files [default: fips or simple, as the binary says].
+        [harmless] #[arg(long, value_name = "TYPE", visible_alias = "type", help_heading = "Node.js")]
+        pub build_type: Option<String>,
+
+        /// Directory below which tests get their temporary files [default: NODE_TEST_DIR, else TMPDIR].
+        [path] #[arg(long, value_name = "DIR", help_heading = "Node.js")]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub temp_dir: Option<PathBuf>,
+
+        /// Workers that a run starts: by ssh, by Slurm, or by any command.
+        [secret, table] #[arg(skip)]
+        pub launch: Option<LaunchTable>,
+
+        /// A server of the Remote Execution API.
+        [secret, table] #[arg(skip)]
+        pub remote: Option<RemoteTable>,
+
+        /// Profiles by name: further settings, which --profile selects.
+        [none] #[arg(skip)] #[serde(rename = "profile", skip_serializing)]
+        pub profiles: Profiles,
+    }
+}
+
+/// The profiles of a file: settings that count only if `--profile` names them.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(transparent)]
+pub struct Profiles(BTreeMap<String, Profile>);
+
+/// One profile. It cannot hold further profiles.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(try_from = "Settings")]
+struct Profile(Settings);
+
+impl Profiles {
+    /// The settings of each.
+    pub fn settings(&self) -> impl Iterator<Item = &Settings> {
+        self.0.values().map(|Profile(settings)| settings)
+    }
+}
+
+impl TryFrom<Settings> for Profile {
+    type Error = &'static str;
+
+    fn try_from(settings: Settings) -> Result<Self, Self::Error> {
+        if settings.profiles.0.is_empty() {
+            Ok(Self(settings))
+        } else {
+            Err("a profile cannot contain profiles")
+        }
+    }
+}
+
+/// One of V8's runners.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Framework {
+    /// Same as standard_runner.
+    Default,
+    /// run-tests.py
+    #[value(name = "standard_runner")]
+    StandardRunner,
+    /// run-num-fuzzer.py
+    #[value(name = "num_fuzzer")]
+    NumFuzzer,
+}
+
+/// How `--list` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ListFormat {
+    /// One line per test: `suite/name (variant)`.
+    Text,
+    /// One JSON object per line, including skipped tests.
+    Json,
+}
+
+/// What to do with a kind of test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Filter {
+    /// Run only these tests.
+    Run,
+    /// Skip these tests.
+    Skip,
+    /// Treat these tests like all others.
+    #[value(name = "dontcare")]
+    #[serde(rename = "dontcare")]
+    DontCare,
+}
+
+/// What to do with tests marked FLAKY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub enum OnFlaky {
+    /// Treat them like all others.
+    Run,
+    /// Skip them, and tests marked SLOW.
+    Skip,
+    /// Accept any outcome.
+    #[value(name = "dontcare")]
+    #[serde(rename = "dontcare")]
+    DontCare,
+    /// Rerun them until they pass, at most 99 times.
+    KeepRetrying,
+}
+
+/// How it counts that programs of a group's suites are not built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OnMissing {
+    /// Exit with code 1.
+    Fail,
+    /// Only print a warning.
+    Skip,
+}
+
+/// Which unexpected results of peers are confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Confirm {
+    /// The first 20, and all that a peer's confinement may have caused.
+    Auto,
+    /// All.
+    All,
+    /// None.
+    Off,
+}
+
+/// Whose captured output is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ShowOutput {
+    /// Tests with an unexpected outcome.
+    Failed,
+    /// All tests.
+    All,
+    /// All tests but those with an unexpected outcome.
+    Passed,
+    /// No test: failures are shown with only their reason and command.
+    None,
+}
+
+impl ShowOutput {
+    /// Whether the output of tests with an unexpected outcome is shown.
+    pub fn of_failed(self) -> bool {
+        matches!(self, Self::Failed | Self::All)
+    }
+
+    /// Whether the output of the other tests is shown.
+    pub fn of_passed(self) -> bool {
+        matches!(self, Self::Passed | Self::All)
+    }
+}
+
+/// How progress is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Progress {
+    /// A bar with counts, running tests and time left.
+    Bar,
+    /// Failures as they happen, and a line of progress from time to time.
+    Plain,
+    /// V8's single status line, rewritten in place.
+    Mono,
+    /// The same in colour.
+    Color,
+    /// One character per test.
+    Dots,
+    /// One line per test.
+    Verbose,
+    /// Only failures, and a time stamp every minute.
+    Ci,
+    /// One line per test: its verdict and name.
+    Stream,
+    /// TAP 13, as Node's runner writes it.
+    Tap,
+    /// Dots, and annotations for GitHub Actions.
+    Actions,
+    /// Plain, with --check-deopts.
+    Deopts,
+    /// No progress; see also --quiet.
+    None,
+}
+
+impl Settings {
+    /// Checks for contradictions and invalid values.
+    ///
+    /// # Errors
+    /// What is wrong.
+    pub fn check(&self) -> Result<(), &'static str> {
+        let given = [
+            self.variants.is_some(),
+            self.no_variants,
+            self.exhaustive_variants,
+        ];
+        if given.iter().filter(|given| **given).count() > 1 {
+            return Err("use only one of variants, no-variants and exhaustive-variants");
+        }
+        if self.timeout == Some(0) {
+            return Err("timeout must be at least 1 second");
+        }
+        if self.peer_timeout == Some(0) {
+            return Err("peer-timeout must be at least 1 second");
+        }
+        if self.list_timeout == Some(0) {
+            return Err("list-timeout must be at least 1 second");
+        }
+        Ok(())
+    }
+
+    /// The value of `--variants`, or of the option that stands for one.
+    pub fn chosen_variants(&self) -> Option<String> {
+        if self.no_variants {
+            Some("default".into())
+        } else if self.exhaustive_variants {
+            Some("exhaustive".into())
+        } else {
+            self.variants.clone()
+        }
+    }
+}

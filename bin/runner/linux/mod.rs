@@ -1,0 +1,225 @@
+//! From the settings to the workers and the gateway of a run.
+
+pub mod network;
+pub mod peers_command;
+pub mod sandbox;
+pub mod worker;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_actors::run::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_actors::run::proxy::{Gateway, Reach, Target};
+
+use super::config::executors::{LaunchTable, RemoteTable, RemoteUrl};
+use crate::runner::config::{cache_directory, expanded};
+
+/// The executors that a run starts or calls itself.
+#[derive(Default)]
+pub struct Executors {
+    /// All of them, with different names.
+    pub targets: Vec<Target>,
+    /// How the workers are started.
+    pub launch: LaunchOptions,
+    /// The gateway of `--remote`.
+    pub gateway: Option<Arc<dyn Gateway>>,
+}
+
+/// Arguments with which `sbatch` does not print the id of its job at once, so that the job could not be cancelled.
+const SILENCING: [&str; 7] = ["-Q", "--qu", "--qui", "--quie", "--quiet", "-W", "--wait"];
+
+fn resolved(path: &Path, root: &Path) -> PathBuf {
+    root.join(expanded(path).unwrap_or_else(|| path.into()))
+}
+
+/// Returns the files that may have credentials and be among the inputs of a tree.
+pub fn credentials(remote: Option<&RemoteTable>, root: &Path) -> Vec<PathBuf> {
+    let keys = remote
+        .into_iter()
+        .flat_map(|remote| [&remote.key, &remote.certificate])
+        .flatten();
+    keys.map(|path| resolved(path, root))
+        .chain([root.join("runner.toml")])
+        .collect()
+}
+
+impl Executors {
+    /// Starts nothing. Relative paths begin at `root`, and `program` is this program.
+    ///
+    /// # Errors
+    /// What is wrong with the settings.
+    pub fn of(
+        launch: LaunchTable,
+        remote: RemoteTable,
+        root: &Path,
+        program: &Path,
+    ) -> Result<Self, String> {
+        let LaunchTable {
+            commands,
+            worker_binaries,
+            ssh,
+            slurm,
+        } = launch;
+        let path = |path: &Path| resolved(path, root);
+        let mut all = Self::default();
+        for host in ssh.hosts {
+            all.add(
+                host.text.split('*').next().unwrap_or_default(),
+                Reach::Worker(WorkerStart::Ssh(host.value)),
+            );
+        }
+        for (number, command) in (1..).zip(commands) {
+            let start = match command.strip_prefix("unix:") {
+                Some(socket) => WorkerStart::Socket(socket.into()),
+                None => WorkerStart::Command(command),
+            };
+            all.add(&format!("launch-{number}"), Reach::Worker(start));
+        }
+        let pilots = u32::from(slurm.pilots);
+        (1..=pilots).for_each(|number| {
+            all.add(
+                &format!("slurm-{number}"),
+                Reach::Worker(WorkerStart::Pilot(number)),
+            );
+        });
+        if pilots > 0 {
+            if let Some(word) = slurm
+                .args
+                .iter()
+                .find(|word| SILENCING.contains(&word.as_str()))
+            {
+                return Err(format!(
+                    "--slurm-args cannot have {word}: runner needs the id of the job at once"
+                ));
+            }
+            let directory = slurm
+                .directory
+                .as_deref()
+                .map(path)
+                .or_else(cache_directory);
+            all.launch.slurm = Some(SlurmOptions {
+                pilots,
+                args: slurm.args,
+                listen: slurm.listen.map(|address| address.value),
+                connect: slurm.connect,
+                directory: directory.ok_or(
+                    "--slurm needs a directory that the nodes share: set launch.slurm.directory",
+                )?,
+                store: slurm.store,
+            });
+        }
+        all.launch.program = program.into();
+        all.launch.ssh = SshOptions {
+            program: ssh.program,
+            args: ssh.args,
+            store: ssh.store,
+        };
+        all.launch.binaries = worker_binaries.as_deref().map(path);
+        if let Some(dir) = all
+            .launch
+            .binaries
+            .as_ref()
+            .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
+        {
+            return Err(format!(
+                "--worker-binaries: {} is not a directory",
+                dir.display()
+            ));
+        }
+        if let Some(url) = remote.url.clone() {
+            all.add(&url.value.authority, Reach::Gateway);
+            all.gateway = Some(gateway(url.value, remote, &path, program)?);
+        }
+        Ok(all)
+    }
+
+    fn add(&mut self, name: &str, reach: Reach) {
+        let mut names = [name.to_owned()]
+            .into_iter()
+            .chain((2..).map(|number| format!("{name} ({number})")));
+        let name = names
+            .find(|name| self.targets.iter().all(|other| other.name != *name))
+            .unwrap_or_default();
+        self.targets.push(Target {
+            name,
+            reach,
+            key: None,
+        });
+    }
+}
+
+#[cfg(feature = "remote")]
+fn gateway(
+    url: RemoteUrl,
+    remote: RemoteTable,
+    path: &dyn Fn(&Path) -> PathBuf,
+    program: &Path,
+) -> Result<Arc<dyn Gateway>, String> {
+    use std::num::NonZeroU16;
+
+    use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
+
+    use super::config::executors::CacheMode;
+
+    const DEFAULT_JOBS: NonZeroU16 = NonZeroU16::MIN.saturating_add(31);
+    let [ca, certificate, key] =
+        [remote.ca, remote.certificate, remote.key].map(|file| file.as_deref().map(path));
+    if key.is_some() && certificate.is_none() {
+        return Err("remote.key needs remote.certificate".into());
+    }
+    if !url.tls && (ca.is_some() || certificate.is_some()) {
+        return Err(
+            "remote.ca and remote.certificate need an address that begins with grpcs://".into(),
+        );
+    }
+    if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
+        notice!(
+            "runner: warning: remote.headers go to {} unencrypted: use grpcs://",
+            url.authority
+        );
+    }
+    Ok(Arc::new(RemoteGateway::new(RemoteSettings {
+        authority: url.authority,
+        tls: url.tls,
+        instance: url.instance,
+        headers: remote.headers,
+        ca,
+        identity: certificate.map(|certificate| (certificate.clone(), key.unwrap_or(certificate))),
+        platform: remote.platform,
+        priority: remote.priority,
+        jobs: remote.jobs.unwrap_or(DEFAULT_JOBS),
+        cache: match remote.cache {
+            None | Some(CacheMode::Off) => CacheUse::Off,
+            Some(CacheMode::Read) => CacheUse::Read,
+            Some(CacheMode::On) => CacheUse::On,
+        },
+        digests: cache_directory().map(|dir| dir.join("remote")),
+        builtin: crate::helper_process::shell_command(program),
+    })))
+}
+
+/// Whether `HOST[:PORT]` certainly is this machine.
+#[cfg(feature = "remote")]
+fn is_loopback(authority: &str) -> bool {
+    let host = match authority.strip_prefix('[') {
+        Some(ipv6) => ipv6.split(']').next(),
+        None => authority.split(':').next(),
+    };
+    host.is_some_and(|host| {
+        host == "localhost"
+            || host
+                .parse()
+                .is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+    })
+}
+
+#[cfg(not(feature = "remote"))]
+fn gateway(
+    _: RemoteUrl,
+    _: RemoteTable,
+    _: &dyn Fn(&Path) -> PathBuf,
+    _: &Path,
+) -> Result<Arc<dyn Gateway>, String> {
+    Err("this runner was built without --remote: build it with the feature `remote`, which is a default"
+        .into())
+}

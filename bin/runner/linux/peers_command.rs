@@ -1,0 +1,177 @@
+//! `runner peers`: the executors that a command line would use, and why not.
+
+use std::io::{self, Write};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flotilla_actors::run::PeersOptions;
+use flotilla_actors::run::launch::{Launchers, WorkerStart};
+use flotilla_actors::run::proxy::{Reach, Target, check_port};
+use flotilla_messages::{PeerNews, PeerPart};
+use flotilla_report::printable::for_stdout;
+use unicode_width::UnicodeWidthStr;
+
+use crate::runner::linux::network::{Network, NoPeers, Request};
+
+/// The exit code if an executor that the command line or `runner.toml` names cannot be used.
+const UNUSABLE: u8 = 1;
+
+/// One line of the table.
+struct ExecutorRow {
+    name: String,
+    by: &'static str,
+    /// What is known of it, or why it is not used.
+    state: Result<String, String>,
+}
+
+/// Asks all executors at once, and prints a table. Sends no input, and runs no test. Returns the exit code.
+///
+/// # Errors
+/// The table cannot be printed.
+pub async fn show(request: Request<'_>) -> io::Result<u8> {
+    let jobs = match request.jobs {
+        0 => Err("--local-jobs=0".into()),
+        1 => Ok("1 job".into()),
+        jobs => Ok(format!("{jobs} jobs")),
+    };
+    let mut rows = vec![ExecutorRow {
+        name: "this machine".into(),
+        by: "",
+        state: jobs,
+    }];
+    let mut network = Network::find(request).await;
+    let asked = match network.peers.take() {
+        Some(peers) => ask_all(peers).await,
+        None => Vec::new(),
+    };
+    let is_lacking = asked.iter().any(|row| row.state.is_err())
+        || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
+    rows.extend(asked);
+    for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
+        if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
+            rows.push(ExecutorRow {
+                name: peer,
+                by: "peerd",
+                state: Err(reason),
+            });
+        }
+    }
+    if let Some(NoPeers { reason, .. }) = network.why_not.take() {
+        rows.push(ExecutorRow {
+            name: "other machines".into(),
+            by: "",
+            state: Err(reason),
+        });
+    } else if let Some(NoPeers {
+        reason,
+        is_expected: false,
+    }) = network.why_no_daemons.take()
+    {
+        rows.push(ExecutorRow {
+            name: "paired machines".into(),
+            by: "peerd",
+            state: Err(reason),
+        });
+    }
+    network.close(None).await;
+    io::stdout()
+        .lock()
+        .write_all(for_stdout(&table(&rows)).as_bytes())?;
+    Ok(if is_lacking { UNUSABLE } else { 0 })
+}
+
+async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {
+    let launchers = Rc::new(Launchers::new(peers.launch.clone(), peers.timeout));
+    let peers = Rc::new(peers);
+    let is_further_pilot =
+        |target: &&Target| matches!(target.reach, Reach::Worker(WorkerStart::Pilot(2..)));
+    let ask = |target: &Target| {
+        actix_rt::spawn(ask(
+            target.clone(),
+            Rc::clone(&peers),
+            Rc::clone(&launchers),
+        ))
+    };
+    let asked: Vec<_> = peers
+        .peers
+        .iter()
+        .filter(|it| !is_further_pilot(it))
+        .map(ask)
+        .collect();
+    let mut rows = Vec::new();
+    for row in asked {
+        rows.extend(row.await);
+    }
+    rows
+}
+
+async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) -> ExecutorRow {
+    let Target {
+        mut name,
+        reach,
+        key,
+    } = target;
+    let (by, state) = match reach {
+        Reach::Port(address) => {
+            let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
+            let later = |text: String| match peers.after.map(|after| after.as_secs()) {
+                None => format!("{text}; joins if the run is long enough to gain"),
+                Some(0) => text,
+                Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
+            };
+            (
+                "peerd",
+                check_port(address, &peers.identity, keys).await.map(later),
+            )
+        }
+        Reach::Worker(start) => {
+            let by = match start {
+                WorkerStart::Ssh(_) => "ssh",
+                WorkerStart::Command(_) | WorkerStart::Socket(_) => "launch",
+                WorkerStart::Pilot(_) => "slurm",
+            };
+            if let Some(slurm) = peers
+                .launch
+                .slurm
+                .as_ref()
+                .filter(|slurm| by == "slurm" && slurm.pilots > 1)
+            {
+                name = format!("{name} to {}", slurm.pilots);
+            }
+            (by, launchers.check(&start).await)
+        }
+        Reach::Gateway => {
+            let gateway = peers.gateway.as_ref().map(Arc::clone);
+            let check = move || gateway.ok_or("there is no gateway")?.check();
+            (
+                "remote",
+                actix_rt::task::spawn_blocking(check)
+                    .await
+                    .unwrap_or_else(|error| Err(error.to_string())),
+            )
+        }
+    };
+    ExecutorRow { name, by, state }
+}
+
+fn table(rows: &[ExecutorRow]) -> String {
+    let width = rows
+        .iter()
+        .map(|row| row.name.width())
+        .max()
+        .unwrap_or_default();
+    let line = |name: &str, by: &str, used: &str, text: &str| {
+        format!(
+            "{name}{}  {by:6}  {used:4}  {text}\n",
+            " ".repeat(width.saturating_sub(name.width()))
+        )
+    };
+    let lines = rows.iter().map(|row| match &row.state {
+        Ok(text) => line(&row.name, row.by, "yes", text),
+        Err(reason) => line(&row.name, row.by, "no", reason),
+    });
+    [line("EXECUTOR", "BY", "USED", "DETAILS")]
+        .into_iter()
+        .chain(lines)
+        .collect()
+}

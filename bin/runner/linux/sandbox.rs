@@ -1,0 +1,168 @@
+//! `--sandbox`: what the tests on this machine, and the commands that list them, may access.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use flotilla_actors::content::engine::survey;
+use flotilla_actors::execution::confine::{Confinement, JobNetwork};
+use flotilla_actors::execution::job_host::{detect, list_confined};
+use flotilla_actors::execution::process::Launcher;
+use flotilla_actors::run::SandboxOptions;
+use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
+use flotilla_roots::ReadRoot;
+use flotilla_suites::{Inputs, Products};
+
+use crate::helper_process::job_host_command;
+use crate::runner::config::settings::Settings;
+use crate::runner::tree::environment::{self, library_path};
+use crate::runner::tree::root::TreeRoot;
+
+/// What tests can only read in the tree. What is written there would run outside the sandbox sooner or later.
+const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
+
+/// Returns the strictest sandbox that works here, and warns if it is not full. `program` is the built-in shell.
+///
+/// # Errors
+/// Why the tests cannot be confined.
+pub async fn options(
+    root: &TreeRoot,
+    tree: &Products,
+    program: &Path,
+) -> Result<SandboxOptions, String> {
+    let inputs = tree
+        .inputs()
+        .map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
+    let mut least = confinement(root, inputs)?;
+    least.read.push(program.into());
+    let command = job_host_command();
+    let best = detect(&command, least).await?;
+    if let Some(warning) = best.warning {
+        notice!("runner: warning: {warning}");
+    }
+    Ok(SandboxOptions {
+        command,
+        confinement: best.confinement,
+    })
+}
+
+/// Returns the least that a sandbox must do, and prints what it shows from outside the tree.
+fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
+    let library_path = library_path(root);
+    // A program that is missing fails when it is started, with a better message.
+    let programs: Vec<PathBuf> = inputs
+        .programs
+        .iter()
+        .filter(|path| path.is_file())
+        .cloned()
+        .collect();
+    let survey = survey(&programs, &library_path).map_err(|error| format!("cannot {error}"))?;
+    let libraries: Vec<PathBuf> = survey.libraries.into_values().collect();
+    // A link to other files leads nowhere in the sandbox, unless the user has named its target.
+    let inputs = Inputs {
+        chosen: Vec::new(),
+        ..inputs
+    };
+    let mut granted = root
+        .grants(&inputs, &libraries)
+        .map_err(|error| error.to_string())?;
+    granted.extend(root.named_outside());
+    // What a script loads is unknown.
+    let for_scripts = library_path
+        .into_iter()
+        .filter(|dir| survey.not_elf.is_some() && !dir.starts_with(root));
+    let for_scripts: Vec<PathBuf> = for_scripts.collect();
+    granted.extend(for_scripts.iter().flat_map(|dir| dir.canonicalize()));
+
+    let mut visible = granted.iter().map(PathBuf::as_path).chain([root.as_ref()]);
+    if let Some(home) = root.home()
+        && let Some(path) = visible.find(|path| home.starts_with(path) || path.starts_with(home))
+    {
+        let place = if path == root.as_ref() {
+            "the tree".into()
+        } else {
+            path.display().to_string()
+        };
+        return Err(format!(
+            "tests could read this machine's key, because {} is in {place}",
+            home.display()
+        ));
+    }
+    root.announce(&granted);
+
+    // Commands name these files by paths that may have links, which the sandbox needs as well.
+    let spelt = inputs.engines.iter().map(|place| root.join(place));
+    let spelt = spelt
+        .chain(inputs.outside.into_iter().map(|file| file.source))
+        .chain(libraries);
+    let spelt = spelt.chain(for_scripts).chain(root.as_named());
+    let spelt = spelt.filter(|path| {
+        path.canonicalize()
+            .is_ok_and(|real| granted.contains(&real))
+    });
+    let read_only = READ_ONLY
+        .iter()
+        .map(|name| root.join(name))
+        .filter(|path| !path.is_symlink());
+    let read: BTreeSet<PathBuf> = spelt.chain(read_only).collect();
+    Ok(Confinement {
+        extent: Extent::Partial,
+        network: JobNetwork::Loopback,
+        read: read.into_iter().map(Into::into).collect(),
+        write: vec![root.as_os_str().into()],
+        hide: root
+            .home()
+            .map(PathBuf::from)
+            .into_iter()
+            .chain(std::env::home_dir())
+            .map(Into::into)
+            .collect(),
+        user: None,
+    })
+}
+
+/// Runs commands that list tests, each in a sandbox of its own.
+#[derive(Debug)]
+pub struct SandboxedCommands {
+    root: TreeRoot,
+    launcher: Launcher,
+    /// The engine of `--shell`, which a command may start.
+    shell: Option<PathBuf>,
+    /// What else the commands may read.
+    pub readable: Vec<PathBuf>,
+}
+
+impl SandboxedCommands {
+    /// Creates a runner of commands in this tree.
+    pub fn new(root: &TreeRoot, settings: &Settings) -> Self {
+        let launcher = Launcher::new(
+            ReadRoot::clone(root),
+            environment::of_sandbox(&settings.env, true),
+        );
+        let shell = settings.shell.as_ref().map(PathBuf::from);
+        Self {
+            root: root.clone(),
+            launcher,
+            shell,
+            readable: Vec::new(),
+        }
+    }
+}
+
+impl ListRunner for SandboxedCommands {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
+        // A bare name is looked up in the sandbox.
+        let programs = command
+            .argv
+            .first()
+            .map(PathBuf::from)
+            .into_iter()
+            .chain(self.shell.clone());
+        let inputs = Inputs::of_programs(
+            &self.root,
+            programs.filter(|path| path.is_absolute()).collect(),
+        );
+        let mut least = confinement(&self.root, inputs)?;
+        least.read.extend(self.readable.iter().map(Into::into));
+        list_confined(&job_host_command(), least, &self.launcher, command)
+    }
+}

@@ -1,0 +1,403 @@
+//! `--list` and `--cat`: print the tests without running them.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashSet};
+use std::fmt::Write as _;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+
+use flotilla_messages::quoted::typed;
+use flotilla_messages::{
+    Arg, Cases, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip, TestCase, history_key,
+};
+use flotilla_report;
+use flotilla_report::printable::for_stdout;
+use flotilla_suites::{Listed, Products};
+use serde::Serialize;
+
+use crate::runner::cli::selection::PrintedNames;
+use crate::runner::config::settings::ListFormat;
+
+/// The number of tests that pass from the thread that lists them to the one that prints them at a time.
+const BATCH: usize = 1024;
+
+/// One line of `--list-format json`.
+#[derive(Serialize)]
+struct ListedTest<'a> {
+    suite: &'a str,
+    name: &'a str,
+    variant: Option<&'a str>,
+    argv: Vec<Cow<'a, str>>,
+    env: &'a BTreeMap<String, String>,
+    timeout: f64,
+    expected: Vec<&'static str>,
+    slow: bool,
+    heavy: bool,
+    /// Only for Node's tests.
+    #[serde(flatten)]
+    of_node: Option<NodeDetails<'a>>,
+    skipped: Skipped<'a>,
+    id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    judge: Option<Judged<'a>>,
+    expected_file: Option<String>,
+    reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    doubt: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<&'a str>,
+}
+
+/// What Node's tests have besides their command.
+#[derive(Serialize)]
+struct NodeDetails<'a> {
+    serial: bool,
+    flaky: bool,
+    unset_env: &'a [String],
+    /// The variables that get their values when the test starts.
+    supplied_env: Vec<&'a str>,
+    input: Option<String>,
+    address_space: Option<u64>,
+    no_core: bool,
+}
+
+impl<'a> NodeDetails<'a> {
+    fn of(case: &'a TestCase, process: &'a ProcessSetup) -> Self {
+        Self {
+            serial: case.serial,
+            flaky: case.marked_flaky.is_some(),
+            unset_env: &case.unset_env,
+            supplied_env: process
+                .supplied
+                .iter()
+                .map(|(name, _)| name.as_str())
+                .collect(),
+            input: process.input().map(Arg::relative),
+            address_space: process.address_space,
+            no_core: process.no_core,
+        }
+    }
+}
+
+/// The judge of a test, with the parameters that differ between tests of a suite.
+#[derive(Default, Serialize)]
+struct Judged<'a> {
+    kind: &'static str,
+    /// Templates and filecheck: whether the test must fail.
+    fails: Option<bool>,
+    /// test262: the error it must end with.
+    exception: Option<&'a str>,
+    /// Whether the outcome is inverted: the test passes if it fails.
+    negative: Option<bool>,
+    /// test262: whether it must print that it is complete.
+    r#async: Option<bool>,
+}
+
+impl<'a> Judged<'a> {
+    fn of(judge: &'a Judge) -> Self {
+        let plain = |kind| Self {
+            kind,
+            ..Self::default()
+        };
+        match judge {
+            Judge::ExitCode | Judge::ExitCodes(_) => plain("exit code"),
+            Judge::Template { fails, .. } => Self {
+                fails: Some(*fails),
+                ..plain("template")
+            },
+            Judge::Lines { .. } => plain("lines"),
+            Judge::FileCheck { fails, .. } => Self {
+                fails: *fails,
+                ..plain("filecheck")
+            },
+            Judge::Exception {
+                expected,
+                negative,
+                must_complete,
+            } => Self {
+                exception: expected.as_deref(),
+                negative: Some(*negative),
+                r#async: Some(*must_complete),
+                ..plain("exception")
+            },
+            Judge::Phrases { negative, .. } => Self {
+                negative: Some(*negative),
+                ..plain("phrases")
+            },
+            Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),
+            // This is what V8's runner has for its unit tests.
+            Judge::Checks(checks) if checks.google_test.is_some() => plain("exit code"),
+            Judge::Checks(_) => plain("checks"),
+            Judge::Test262 {
+                negative,
+                asynchronous,
+                ..
+            } => Self {
+                exception: negative.as_ref().map(|negative| negative.kind.as_str()),
+                r#async: Some(*asynchronous),
+                ..plain("test262")
+            },
+            Judge::Node(NodeJudge {
+                negative, template, ..
+            }) => {
+                let kind = template.as_ref().map_or("exit code", |it| {
+                    if it.terminal { "terminal" } else { "template" }
+                });
+                Self {
+                    negative: Some(*negative),
+                    ..plain(kind)
+                }
+            }
+            Judge::Allocations { .. } => plain("allocations"),
+        }
+    }
+}
+
+/// The rule that skips the test, else `false`.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Skipped<'a> {
+    No(bool),
+    By {
+        rule: &'a str,
+        condition: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        file: Option<&'a Path>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        line: Option<usize>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reason: Option<&'a str>,
+    },
+}
+
+/// The tests to list.
+#[derive(Clone, Copy)]
+pub struct Selected<'a> {
+    /// If given, only tests with these history keys that are not skipped.
+    pub keys: Option<&'a HashSet<u64>>,
+    /// The variants to which tests are limited.
+    pub names: &'a PrintedNames,
+}
+
+/// Prints the tests.
+///
+/// # Errors
+/// Writing to standard output failed.
+pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Result<()> {
+    let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    let wanted = |listed: &Listed| {
+        let name = selected
+            .names
+            .any()
+            .then(|| tree.name_of(listed.id))
+            .flatten();
+        if name.is_some_and(|name| !selected.names.allow(&name.path(), &name.variation())) {
+            return false;
+        }
+        let Some(keys) = selected.keys else {
+            return true;
+        };
+        let id = match tree.listed_case(listed.id) {
+            Ok(case) => case.id,
+            Err(unrunnable) => unrunnable.id,
+        };
+        listed.skipped.is_none() && keys.contains(&history_key(&id))
+    };
+    let mut listing = tree.listing().filter(wanted);
+    match format {
+        ListFormat::Text => {
+            let mut line = String::new();
+            ahead(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
+        }
+        // Not ahead: a case is made from the source that the listing has just read.
+        ListFormat::Json => listing.try_for_each(|listed| json(tree, &listed, &mut out))?,
+    }
+    out.flush()
+}
+
+/// Calls `print` with each test, while another thread lists the next ones: for test262, both take about as long.
+fn ahead(
+    mut listing: impl Iterator<Item = Listed> + Send,
+    print: impl FnMut(Listed) -> io::Result<()>,
+) -> io::Result<()> {
+    thread::scope(|scope| {
+        let (batches, listed) = mpsc::sync_channel(4);
+        let list = move || {
+            let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
+            // This fails only after `print` has.
+            let _ = all
+                .take_while(|batch| !batch.is_empty())
+                .try_for_each(|batch| batches.send(batch));
+        };
+        thread::Builder::new()
+            .name("lister".into())
+            .spawn_scoped(scope, list)?;
+        listed.into_iter().flatten().try_for_each(print)
+    })
+}
+
+/// Prints the name of a test. `line` is kept for its allocation.
+fn text(
+    tree: &Products,
+    listed: &Listed,
+    line: &mut String,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    if listed.skipped.is_some() {
+        return Ok(());
+    }
+    let Some(name) = tree.name_of(listed.id) else {
+        return Ok(());
+    };
+    line.clear();
+    write!(line, "{name}").map_err(io::Error::other)?;
+    out.write_all(for_stdout(line).as_bytes())?;
+    out.write_all(b"\n")
+}
+
+fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
+    let none = BTreeMap::new();
+    let skipped = match &listed.skipped {
+        None => Skipped::No(false),
+        Some(Skip {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        }) => Skipped::By {
+            rule,
+            condition,
+            file: place.as_ref().map(|(file, _)| file.as_path()),
+            line: place.as_ref().map(|(_, line)| *line),
+            reason: reason.as_deref(),
+        },
+    };
+    match tree.listed_case(listed.id) {
+        Ok(case) => write(
+            &ListedTest {
+                skipped,
+                heavy: listed.heavy,
+                ..line(&case)
+            },
+            out,
+        ),
+        Err(unrunnable) => write(
+            &ListedTest {
+                suite: &unrunnable.name.suite,
+                name: &unrunnable.name.name,
+                variant: Some(&unrunnable.name.variant)
+                    .filter(|v| !v.is_empty())
+                    .map(String::as_str),
+                argv: Vec::new(),
+                env: &none,
+                timeout: 0.0,
+                expected: Vec::new(),
+                slow: false,
+                heavy: listed.heavy,
+                of_node: None,
+                skipped,
+                id: &unrunnable.id,
+                judge: None,
+                expected_file: None,
+                reason: None,
+                doubt: None,
+                error: Some(&unrunnable.reason),
+            },
+            out,
+        ),
+    }
+}
+
+fn line(case: &TestCase) -> ListedTest<'_> {
+    ListedTest {
+        suite: &case.name.suite,
+        name: &case.name.name,
+        // A test that is skipped before it gets variants has none.
+        variant: Some(case.name.variant.as_str()).filter(|variant| !variant.is_empty()),
+        argv: case.relative_words().collect(),
+        env: &case.env,
+        timeout: case.timeout.as_secs_f64(),
+        expected: case
+            .expectation
+            .outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect(),
+        slow: case.slow,
+        heavy: false,
+        of_node: case
+            .process
+            .as_deref()
+            .map(|process| NodeDetails::of(case, process)),
+        skipped: Skipped::No(false),
+        id: &case.id,
+        judge: Some(Judged::of(&case.judge)),
+        expected_file: case.expected_file.as_ref().map(Arg::relative),
+        reason: case.expectation.reason.as_deref(),
+        doubt: case.expectation.doubt.as_deref(),
+        error: None,
+    }
+}
+
+fn write(line: &ListedTest<'_>, out: &mut impl Write) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, line)?;
+    out.write_all(b"\n")
+}
+
+/// Prints only what `--report` and `--warn-unused` found: as text, or as one JSON object.
+///
+/// # Errors
+/// Writing to standard output failed.
+pub fn overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
+    #[derive(Serialize)]
+    struct Overview<'a> {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        report: Option<Forecast>,
+        unused_rules: &'a [String],
+    }
+    let text = match format {
+        ListFormat::Json => {
+            let overview = Overview {
+                report: header.forecast,
+                unused_rules: &header.unused_rules,
+            };
+            serde_json::to_string(&overview)? + "\n"
+        }
+        ListFormat::Text => flotilla_report::overview(header)
+            .into_iter()
+            .map(|line| line + "\n")
+            .collect(),
+    };
+    io::stdout().lock().write_all(text.as_bytes())
+}
+
+/// Prints the tests' sources, each once.
+///
+/// # Errors
+/// Writing to standard output failed.
+pub fn sources(tree: &Products) -> io::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let mut last = None;
+    for listed in tree.listing().filter(|listed| listed.skipped.is_none()) {
+        let name = match tree.listed_case(listed.id) {
+            Ok(case) => case.name.path(),
+            Err(unrunnable) => unrunnable.name.path(),
+        };
+        // A script and a module may have one name.
+        let source = Some((name.clone(), tree.source_file(listed.id)));
+        if std::mem::replace(&mut last, source.clone()) == source {
+            continue;
+        }
+        let shown = typed(&name);
+        writeln!(out, "--- begin source: {shown} ---")?;
+        match tree.source(listed.id) {
+            Ok(source) => out.write_all(&source)?,
+            Err(error) => writeln!(out, "{error}")?,
+        }
+        writeln!(out, "--- end source: {shown} ---")?;
+    }
+    out.flush()
+}

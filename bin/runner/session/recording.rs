@@ -1,0 +1,263 @@
+//! Sets up the event log of a run: its record, and the file of `--events`.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use flotilla_messages::{CaseId, Cases};
+use flotilla_report::record::{
+    Encoder, LogEnd, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
+};
+use flotilla_report::{FailedFiles, ReportError, ReportFiles};
+use flotilla_suites::{Labels, Products, has_suite};
+
+use crate::runner::config::settings::Settings;
+use crate::runner::session::reporters::interrupted;
+use crate::runner::tree::environment::SANITIZER_OPTIONS;
+use crate::runner::tree::git::checked_out;
+
+/// Where the logs of a command go; with `--until-fail`, there is one for each round. Clones share their content.
+#[derive(Clone, Debug)]
+pub struct EventLogs(Arc<Mutex<LogPlaces>>);
+
+#[derive(Debug)]
+struct LogPlaces {
+    /// The value of `--events`.
+    events: Option<PathBuf>,
+    /// That file, once it is open. It stays so, or the reader of a pipe would leave after the first round.
+    opened: Option<File>,
+    /// The record of the round before.
+    previous: Option<(RecordStore, u64)>,
+}
+
+impl EventLogs {
+    /// Prepares for this value of `--events`. With `-`, whatever else is printed goes to standard error from now on.
+    ///
+    /// # Errors
+    /// No descriptor is left.
+    pub fn new(events: Option<&Path>) -> Result<Self, ReportError> {
+        let take_stdout = || -> io::Result<File> {
+            let stdout = io::stdout().as_fd().try_clone_to_owned()?;
+            rustix::stdio::dup2_stdout(io::stderr())?;
+            Ok(stdout.into())
+        };
+        let dash = events.filter(|path| path.as_os_str() == "-");
+        let opened = dash
+            .map(|dash| take_stdout().map_err(|error| ReportError::new(dash, error)))
+            .transpose()?;
+        Ok(Self(Arc::new(Mutex::new(LogPlaces {
+            events: events.map(Into::into),
+            opened,
+            previous: None,
+        }))))
+    }
+
+    /// Starts the log of a run, with a record in `store` if that is possible.
+    ///
+    /// # Errors
+    /// The file of `--events` cannot be written.
+    pub fn start(
+        &self,
+        store: Option<RecordStore>,
+        files: &mut ReportFiles,
+        encoder: &dyn Fn() -> Encoder,
+    ) -> Result<Recording, ReportError> {
+        let LogPlaces {
+            events: path,
+            opened,
+            previous,
+        } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = path
+            .as_ref()
+            .map(|path| files.lasting_log(path, opened))
+            .transpose()?;
+        let (file, mut record_fault) =
+            match store.as_ref().map(|store| store.create(true)).transpose() {
+                Ok(file) => (file, None),
+                Err(error) => (None, Some(format!("this run is not recorded: {error}"))),
+            };
+        let record = store.zip(file.as_ref().map(|file| file.number));
+        // Rounds that passed would soon push all other runs out.
+        if let Some((store, passed)) = record.clone().and_then(|record| previous.replace(record)) {
+            store.remove(passed);
+        }
+        let events = events.map(|log| Box::new(log) as Box<dyn Write + Send>);
+        let writer =
+            (file.is_some() || events.is_some()).then(|| LogWriter::start(encoder(), file, events));
+        let writer = match (writer.transpose(), &path) {
+            (Ok(writer), _) => writer,
+            (Err(error), Some(path)) => return Err(ReportError::new(path, error)),
+            (Err(error), None) => {
+                record_fault = Some(format!(
+                    "this run is not recorded: cannot start a thread: {error}"
+                ));
+                None
+            }
+        };
+        Ok(Recording {
+            writer,
+            record,
+            record_fault,
+            has_events: path.is_some(),
+        })
+    }
+}
+
+/// Checks the value of `--events`, given the directory of the suites: if FILE is forgotten, one of TESTS takes its place.
+///
+/// # Errors
+/// Why the log must not go there.
+pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
+    // `/dev/stderr` may lead to a file that is being appended to.
+    let is_stream = ["-", "/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+        .iter()
+        .any(|name| path.starts_with(name));
+    let has_content = !is_stream
+        && path
+            .metadata()
+            .is_ok_and(|file| file.is_file() && file.len() > 0);
+    if has_content
+        && !File::open(path).is_ok_and(|file| RunReader::new(path, Box::new(file)).is_ok())
+    {
+        return Err("--events only overwrites event logs; name another file, or remove it first");
+    }
+    match path
+        .to_str()
+        .is_some_and(|name| !name.contains('/') && has_suite(suites, name))
+    {
+        true => Err("it is a suite, and --events needs a file name"),
+        false => Ok(()),
+    }
+}
+
+/// The log of a run in progress.
+#[derive(Default)]
+pub struct Recording {
+    /// Its writer, unless it would go nowhere.
+    pub writer: Option<LogWriter>,
+    /// Why the run has no whole record. That never fails it.
+    pub record_fault: Option<String>,
+    record: Option<(RecordStore, u64)>,
+    has_events: bool,
+}
+
+impl Recording {
+    /// Waits until the log is written, or for a signal. Returns false if the file of `--events` is incomplete.
+    pub async fn finish(&mut self) -> bool {
+        let Some(writer) = self.writer.take() else {
+            return true;
+        };
+        // While the last lines are written.
+        let room = self
+            .record
+            .as_ref()
+            .map_or(0, |(store, number)| store.prune(*number));
+        let end = tokio::select! {
+            biased;
+            end = writer.finish() => end,
+            () = interrupted() => None,
+        };
+        if let Some((store, number)) = self
+            .record
+            .as_ref()
+            .filter(|(store, number)| store.size(*number) > room)
+        {
+            store.prune(*number);
+        }
+        let Some(LogEnd { record, events }) = end else {
+            notice!("runner: the event log is incomplete");
+            return !self.has_events;
+        };
+        if let Some(error) = record {
+            self.record_fault = Some(format!("the record of this run is incomplete: {error}"));
+        }
+        events
+            .inspect(|error| notice!("runner: cannot write the event log: {error}"))
+            .is_none()
+    }
+}
+
+/// Returns what this process knows of its run before it opens the tree at `root`.
+pub fn invocation(root: &Path) -> RunInfo {
+    let mut env_names: Vec<String> = std::env::vars_os().map(|(name, _)| text_of(name)).collect();
+    env_names.sort();
+    RunInfo {
+        version: env!("CARGO_PKG_VERSION").into(),
+        machine: rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned(),
+        argv: std::env::args_os().map(text_of).collect(),
+        root: text_of(root),
+        cwd: text_of(std::env::current_dir().unwrap_or_default()),
+        env_names,
+        commit: checked_out(root),
+        ..RunInfo::default()
+    }
+}
+
+/// Returns the values that a log must not have: those of `--env`, those that become part of commands, and the headers
+/// for `--remote`.
+pub fn secrets(settings: &Settings) -> Secrets {
+    let mut secrets = Secrets::default();
+    for word in settings
+        .env
+        .iter()
+        .map(String::as_str)
+        .chain(SANITIZER_OPTIONS)
+    {
+        // `--env NAME=value` passes nothing on, but other programs have taught people to type it.
+        let typed = word
+            .split_once('=')
+            .map(|(name, value)| (name, OsString::from(value)));
+        if let Some((name, value)) = typed.or_else(|| Some((word, std::env::var_os(word)?))) {
+            secrets.add(name, &text_of(value));
+        }
+    }
+    for (name, value) in settings.remote.iter().flat_map(|remote| &remote.headers) {
+        secrets.add(name, value);
+        // The token of `Bearer TOKEN` may also be printed alone.
+        if let Some((_scheme, token)) = value.split_once(' ') {
+            secrets.add(name, token);
+        }
+    }
+    secrets
+}
+
+/// What the tree of a run adds to its log.
+pub struct TreeFacts {
+    /// The trees.
+    pub tree: Arc<Products>,
+    /// The files of failed tests.
+    pub failed_files: FailedFiles,
+}
+
+impl RunFacts for TreeFacts {
+    fn cases(&self) -> &dyn Cases {
+        &*self.tree
+    }
+
+    fn stable_id(&self, test: CaseId) -> Option<String> {
+        self.tree.stable_id(test)
+    }
+
+    fn labels(&self, test: CaseId) -> Option<Labels> {
+        self.tree.labels(test)
+    }
+
+    fn compiled_file(&self, id: &str) -> Option<PathBuf> {
+        self.failed_files.written(id)
+    }
+
+    fn not_understood(&self) -> usize {
+        self.tree.not_understood()
+    }
+}

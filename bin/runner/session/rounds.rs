@@ -1,0 +1,397 @@
+//! `--rerun-failed` and `--until-fail`: running only what failed, and running until something fails.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flotilla_messages::{
+    CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
+};
+use flotilla_report::Console;
+use flotilla_report::record::RunReader;
+use flotilla_suites::Products;
+
+use crate::runner::error::AppError;
+use crate::runner::session::history::{LastRun, Name};
+
+/// Some of a run's tests.
+pub struct SelectedCases {
+    /// All tests.
+    pub cases: Arc<dyn Cases>,
+    /// Tells which of them run.
+    pub runs: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
+}
+
+impl Cases for SelectedCases {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        Box::new(self.cases.entries().filter(|entry| (self.runs)(entry)))
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        self.cases.case(id)
+    }
+
+    fn name(&self, id: CaseId) -> TestName {
+        self.cases.name(id)
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        self.cases.source_file(id)
+    }
+
+    fn skipped(&self) -> u64 {
+        self.cases.skipped()
+    }
+
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        self.cases.skipped_tests()
+    }
+}
+
+/// Returns those of these tests that failed, were flaky or did not run the last time, and says how many there are; `None`
+/// if there are none. If the cases are all tests of a tree (`whole`), failed tests that are not among them are named.
+pub fn only_last(
+    cases: Arc<dyn Cases>,
+    last: &LastRun,
+    whole: Option<&Products>,
+) -> Option<Arc<dyn Cases>> {
+    let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
+    let is_present = |id: &&String| present.contains(&history_key(id));
+    if let Some(tree) = whole {
+        warn_of_missing(
+            last.failed
+                .iter()
+                .filter(|id| !is_present(id))
+                .map(|id| Name::of(id))
+                .collect(),
+            tree,
+        );
+    }
+    let count = |ids: &[String]| ids.iter().filter(is_present).count();
+    Console::monochrome().line(&rerunning(count(&last.failed), count(&last.unrun))?);
+    let keys = last.keys();
+    let runs = move |entry: &Entry| keys.contains(&entry.history_key);
+    Some(Arc::new(SelectedCases {
+        cases,
+        runs: Box::new(runs),
+    }))
+}
+
+/// Says why these failed tests do not run again.
+fn warn_of_missing(missing: Vec<Name<'_>>, tree: &Products) {
+    if missing.is_empty() {
+        return;
+    }
+    let paths: HashSet<String> = tree
+        .trees()
+        .flat_map(|tree| tree.selected_names())
+        .collect();
+    let selected = tree
+        .descriptions()
+        .into_iter()
+        .next()
+        .map(|one| one.variants)
+        .unwrap_or_default();
+    let (unselected, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|name| {
+        paths.contains(name.path)
+            && !name.variant.is_empty()
+            && !selected.contains(&name.plain_variant())
+    });
+    for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
+        notice!("runner: warning: {path} failed last time, but is no longer among the tests");
+    }
+    let needed: BTreeSet<String> = unselected.iter().map(Name::plain_variant).collect();
+    let all = selected
+        .into_iter()
+        .chain(needed)
+        .collect::<Vec<_>>()
+        .join(",");
+    for name in unselected {
+        notice!(
+            "runner: warning: {} ({}) failed last time, but its variant is not selected: add --variants {all}",
+            name.path,
+            name.variation()
+        );
+    }
+}
+
+/// Gives the tests of a recorded run the ids that they have in this tree: an id depends on which variants are selected.
+/// Those of the history stay as they are, since only a result under the same id clears a failure there.
+pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
+    if !last.is_recorded {
+        return last.clone();
+    }
+    let ids: Vec<String> = tree
+        .listing()
+        .filter_map(|listed| tree.stable_id(listed.id))
+        .collect();
+    let exact: HashSet<&String> = ids.iter().collect();
+    let by_name: BTreeMap<Name<'_>, &String> = ids.iter().map(|id| (Name::of(id), id)).collect();
+    let current = |id: &String| {
+        exact
+            .get(id)
+            .or_else(|| by_name.get(&Name::of(id)))
+            .map_or_else(|| id.clone(), |id| (*id).clone())
+    };
+    let was_under_way = |id: &&String| {
+        let name = Name::of(id);
+        last.unfinished
+            .contains(&(name.path.to_owned(), name.plain_variant()))
+    };
+    let failed: BTreeSet<String> = last.failed.iter().map(current).collect();
+    let unrun: BTreeSet<String> = last
+        .unrun
+        .iter()
+        .chain(ids.iter().filter(was_under_way))
+        .map(current)
+        .collect();
+    LastRun {
+        unrun: Vec::from_iter(&unrun - &failed),
+        failed: Vec::from_iter(failed),
+        ..LastRun::default()
+    }
+}
+
+/// Returns the tests that failed, were flaky or did not run in a recorded run.
+///
+/// # Errors
+/// The log cannot be read, the run is still running, or it would wrongly seem to have left nothing to do.
+pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
+    let cases = reader.cases();
+    // Tests that ran several times have one identity.
+    let mut failed = BTreeSet::new();
+    let mut unrun = BTreeSet::new();
+    let mut names_all = false;
+    let mut under_way = BTreeSet::new();
+    for event in reader.by_ref() {
+        match event?.kind {
+            EventKind::Placed(placement) => under_way.extend([placement.test]),
+            EventKind::Started { test, .. } => under_way.extend([test]),
+            EventKind::Finished(report) | EventKind::Rerun(report) => {
+                under_way.remove(&report.test);
+                if !report.as_expected || report.flaky() {
+                    failed.insert(report.id);
+                }
+            }
+            EventKind::RunFinished(end) => {
+                under_way.retain(|test| cases.stable_id(*test).is_none());
+                unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
+                names_all =
+                    end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
+            }
+            _ => {}
+        }
+    }
+    reader.check_ended()?;
+    let unfinished = under_way
+        .into_iter()
+        .map(|test| cases.name(test))
+        .map(|name| (name.path(), name.variant));
+    let last = LastRun {
+        unrun: Vec::from_iter(unrun),
+        failed: Vec::from_iter(failed),
+        unfinished: unfinished.collect(),
+        is_recorded: true,
+    };
+    if !names_all {
+        if last.is_empty() {
+            return Err(AppError::UnknownRest(reader.name()));
+        }
+        notice!(
+            "runner: warning: {} ended early, and does not name all tests that did not run",
+            reader.name()
+        );
+    }
+    Ok(last)
+}
+
+/// Says what `--rerun-failed` runs; `None` if that is nothing.
+fn rerunning(failed: usize, unrun: usize) -> Option<String> {
+    let again = match failed {
+        0 => None,
+        1 => Some("Rerunning 1 test that failed or was flaky last time".to_owned()),
+        _ => Some(format!(
+            "Rerunning {failed} tests that failed or were flaky last time"
+        )),
+    };
+    match (again, unrun) {
+        (None, 0) => None,
+        (Some(again), 0) => Some(format!("{again}.")),
+        (Some(again), _) => Some(format!("{again}, and {unrun} that did not run.")),
+        (None, 1) => Some("Running 1 test that did not run last time.".to_owned()),
+        (None, _) => Some(format!("Running {unrun} tests that did not run last time.")),
+    }
+}
+
+/// The end of the time that all rounds share, if it is limited.
+#[derive(Clone, Copy, Debug)]
+pub struct Deadline(Option<Instant>);
+
+impl Deadline {
+    /// That many seconds from now; 0, as in V8, and `None` mean no limit.
+    pub fn after(seconds: Option<u32>) -> Self {
+        Self(
+            seconds.filter(|&seconds| seconds > 0).and_then(|seconds| {
+                Instant::now().checked_add(Duration::from_secs(seconds.into()))
+            }),
+        )
+    }
+
+    /// The time left, if it is limited.
+    pub fn left(self) -> Option<Duration> {
+        self.0
+            .map(|deadline| deadline.saturating_duration_since(Instant::now()))
+    }
+
+    /// The end, if the time is limited.
+    pub fn end(self) -> Option<Instant> {
+        self.0
+    }
+
+    /// True if no time is left.
+    pub fn is_over(self) -> bool {
+        self.left().is_some_and(|left| left.is_zero())
+    }
+}
+
+/// One of the rounds of a command. Without --until-fail, there is only one.
+#[derive(Clone, Copy, Debug)]
+pub struct Round {
+    /// The number of the round, from 1.
+    pub number: u64,
+    /// The end of the time that all rounds share.
+    pub deadline: Deadline,
+}
+
+impl Round {
+    /// Creates the only round.
+    pub fn only(deadline: Deadline) -> Self {
+        Self {
+            number: 1,
+            deadline,
+        }
+    }
+}
+
+/// Runs rounds until one has an exit code other than 0, a signal interrupts, or the time is over. `interrupted` returns
+/// the exit code for a signal that came.
+///
+/// # Errors
+/// A round fails with an error.
+pub fn until_fail<E>(
+    deadline: Deadline,
+    interrupted: impl Fn() -> Option<u8>,
+    mut round: impl FnMut(Round) -> Result<u8, E>,
+) -> Result<u8, E> {
+    let mut console = Console::monochrome();
+    for number in 1_u64.. {
+        console.line(&format!("Round {number}:"));
+        let code = round(Round { number, deadline })?;
+        // Code 2 means that no test ran: the last round may have been too short for one.
+        let too_late = deadline.is_over() && code == 2 && number > 1;
+        let code = if code == 0 || too_late {
+            interrupted().unwrap_or(0)
+        } else {
+            code
+        };
+        if code != 0 || deadline.is_over() {
+            let rounds = if number == 1 {
+                "1 round".to_owned()
+            } else {
+                format!("{number} rounds")
+            };
+            let end = match code {
+                0 => "no unexpected outcome before --total-timeout-sec was over",
+                1 if deadline.is_over() => {
+                    "the last one failed, or --total-timeout-sec cut off the first one"
+                }
+                1 => "the last one failed",
+                2 => "there were no tests to run",
+                _ => "interrupted",
+            };
+            console.line(&format!("{rounds}: {end}."));
+            return Ok(code);
+        }
+    }
+    Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_message_of_a_rerun_has_the_counts() {
+        for (failed, unrun, expected) in [
+            (1, 0, "Rerunning 1 test that failed or was flaky last time."),
+            (
+                3,
+                0,
+                "Rerunning 3 tests that failed or were flaky last time.",
+            ),
+            (
+                1,
+                1,
+                "Rerunning 1 test that failed or was flaky last time, and 1 that did not run.",
+            ),
+            (
+                2,
+                9,
+                "Rerunning 2 tests that failed or were flaky last time, and 9 that did not run.",
+            ),
+            (0, 1, "Running 1 test that did not run last time."),
+            (0, 9, "Running 9 tests that did not run last time."),
+        ] {
+            assert_eq!(rerunning(failed, unrun).as_deref(), Some(expected));
+        }
+        assert_eq!(rerunning(0, 0), None);
+    }
+
+    #[test]
+    fn rounds_go_on_until_one_fails() {
+        let mut played = Vec::new();
+        let code = until_fail::<()>(
+            Deadline::after(None),
+            || None,
+            |round| {
+                played.push(round.number);
+                Ok(u8::from(round.number == 3))
+            },
+        );
+        assert_eq!((code.unwrap(), played), (1, vec![1, 2, 3]));
+    }
+
+    #[test]
+    fn a_signal_between_two_rounds_ends_them() {
+        assert_eq!(
+            until_fail::<()>(Deadline::after(None), || Some(3), |_| Ok(0)),
+            Ok(3)
+        );
+    }
+
+    #[test]
+    fn rounds_end_with_the_time_and_a_last_round_without_a_test_is_not_a_failure() {
+        assert_eq!(Deadline::after(Some(0)).left(), None);
+        for (code, all) in [(0, 0), (2, 2), (1, 1)] {
+            let ended =
+                until_fail::<()>(Deadline(Some(Instant::now())), || None, |_| Ok(code)).unwrap();
+            assert_eq!(ended, all);
+        }
+        let until = |last: u8| {
+            let deadline = Deadline(Some(Instant::now() + Duration::from_millis(20)));
+            until_fail::<()>(
+                deadline,
+                || None,
+                |Round { number, .. }| {
+                    // The second one goes on until the time is over.
+                    while number == 2 && !deadline.is_over() {
+                        std::thread::yield_now();
+                    }
+                    Ok(if number == 2 { last } else { 0 })
+                },
+            )
+        };
+        assert_eq!((until(2).unwrap(), until(0).unwrap()), (0, 0));
+    }
+}

@@ -1,0 +1,377 @@
+//! Asks git which files were changed.
+//!
+//! A repository's configuration can name commands, and a test may have written it. So git is told to run none, and never
+//! to start another git, which would read another configuration.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use flotilla_messages::{Exit, ListCommand, ListRunner};
+
+use crate::runner::config::settings::Settings;
+use crate::runner::linux::sandbox::SandboxedCommands;
+use crate::runner::tree::root::TreeRoot;
+
+/// Lists files that are not tracked, each ended by a NUL.
+const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"];
+
+/// The variables that git sets for its hooks. They are about one repository and its working directory, while tests may be
+/// in other directories, and in repositories within it.
+const OF_ONE_REPOSITORY: [&str; 7] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_PREFIX",
+    "GIT_COMMON_DIR",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_ALTERNATE_OBJECT_DIRECTORIES",
+];
+
+/// The options that keep git from running a repository's commands, apart from its filters.
+const NO_COMMANDS: [&str; 5] = [
+    "--no-optional-locks",
+    "-c",
+    "core.fsmonitor=false",
+    "-c",
+    "core.hooksPath=/dev/null",
+];
+/// The time that a command has in the sandbox.
+const SANDBOX_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Runs git for a tree.
+pub struct Git<'a> {
+    root: &'a TreeRoot,
+    settings: &'a Settings,
+}
+
+impl<'a> Git<'a> {
+    /// With `--sandbox` or `--untrusted-tree`, git reads the tree's files in the sandbox.
+    pub fn new(root: &'a TreeRoot, settings: &'a Settings) -> Self {
+        Self { root, settings }
+    }
+
+    /// Returns the absolute paths of the files in the tree's repository that differ from those of a revision, including
+    /// deleted and untracked ones, but not ignored ones.
+    ///
+    /// Below `tests`, submodules are compared with the commit that the revision has of them, and in repositories that are
+    /// ignored, such as V8's test262 data, the files with uncommitted changes count. All files of an untracked repository
+    /// do.
+    ///
+    /// # Errors
+    /// Why git cannot tell: in its own words if there are any.
+    pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        if revision.starts_with('-') {
+            return Err("a revision does not begin with '-'".into());
+        }
+        let mut session = GitSession { sandbox: None };
+        let top = session.path(self.root, "--show-toplevel")?;
+        if self.root.is_confined() {
+            let mut sandbox = SandboxedCommands::new(self.root, self.settings);
+            // The tree may be a part of a repository, or a worktree.
+            let above =
+                Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
+            let whole = above
+                .into_iter()
+                .chain([session.path(self.root, "--git-common-dir")?]);
+            sandbox.readable = whole.filter(|path| !path.starts_with(self.root)).collect();
+            self.root.announce(&sandbox.readable);
+            session.sandbox = Some(sandbox);
+        }
+        let named = session.run(self.root, &["rev-parse", "--revs-only", revision])?;
+        if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
+            let hint = "name one revision; the files as they are now are compared with it";
+            return Err(format!("'{revision}' is a range: {hint}"));
+        }
+        let mut changed = session.differing(&top, revision)?;
+        // Not in the whole tree: V8 has dozens of submodules, some of them large.
+        if let Some(tests) = tests
+            .canonicalize()
+            .ok()
+            .filter(|tests| tests.starts_with(&top))
+        {
+            changed.extend(session.differing_in_others(&tests, revision)?);
+        }
+        Ok(changed)
+    }
+}
+
+/// Where git runs.
+struct GitSession {
+    sandbox: Option<SandboxedCommands>,
+}
+
+impl GitSession {
+    /// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
+    /// repositories within it, but not of submodules.
+    fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        let diff = [
+            "diff",
+            "--name-only",
+            "--no-renames",
+            "--no-ext-diff",
+            "-z",
+            "--ignore-submodules=all",
+        ];
+        let tracked = self.run_with(
+            top,
+            &[&diff[..], &[revision, "--"]].concat(),
+            self.without_filters(top)?,
+        )?;
+        let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
+        for path in paths(top, &self.run(top, &UNTRACKED)?) {
+            if is_repository(&path) {
+                let all = self.run(&path, &[&UNTRACKED[..], &["--cached"]].concat())?;
+                files.extend(paths(&path, &all));
+            } else {
+                files.push(path);
+            }
+        }
+        Ok(files)
+    }
+
+    /// Returns the changed files of the submodules and the ignored repositories below `tests`.
+    fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+        let mut changed = Vec::new();
+        for entry in self
+            .run(tests, &["ls-tree", "-r", "-d", "-z", revision])?
+            .split(|byte| *byte == 0)
+        {
+            // `160000 commit ID<tab>PATH`
+            let Some(entry) = entry.strip_prefix(b"160000 commit ") else {
+                continue;
+            };
+            let mut parts = entry.splitn(2, |byte| *byte == b'\t');
+            let Some((commit, name)) = parts.next().zip(parts.next()) else {
+                continue;
+            };
+            let path = tests.join(OsStr::from_bytes(name));
+            if !is_repository(&path) {
+                continue;
+            }
+            let files = self
+                .differing(&path, &String::from_utf8_lossy(commit))
+                .or_else(|reason| {
+                    let shown = path.display();
+                    notice!(
+                        "runner: warning: only uncommitted changes are known of {shown}: {reason}"
+                    );
+                    self.differing(&path, "HEAD")
+                });
+            changed.extend(files?);
+        }
+        let ignored = self.run(
+            tests,
+            &[&UNTRACKED[..], &["--ignored", "--directory"]].concat(),
+        )?;
+        for path in paths(tests, &ignored).filter(|path| is_repository(path)) {
+            changed.extend(self.differing(&path, "HEAD")?);
+        }
+        Ok(changed)
+    }
+
+    /// Returns the variables that switch off the filters of a repository's own configuration. git runs them to compare a
+    /// file whose times have changed; without them, such a file may count as changed.
+    fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, String> {
+        let listed = self.run(
+            top,
+            &["config", "--list", "--name-only", "--show-scope", "-z"],
+        )?;
+        let words: Vec<&[u8]> = listed.split(|byte| *byte == 0).collect();
+        let mut env = BTreeMap::new();
+        let mut count = 0;
+        for pair in words.chunks_exact(2) {
+            if !pair[1].starts_with(b"filter.") || matches!(pair[0], b"global" | b"system") {
+                continue;
+            }
+            let key = std::str::from_utf8(pair[1])
+                .map_err(|_| "git: the name of a filter is not UTF-8")?;
+            env.insert(format!("GIT_CONFIG_KEY_{count}"), key.to_owned());
+            env.insert(format!("GIT_CONFIG_VALUE_{count}"), String::new());
+            count += 1;
+        }
+        if count > 0 {
+            env.insert("GIT_CONFIG_COUNT".into(), count.to_string());
+        }
+        Ok(env)
+    }
+
+    /// Returns the path that an option of `rev-parse` prints.
+    fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, String> {
+        let line = self.run(dir, &["rev-parse", option])?;
+        let path = dir.join(OsString::from_vec(
+            line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
+        ));
+        Ok(path.canonicalize().unwrap_or(path))
+    }
+
+    fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, String> {
+        self.run_with(dir, words, BTreeMap::new())
+    }
+
+    /// Runs git in a directory, with more variables, and returns what it prints.
+    fn run_with(
+        &self,
+        dir: &Path,
+        words: &[&str],
+        mut env: BTreeMap<String, String>,
+    ) -> Result<Vec<u8>, String> {
+        // A partial clone would fetch what it lacks, by a command that its configuration names.
+        env.insert("GIT_ALLOW_PROTOCOL".into(), String::new());
+        let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
+        argv.extend(named_repository(dir).into_iter().flatten());
+        argv.extend(NO_COMMANDS.iter().chain(words).map(OsString::from));
+        let unset_env = OF_ONE_REPOSITORY.map(String::from).to_vec();
+        let command = ListCommand {
+            argv,
+            env,
+            unset_env,
+            timeout: SANDBOX_TIMEOUT,
+            max_output: 1 << 28,
+        };
+        let ran = match &self.sandbox {
+            Some(sandbox) => sandbox.run(&command).map(|it| {
+                (
+                    it.exit == Exit::Code(0) && !it.too_long,
+                    it.stdout,
+                    it.stderr,
+                )
+            }),
+            None => run_here(&command).map_err(|error| error.to_string()),
+        };
+        let (has_succeeded, stdout, stderr) =
+            ran.map_err(|error| format!("cannot run git: {error}"))?;
+        if has_succeeded {
+            return Ok(stdout);
+        }
+        let said = String::from_utf8_lossy(&stderr);
+        let first = said.lines().next().unwrap_or("it failed without a message");
+        Err(format!("git: {}", first.trim_start_matches("fatal: ")))
+    }
+}
+
+/// Returns whether the command succeeded, with its standard output and standard error.
+fn run_here(command: &ListCommand) -> std::io::Result<(bool, Vec<u8>, Vec<u8>)> {
+    let mut git = Command::new("git");
+    for variable in &command.unset_env {
+        git.env_remove(variable);
+    }
+    let output = git
+        .args(command.argv.iter().skip(1))
+        .envs(&command.env)
+        .output()?;
+    Ok((output.status.success(), output.stdout, output.stderr))
+}
+
+/// Returns the options that lead to the repository of `dir`, if only variables do. The hook of a bare repository may name
+/// a working directory, which then has no `.git`.
+fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
+    let named = |variable| Path::new(&std::env::var_os(variable)?).canonicalize().ok();
+    let repository = named("GIT_DIR")?;
+    let top = named("GIT_WORK_TREE")?;
+    let is_its_own = dir.starts_with(&top)
+        && !dir
+            .ancestors()
+            .take_while(|part| *part != top)
+            .any(is_repository);
+    is_its_own.then(|| {
+        [
+            "--git-dir".into(),
+            repository.into(),
+            "--work-tree".into(),
+            top.into(),
+        ]
+    })
+}
+
+fn is_repository(path: &Path) -> bool {
+    path.join(".git").exists()
+}
+
+/// Returns the paths in a list of names that are each ended by a NUL.
+fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 'a {
+    let names = names
+        .split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty());
+    // The name of a directory ends in a slash.
+    names.map(|name| dir.join(OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name))))
+}
+
+/// The most bytes that are read of a file. Branches come first among packed references.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
+pub fn checked_out(root: &Path) -> Option<String> {
+    let top = root.ancestors().find(|dir| dir.join(".git").exists())?;
+    // In a worktree or a submodule, .git is a file.
+    let git = match lines(&top.join(".git")).next() {
+        Some(link) => top.join(link.strip_prefix("gitdir: ")?),
+        None => top.join(".git"),
+    };
+    let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
+    let head = lines(&git.join("HEAD")).next()?;
+    let commit = match head.strip_prefix("ref: ") {
+        None => head,
+        // A tree must not get any other file of this machine into a record.
+        Some(name) if !name.starts_with("refs/heads/") || name.contains("..") => return None,
+        Some(name) => lines(&common.join(name)).next().or_else(|| {
+            lines(&common.join("packed-refs"))
+                .find_map(|line| Some(line.strip_suffix(name)?.strip_suffix(' ')?.to_owned()))
+        })?,
+    };
+    (matches!(commit.len(), 40 | 64) && commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then_some(commit)
+}
+
+/// Returns the lines of a regular file; none of a link or a pipe.
+fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
+    let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
+    let file = is_regular
+        .then(|| flotilla_roots::open(path).ok())
+        .flatten();
+    file.into_iter().flat_map(|file| {
+        BufReader::new(file.take(MAX_BYTES))
+            .lines()
+            .map_while(Result::ok)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn packed_loose_and_detached_heads_are_found_also_from_a_worktree() {
+        let dir = tempfile::tempdir().unwrap();
+        let after = |file: &str, text: &str| {
+            let path = dir.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, format!("{text}\n")).unwrap();
+            checked_out(&dir.path().join("tree/below"))
+        };
+        let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
+        assert_eq!(after(".git/HEAD", "ref: refs/heads/main"), None);
+        assert_eq!(
+            after(
+                ".git/packed-refs",
+                &format!("{c} refs/heads/mai\n{a} refs/heads/main")
+            ),
+            Some(a)
+        );
+        assert_eq!(after(".git/refs/heads/main", &b), Some(b.clone()));
+        after("tree/.git", "gitdir: ../.git/worktrees/w");
+        after(".git/worktrees/w/commondir", "../..");
+        let head = |text: &str| after(".git/worktrees/w/HEAD", text);
+        assert_eq!((head("ref: refs/heads/main"), head(&c)), (Some(b), Some(c)));
+        assert_eq!(
+            (head("ref: refs/heads/../heads/main"), head("a secret")),
+            (None, None)
+        );
+    }
+}

@@ -1,0 +1,386 @@
+//! A realm and its event loop.
+
+use std::ffi::OsString;
+use std::io::Write;
+use std::mem::ManuallyDrop;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use flotilla_messages::case::normalize;
+use rquickjs::loader::{ImportAttributes, Loader, Resolver};
+use rquickjs::module::Declared;
+use rquickjs::{Context, Ctx, Function, Module, Persistent, Promise, Runtime, Value};
+use rustix::process::{Resource, getrlimit};
+
+use crate::args::{self, Options, ShellCommand, Source};
+use crate::host::{self, Host, Output, Phase, UNNAMED};
+use crate::{exception, globals};
+
+/// The stack limit of scripts in bytes; using more is a RangeError. d8 allows one MiB, but QuickJS's frames are larger:
+/// this allows about 8000 nested calls.
+const STACK_LIMIT_BYTES: usize = 5 << 20;
+
+/// The memory limit of scripts in bytes; using more is an exception. V8's limit is about the same.
+const MEMORY_LIMIT_BYTES: usize = 2 << 30;
+
+/// The size of the heap at which a fork first collects garbage.
+const FIRST_COLLECTION_BYTES: usize = 2 << 20;
+
+/// Why running ended early.
+enum Stop {
+    /// An exception was not caught; it has been reported.
+    Threw,
+    /// A file of the command line cannot be read, or a realm cannot be created; it has been reported.
+    Unreadable,
+}
+
+/// Runs a command line. Returns the exit code.
+pub(super) fn run(words: &[OsString]) -> u8 {
+    let options = match args::parse(words.iter().cloned()) {
+        Ok(ShellCommand::Run(options)) => options,
+        Ok(ShellCommand::Help) => {
+            // An error is ignored: printing help to a closed stdout is not a failure.
+            let _ = std::io::stdout().write_all(args::HELP.as_bytes());
+            return 0;
+        }
+        Err(error) => {
+            complain(&format!("runner shell: cannot run: {error}"));
+            return 2;
+        }
+    };
+    let options = Rc::new(options);
+    run_groups(None, &options.groups, &options, &Rc::new(Output::new()))
+}
+
+/// The stack that scripts may use, in bytes: at most five eighths of `ulimit -s`, because arguments and environment may
+/// take up to a quarter, and the engine's own functions need room too. (A thread with a larger stack would cost half a
+/// millisecond at each start.)
+fn stack_limit() -> usize {
+    let limit = getrlimit(Resource::Stack)
+        .current
+        .and_then(|bytes| usize::try_from(bytes).ok());
+    limit.map_or(STACK_LIMIT_BYTES, |bytes| {
+        STACK_LIMIT_BYTES.min(bytes / 8 * 5)
+    })
+}
+
+/// Runs each group in its own realm; the first one in `first`, if there is one.
+fn run_groups(
+    mut first: Option<&Realm>,
+    groups: &[Vec<Source>],
+    options: &Rc<Options>,
+    output: &Rc<Output>,
+) -> u8 {
+    let mut threw = false;
+    for group in groups {
+        let anew =
+            || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
+        let stop = match first.take().map_or_else(anew, |realm| Ok(realm.run(group))) {
+            Ok(stop) => stop,
+            Err(error) => {
+                complain(&format!("runner shell: cannot start the engine: {error}"));
+                Err(Stop::Unreadable)
+            }
+        };
+        match stop {
+            Ok(()) => {}
+            Err(Stop::Threw) => threw = true,
+            Err(Stop::Unreadable) => {
+                output.flush();
+                return 1;
+            }
+        }
+    }
+    output.flush();
+    u8::from(threw != options.throws)
+}
+
+/// A global object with the shell's functions, and the tasks that wait to run in it.
+pub(super) struct Realm {
+    host: Rc<Host>,
+    // Never dropped: the process ends soon anyway, and freeing a heap takes time.
+    context: ManuallyDrop<Context>,
+    runtime: ManuallyDrop<Runtime>,
+}
+
+impl Realm {
+    fn new(options: Rc<Options>, output: Rc<Output>) -> rquickjs::Result<Self> {
+        let host = Host::new(options, output);
+        let runtime = ManuallyDrop::new(Runtime::new()?);
+        runtime.set_max_stack_size(stack_limit());
+        runtime.set_memory_limit(MEMORY_LIMIT_BYTES);
+        let files = Files(Rc::clone(&host));
+        runtime.set_loader(files.clone(), files);
+        let tracker = Rc::clone(&host);
+        runtime.set_host_promise_rejection_tracker(Some(Box::new(
+            move |ctx, promise, reason, handled| {
+                tracker.track_rejection(&ctx, promise, reason, handled);
+            },
+        )));
+        let watched = Rc::clone(&host);
+        runtime.set_interrupt_handler(Some(Box::new(move || {
+            watched.output.flush_if_late();
+            watched.must_give_up()
+        })));
+        let context = ManuallyDrop::new(Context::full(&runtime)?);
+        context.with(|ctx| {
+            exception::install(&ctx, Rc::clone(&host.last_thrown))?;
+            globals::install(&ctx, &host)
+        })?;
+        Ok(Self {
+            host,
+            context,
+            runtime,
+        })
+    }
+
+    /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long,
+    /// reaches outside, or needs more realms.
+    pub(super) fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
+        let realm = Self::new(Rc::new(options), Rc::new(Output::held())).ok()?;
+        if let Some((path, source)) = harness {
+            // All forks would draw the same random numbers in those.
+            if globals::needs_realms(&source) {
+                return None;
+            }
+            realm
+                .host
+                .in_advance(|| realm.run_script(&path.to_string_lossy(), source))?
+                .ok()?;
+        }
+        // A collection writes to every object, so a fork would copy all their pages.
+        realm.runtime.run_gc();
+        realm.runtime.set_gc_threshold(FIRST_COLLECTION_BYTES);
+        Some(realm)
+    }
+
+    /// Runs the remaining sources in a fork. Returns the exit code.
+    pub(super) fn resume(&self, groups: &[Vec<Source>]) -> u8 {
+        self.host.output.release();
+        run_groups(Some(self), groups, &self.host.options, &self.host.output)
+    }
+
+    /// Runs the sources in order, then the tasks that they queued.
+    fn run(&self, sources: &[Source]) -> Result<(), Stop> {
+        for source in sources {
+            match source {
+                Source::Code(code) => {
+                    *self.host.code.borrow_mut() = code.clone();
+                    self.run_script(UNNAMED, code.clone())?;
+                }
+                Source::Script(path) => {
+                    let source = self.read(path)?;
+                    self.prepare(&source)?;
+                    self.run_script(&path.to_string_lossy(), source)?;
+                }
+                Source::Module(path) => {
+                    let source = self.read(path)?;
+                    self.prepare(&source)?;
+                    self.run_module(&name(path), source)?;
+                }
+            }
+        }
+        while self.run_task()? {}
+        self.report_rejections()
+    }
+
+    /// Creates realms before a source runs, if it needs them.
+    fn prepare(&self, source: &str) -> Result<(), Stop> {
+        if !self.host.options.test262 {
+            return Ok(());
+        }
+        globals::prepare_realms(&self.runtime, &self.host, source).map_err(|error| {
+            complain(&format!("runner shell: cannot create a realm: {error}"));
+            Stop::Unreadable
+        })
+    }
+
+    fn read(&self, path: &Path) -> Result<String, Stop> {
+        host::read_source(path).map_err(|error| {
+            self.host.output.flush();
+            complain(&format!("Error reading '{}': {error}", path.display()));
+            Stop::Unreadable
+        })
+    }
+
+    fn run_script(&self, name: &str, source: String) -> Result<(), Stop> {
+        self.attempt(name, |ctx| self.host.run_first(ctx, name, source))?;
+        self.run_jobs(name)
+    }
+
+    /// Runs a module, and jobs and tasks until its top-level await is settled.
+    fn run_module(&self, name: &str, source: String) -> Result<(), Stop> {
+        let evaluation = self.attempt(name, |ctx| {
+            self.host.phase.set(Phase::Parse);
+            let module = declare(ctx, name, source)?;
+            self.host.phase.set(Phase::Resolution);
+            let (_, promise) = module.eval()?;
+            self.host.phase.set(Phase::Runtime);
+            Ok(Persistent::save(ctx, promise))
+        })?;
+        loop {
+            self.run_jobs(name)?;
+            let finished = self.attempt(name, |ctx| {
+                let promise: Promise<'_> = evaluation.clone().restore(ctx)?;
+                promise
+                    .result::<Value<'_>>()
+                    .transpose()
+                    .map(|value| value.is_some())
+            })?;
+            if finished {
+                return Ok(());
+            }
+            if !self.run_task()? {
+                break;
+            }
+        }
+        if self.host.options.test262 {
+            self.host.output.write(globals::UNSETTLED);
+            return Err(Stop::Threw);
+        }
+        Ok(())
+    }
+
+    /// Runs the oldest task of `setTimeout`, ignoring its delay. Returns false if no task is left.
+    fn run_task(&self) -> Result<bool, Stop> {
+        let Some(task) = self.host.tasks.borrow_mut().pop_front() else {
+            return Ok(false);
+        };
+        self.attempt("(timer)", |ctx| {
+            let task: Function<'_> = task.restore(ctx)?;
+            task.call::<_, Value<'_>>(()).map(drop)
+        })?;
+        self.run_jobs("(timer)")?;
+        Ok(true)
+    }
+
+    /// Runs promise jobs until none is left.
+    fn run_jobs(&self, running: &str) -> Result<(), Stop> {
+        loop {
+            match self.runtime.execute_pending_job() {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(exception) => {
+                    exception
+                        .0
+                        .with(|ctx| exception::uncaught(&ctx, &self.host, &ctx.catch(), running));
+                    return Err(Stop::Threw);
+                }
+            }
+        }
+    }
+
+    fn report_rejections(&self) -> Result<(), Stop> {
+        let rejections = self.host.rejections.take();
+        if rejections.is_empty() || self.host.options.ignore_unhandled_promises {
+            return Ok(());
+        }
+        self.context.with(|ctx| {
+            for (_, reason) in rejections {
+                if let Ok(reason) = reason.restore(&ctx) {
+                    exception::uncaught(&ctx, &self.host, &reason, "(promise)");
+                }
+            }
+        });
+        Err(Stop::Threw)
+    }
+
+    /// Runs a function in the realm, and reports an exception if there is one.
+    fn attempt<T>(
+        &self,
+        running: &str,
+        run: impl FnOnce(&Ctx<'_>) -> rquickjs::Result<T>,
+    ) -> Result<T, Stop> {
+        self.context.with(|ctx| {
+            run(&ctx).map_err(|error| {
+                let exception = match error {
+                    rquickjs::Error::Exception => ctx.catch(),
+                    // An error of the Rust binding becomes an ordinary exception.
+                    other => {
+                        host::throw(&ctx, &other.to_string());
+                        ctx.catch()
+                    }
+                };
+                exception::uncaught(&ctx, &self.host, &exception, running);
+                Stop::Threw
+            })
+        })
+    }
+}
+
+/// Resolves specifiers: each is a path, relative to the directory of the file that imports. As in d8, `x.mjs`
+/// means the same as `./x.mjs`.
+#[derive(Clone)]
+pub(super) struct Files(pub(super) Rc<Host>);
+
+impl Resolver for Files {
+    fn resolve<'js>(
+        &mut self,
+        _ctx: &Ctx<'js>,
+        importer: &str,
+        specifier: &str,
+        _attributes: Option<ImportAttributes<'js>>,
+    ) -> rquickjs::Result<String> {
+        // If a module imports another one, it has been parsed.
+        if self.0.phase.get() == Phase::Parse {
+            self.0.phase.set(Phase::Resolution);
+        }
+        let directory = Path::new(importer).parent().unwrap_or(Path::new(""));
+        Ok(name(&directory.join(specifier)))
+    }
+}
+
+impl Loader for Files {
+    fn load<'js>(
+        &mut self,
+        ctx: &Ctx<'js>,
+        name: &str,
+        _attributes: Option<ImportAttributes<'js>>,
+    ) -> rquickjs::Result<Module<'js, Declared>> {
+        match self.0.read(Path::new(name)).map(host::text) {
+            Ok(source) => declare(ctx, name, source),
+            Err(error) => Err(host::throw(
+                ctx,
+                &format!("Error reading module from {name}: {error}"),
+            )),
+        }
+    }
+}
+
+/// Compiles a module; `name` is its absolute path, which is also its `import.meta.url`.
+pub(super) fn declare<'js>(
+    ctx: &Ctx<'js>,
+    name: &str,
+    source: String,
+) -> rquickjs::Result<Module<'js, Declared>> {
+    host::refuse_nul(ctx, &source)?;
+    let module = Module::declare(ctx.clone(), name, source)?;
+    module.meta()?.set("url", name)?;
+    Ok(module)
+}
+
+/// The name of the module in this file. It is the same for all specifiers of the file, so that it is loaded once.
+pub(super) fn name(path: &Path) -> String {
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
+    normalize(&absolute).to_string_lossy().into_owned()
+}
+
+/// Writes a line to standard error. If that is closed or full, the exit code still tells of the failure.
+fn complain(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_absolute_and_without_dots() {
+        assert_eq!(name(Path::new("/a/b/../c/./d.mjs")), "/a/c/d.mjs");
+        let relative = name(Path::new("x.mjs"));
+        assert!(
+            Path::new(&relative).is_absolute() && relative.ends_with("/x.mjs"),
+            "{relative}"
+        );
+    }
+}

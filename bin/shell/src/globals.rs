@@ -1,0 +1,224 @@
+//! What the shell gives to scripts: d8's functions.
+
+use std::io::{self, BufRead as _};
+use std::path::Path;
+use std::rc::Rc;
+
+use rquickjs::function::{Opt, Rest, This};
+use rquickjs::{
+    ArrayBuffer, Coerced, Context, Ctx, Function, IntoJs, Object, Persistent, Result, Runtime,
+    Value,
+};
+
+use crate::host::{self, Host, Output, Phase, define, define_print, hide, printer, text, throw};
+
+/// The result of `version()`.
+const VERSION: &str = "quickjs-ng (rquickjs 0.14)";
+
+/// Defines the functions in the realm's global object.
+pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
+    let globals = ctx.globals();
+    let console = Object::new(ctx.clone())?;
+    for name in ["log", "info", "debug"] {
+        define(&console, name, printer(host, true, false))?;
+    }
+    for name in ["warn", "error"] {
+        define(&console, name, printer(host, true, true))?;
+    }
+    globals.set("console", console)?;
+    if !host.options.test262 {
+        define(&globals, "print", printer(host, true, false))?;
+    }
+    define(&globals, "write", printer(host, false, false))?;
+    define(&globals, "printErr", printer(host, true, true))?;
+    define(&globals, "load", loader(host))?;
+    let own = Rc::clone(host);
+    define(
+        &globals,
+        "read",
+        move |ctx: Ctx<'js>, path: String, format: Opt<String>| read(ctx, &own, &path, format),
+    )?;
+    let own = Rc::clone(host);
+    define(
+        &globals,
+        "readbuffer",
+        move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &own, &path),
+    )?;
+    let own = Rc::clone(host);
+    define(&globals, "readline", move || read_line(&own))?;
+    define(&globals, "version", || VERSION)?;
+    let own = Rc::clone(host);
+    define(&globals, "quit", move |code: Opt<Coerced<i32>>| {
+        if own.may_reach_outside() {
+            own.output.flush();
+            std::process::exit(code.0.map_or(0, |code| code.0));
+        }
+    })?;
+    let own = Rc::clone(host);
+    let random = Function::new(ctx.clone(), move || own.random())?;
+    // Unlike a function of the binding, a bound one is like the engine's own in all that test262 checks.
+    let bound: Function<'js> = random
+        .get::<_, Function<'js>>("bind")?
+        .call((This(random.clone()),))?;
+    globals
+        .get::<_, Object<'js>>("Math")?
+        .set("random", bound.with_name("random")?)?;
+    let timers = Rc::clone(host);
+    define(
+        &globals,
+        "setTimeout",
+        move |task: Persistent<Function<'static>>| {
+            timers.tasks.borrow_mut().push_back(task);
+            0
+        },
+    )?;
+    if host.options.test262 {
+        install_test262(ctx, host)?;
+        define_print(ctx, host)?;
+    }
+    if let Some(name) = &host.options.gc {
+        define(&globals, name, |ctx: Ctx<'_>| ctx.run_gc())?;
+    }
+    if !host.options.no_arguments {
+        globals.set("arguments", host.options.arguments.as_slice().into_js(ctx)?)?;
+    }
+    Ok(())
+}
+
+/// `load(file...)`: runs scripts; paths are relative to the working directory.
+fn loader<'js>(host: &Rc<Host>) -> impl Fn(Ctx<'js>, Rest<String>) -> Result<()> + use<'js> {
+    let host = Rc::clone(host);
+    move |ctx, paths| {
+        for path in paths.0 {
+            let source = text(contents(&ctx, &host, &path)?);
+            host.run_script(&ctx, &path, source)?;
+        }
+        Ok(())
+    }
+}
+
+/// `read(file[, "binary"])`: the text of a file, or its bytes in an ArrayBuffer.
+fn read<'js>(ctx: Ctx<'js>, host: &Host, path: &str, format: Opt<String>) -> Result<Value<'js>> {
+    if format.0.as_deref() == Some("binary") {
+        return Ok(read_buffer(ctx, host, path)?.into_value());
+    }
+    text(contents(&ctx, host, path)?).into_js(&ctx)
+}
+
+fn read_buffer<'js>(ctx: Ctx<'js>, host: &Host, path: &str) -> Result<ArrayBuffer<'js>> {
+    let bytes = contents(&ctx, host, path)?;
+    ArrayBuffer::new(ctx, bytes)
+}
+
+fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
+    host.read(Path::new(path))
+        .map_err(|error| throw(ctx, &format!("Error loading file: {path}: {error}")))
+}
+
+/// `readline()`: the next line of stdin without its newline; `None` at the end of the input.
+fn read_line(host: &Host) -> Option<String> {
+    host.may_reach_outside().then(|| host.output.flush())?;
+    let mut line = Vec::new();
+    match io::stdin().lock().read_until(b'\n', &mut line) {
+        Ok(1..) => {
+            let line = String::from_utf8_lossy(&line);
+            Some(line.strip_suffix('\n').unwrap_or(&line).to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// How many realms a test can create. They are created before it runs, because the engine's binding cannot create any
+/// while scripts run. No test creates more than four.
+const MAX_REALMS: usize = 8;
+
+/// The report of a module that waits for ever. No negative test expects an error of this type.
+pub(super) const UNSETTLED: &str =
+    "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
+
+/// Whether a source may create realms.
+pub(super) fn needs_realms(source: &str) -> bool {
+    source.contains("createRealm")
+}
+
+/// Creates realms in advance if a source [needs](needs_realms) them.
+///
+/// # Errors
+/// The engine cannot create a realm.
+pub(super) fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
+    if !needs_realms(source) || !host.realms.borrow().is_empty() {
+        return Ok(());
+    }
+    for _ in 0..MAX_REALMS {
+        let context = Context::full(runtime)?;
+        let own = context.with(|ctx| {
+            define_print(&ctx, host)?;
+            Ok::<_, rquickjs::Error>(Persistent::save(&ctx, install_test262(&ctx, host)?))
+        })?;
+        host.realms.borrow_mut().push(own);
+        // Like the main realm, it is never freed.
+        std::mem::forget(context);
+    }
+    Ok(())
+}
+
+/// Defines `$262` in the realm's global object.
+pub(super) fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> {
+    let own = Object::new(ctx.clone())?;
+    own.set("global", ctx.globals())?;
+    define(&own, "gc", |ctx: Ctx<'_>| ctx.run_gc())?;
+    define(&own, "detachArrayBuffer", |mut buffer: ArrayBuffer<'_>| {
+        buffer.detach()
+    })?;
+    let realms = Rc::clone(host);
+    define(&own, "createRealm", move |ctx: Ctx<'js>| {
+        create_realm(&ctx, &realms)
+    })?;
+    // A native function runs in its caller's realm, so a function of this realm has to call it.
+    let scripts = Rc::clone(host);
+    let run = Function::new(ctx.clone(), move |ctx: Ctx<'js>, code: Coerced<String>| {
+        scripts.run_script(&ctx, "evalScript", code.0)
+    })?;
+    let caller: Function<'js> =
+        ctx.eval("(run) => function evalScript(code) { return run(code); }")?;
+    own.set("evalScript", caller.call::<_, Function<'js>>((run,))?)?;
+    hide(ctx, "$262", own.clone().into_value())?;
+    Ok(own)
+}
+
+fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {
+    let next = host.realms.borrow_mut().pop();
+    match next {
+        Some(realm) => realm.restore(ctx),
+        None => Err(throw(
+            ctx,
+            &format!("this shell makes {MAX_REALMS} realms at most"),
+        )),
+    }
+}
+
+/// Prints an uncaught exception for test262's judge: its phase, the name of its constructor, and its message.
+pub(super) fn print_uncaught<'js>(
+    ctx: &Ctx<'js>,
+    output: &Output,
+    phase: Phase,
+    exception: &Value<'js>,
+) {
+    let phase = match phase {
+        Phase::Parse => "parse",
+        Phase::Resolution => "resolution",
+        Phase::Runtime => "runtime",
+    };
+    let constructor = exception
+        .as_object()
+        .and_then(|error| error.get::<_, Object<'js>>("constructor").ok());
+    let kind = constructor.and_then(|constructor| constructor.get::<_, String>("name").ok());
+    let message = exception
+        .as_object()
+        .and_then(|error| error.get::<_, String>("message").ok());
+    // Ignore exceptions that the getters above may have thrown.
+    let _ = ctx.catch();
+    let kind = kind.unwrap_or_else(|| exception.type_name().to_owned());
+    let message = message.unwrap_or_else(|| host::display(ctx, exception).unwrap_or_default());
+    output.write(&format!("Test262:Uncaught:{phase}:{kind}: {message}\n"));
+}

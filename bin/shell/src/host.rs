@@ -1,0 +1,356 @@
+//! The state that the functions of a realm share, and how a function is defined.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the built-in shell runs as a test, and reads what the test may read"
+)]
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use rquickjs::function::{IntoJsFunc, Rest, This};
+use rquickjs::{
+    Coerced, Constructor, Ctx, Error, Exception, Function, Object, Persistent, Result, Value,
+};
+
+use crate::args::Options;
+use crate::exception::LastThrown;
+
+/// The file name of code given with `-e`, as in d8.
+pub(super) const UNNAMED: &str = "unnamed";
+
+/// The maximum time for a harness that runs in advance.
+const IN_ADVANCE: Duration = Duration::from_millis(200);
+
+/// The phase in which an error happened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// While a script or a module was parsed.
+    Parse,
+    /// While modules were found and linked.
+    Resolution,
+    /// While code ran.
+    #[default]
+    Runtime,
+}
+
+/// The state that the functions of a realm share.
+pub(super) struct Host {
+    /// The options of the command line.
+    pub(super) options: Rc<Options>,
+    /// Standard output.
+    pub(super) output: Rc<Output>,
+    /// The tasks of `setTimeout`, oldest first.
+    pub(super) tasks: RefCell<VecDeque<Persistent<Function<'static>>>>,
+    /// Rejected promises without a handler, with their reasons.
+    pub(super) rejections: RefCell<Vec<(Persistent<Value<'static>>, Persistent<Value<'static>>)>>,
+    /// What is known of the last thrown values.
+    pub(super) last_thrown: Rc<LastThrown>,
+    /// The `$262` objects of realms that were created in advance for `createRealm`.
+    pub(super) realms: RefCell<Vec<Persistent<Object<'static>>>>,
+    /// The engine's current phase.
+    pub(super) phase: Cell<Phase>,
+    /// The code of the last `-e` that ran.
+    pub(super) code: RefCell<String>,
+    /// While a harness runs in advance: when it is given up.
+    give_up: Cell<Option<Instant>>,
+    /// The state of `Math.random`, from its first call on.
+    random: RefCell<Option<fastrand::Rng>>,
+}
+
+impl Host {
+    pub(super) fn new(options: Rc<Options>, output: Rc<Output>) -> Rc<Self> {
+        Rc::new(Self {
+            options,
+            output,
+            tasks: RefCell::default(),
+            rejections: RefCell::default(),
+            last_thrown: Rc::default(),
+            realms: RefCell::default(),
+            phase: Cell::default(),
+            code: RefCell::default(),
+            give_up: Cell::default(),
+            random: RefCell::default(),
+        })
+    }
+
+    /// Runs a harness on behalf of later forks. Returns `None` if it was given up.
+    pub(super) fn in_advance<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
+        self.give_up.set(Some(Instant::now() + IN_ADVANCE));
+        let result = Some(run()).filter(|_| !self.must_give_up());
+        self.give_up.set(None);
+        result
+    }
+
+    pub(super) fn must_give_up(&self) -> bool {
+        self.give_up
+            .get()
+            .is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
+    }
+
+    /// Whether a script may do what each process has to do for itself. If it runs in advance, it is given up instead.
+    pub(super) fn may_reach_outside(&self) -> bool {
+        self.give_up.update(|time| time.map(|_| Instant::now()));
+        self.give_up.get().is_none()
+    }
+
+    /// `Math.random()`. The engine's own is seeded with its realm, so all forks would draw the same numbers.
+    pub(super) fn random(&self) -> f64 {
+        let seeded = || {
+            fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()))
+        };
+        match self.may_reach_outside() {
+            true => self.random.borrow_mut().get_or_insert_with(seeded).f64(),
+            false => 0.0,
+        }
+    }
+
+    /// Reads a file for a script.
+    pub(super) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        if self.may_reach_outside() {
+            std::fs::read(path)
+        } else {
+            Err(io::ErrorKind::Interrupted.into())
+        }
+    }
+
+    /// Adds a rejection without a handler, or removes it once it has one.
+    pub(super) fn track_rejection<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        promise: Value<'js>,
+        reason: Value<'js>,
+        handled: bool,
+    ) {
+        let promise = Persistent::save(ctx, promise);
+        let mut rejections = self.rejections.borrow_mut();
+        if handled {
+            rejections.retain(|(rejected, _)| *rejected != promise);
+        } else {
+            rejections.push((promise, Persistent::save(ctx, reason)));
+        }
+    }
+
+    /// Runs a classic script of the command line, and sets the phase in which it ends.
+    pub(super) fn run_first<'js>(&self, ctx: &Ctx<'js>, name: &str, source: String) -> Result<()> {
+        self.phase.set(Phase::Runtime);
+        match self.run_script(ctx, name, source) {
+            Ok(_) => Ok(()),
+            // The engine parses and runs a script in one step.
+            Err(Error::Exception) => {
+                let exception = ctx.catch();
+                if self.last_thrown.is_of_parser(ctx, &exception) {
+                    self.phase.set(Phase::Parse);
+                }
+                Err(ctx.throw(exception))
+            }
+            Err(other) => Err(other),
+        }
+    }
+
+    /// Runs a classic script in the realm.
+    pub(super) fn run_script<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        name: &str,
+        source: String,
+    ) -> Result<Value<'js>> {
+        refuse_nul(ctx, &source)?;
+        let mut options = rquickjs::context::EvalOptions::default();
+        options.strict = self.options.use_strict;
+        options.filename = Some(name.to_owned());
+        ctx.eval_with_options(source, options)
+    }
+}
+
+/// Defines `print` as test262 requires: not enumerable.
+pub(super) fn define_print<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
+    let print = Function::new(ctx.clone(), printer(host, true, false))?.with_name("print")?;
+    hide(ctx, "print", print.into_value())
+}
+
+/// Defines a global property that is not enumerable, as test262 requires of host-defined ones.
+pub(super) fn hide<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
+    let object: Object<'js> = ctx.globals().get("Object")?;
+    let define: Function<'js> = object.get("defineProperty")?;
+    let descriptor = Object::new(ctx.clone())?;
+    descriptor.set("value", value)?;
+    descriptor.set("writable", true)?;
+    descriptor.set("configurable", true)?;
+    define.call((ctx.globals(), name, descriptor))
+}
+
+pub(super) fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
+    object: &Object<'js>,
+    name: &str,
+    function: F,
+) -> Result<()> {
+    object.set(
+        name,
+        Function::new(object.ctx().clone(), function)?.with_name(name)?,
+    )
+}
+
+/// `print` and similar functions: writes the arguments, separated by blanks.
+pub(super) fn printer<'js>(
+    host: &Rc<Host>,
+    newline: bool,
+    stderr: bool,
+) -> impl Fn(Ctx<'js>, Rest<Value<'js>>) -> Result<()> + use<'js> {
+    let host = Rc::clone(host);
+    move |ctx, values| {
+        let mut line = String::new();
+        for (index, value) in values.0.iter().enumerate() {
+            if index > 0 {
+                line.push(' ');
+            }
+            line.push_str(&display(&ctx, value)?);
+        }
+        if newline {
+            line.push('\n');
+        }
+        if !stderr {
+            host.output.write(&line);
+        } else if host.may_reach_outside() {
+            // An error is ignored: stderr may be closed.
+            let _ = io::stderr().write_all(line.as_bytes());
+        }
+        Ok(())
+    }
+}
+
+/// Throws an Error. (With the binding's own function, `stack` would lack the message, which is set after it.)
+pub(super) fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
+    let constructor = ctx.globals().get::<_, Constructor<'_>>("Error");
+    match constructor.and_then(|constructor| constructor.construct((message,))) {
+        Ok(error) => ctx.throw(error),
+        Err(error) => error,
+    }
+}
+
+/// The text that d8 prints for a value: `String(value)`, but for symbols their description.
+pub(super) fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String> {
+    let value = match value.as_symbol() {
+        Some(symbol) => symbol.description()?,
+        None => value.clone(),
+    };
+    let text: rquickjs::String<'js> = value.get::<Coerced<_>>()?.0;
+    match text.to_string() {
+        Err(Error::Utf8(_)) => well_formed(ctx, text),
+        text => text,
+    }
+}
+
+/// Replaces lone surrogates, which UTF-8 cannot represent, by replacement characters.
+fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<String> {
+    let prototype: Object<'js> = ctx
+        .globals()
+        .get::<_, Object<'js>>("String")?
+        .get("prototype")?;
+    prototype
+        .get::<_, Function<'js>>("toWellFormed")?
+        .call((This(text),))
+}
+
+/// Reads a source. As in d8, bytes that are not UTF-8 become replacement characters.
+///
+/// # Errors
+/// The file cannot be read.
+pub(super) fn read_source(path: &Path) -> io::Result<String> {
+    std::fs::read(path).map(text)
+}
+
+/// Returns the text of a source's bytes.
+pub(super) fn text(bytes: Vec<u8>) -> String {
+    String::from_utf8(bytes)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+}
+
+/// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it less clearly.
+pub(super) fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
+    match source.contains('\0') {
+        true => Err(Exception::throw_syntax(
+            ctx,
+            "the source contains a NUL character",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// The size of the buffer.
+const CAPACITY_BYTES: usize = 64 * 1024;
+
+/// How long printed text may stay in the buffer while a script runs, so that a test that is killed at its deadline
+/// loses hardly any output.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Buffered standard output. It is flushed when the buffer is full, before anything that may block, and at the end.
+pub(super) struct Output {
+    buffer: RefCell<BufWriter<io::Stdout>>,
+    flushed: RefCell<Instant>,
+    /// What was written before [`Self::release`].
+    held: RefCell<Option<String>>,
+}
+
+impl Output {
+    pub(super) fn new() -> Self {
+        Self {
+            buffer: RefCell::new(BufWriter::with_capacity(CAPACITY_BYTES, io::stdout())),
+            flushed: RefCell::new(Instant::now()),
+            held: RefCell::default(),
+        }
+    }
+
+    /// Returns an output that prints nothing until it is released.
+    pub(super) fn held() -> Self {
+        Self {
+            held: RefCell::new(Some(String::new())),
+            ..Self::new()
+        }
+    }
+
+    pub(super) fn release(&self) {
+        self.flushed.replace(Instant::now());
+        self.write(&self.held.take().unwrap_or_default());
+    }
+
+    /// Whether more is held than a buffer would keep.
+    pub(super) fn holds_too_much(&self) -> bool {
+        self.held
+            .borrow()
+            .as_ref()
+            .is_some_and(|held| held.len() > CAPACITY_BYTES)
+    }
+
+    pub(super) fn write(&self, text: &str) {
+        if let Some(held) = &mut *self.held.borrow_mut() {
+            held.push_str(text);
+        } else if self.buffer.borrow_mut().write_all(text.as_bytes()).is_err() {
+            exit_without_reader();
+        }
+    }
+
+    pub(super) fn flush(&self) {
+        if self.buffer.borrow_mut().flush().is_err() {
+            exit_without_reader();
+        }
+        *self.flushed.borrow_mut() = Instant::now();
+    }
+
+    /// Flushes if text has waited too long. The engine calls this regularly while a script runs.
+    pub(super) fn flush_if_late(&self) {
+        let waiting = !self.buffer.borrow().buffer().is_empty();
+        if waiting && self.flushed.borrow().elapsed() > FLUSH_INTERVAL {
+            self.flush();
+        }
+    }
+}
+
+/// Ends the process, because standard output cannot be written: nothing would see further results or an error message.
+fn exit_without_reader() -> ! {
+    std::process::exit(1)
+}
