@@ -143,7 +143,6 @@ fn an_empty_run_ends_at_once() {
     for is_empty in [false, true] {
         let (summary, incoming) = run_quietly(
             RunOptions {
-                is_empty,
                 ..options()
             },
             Fake::scripts(0, ""),

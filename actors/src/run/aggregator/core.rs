@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     fn after(moment: Moment, seconds: u64) -> Moment {
-        let since = std::time::Duration::from_secs(seconds);
+        let since = Duration::from_secs(seconds);
         Moment {
             instant: moment.instant + since,
             at: moment.at + since,
