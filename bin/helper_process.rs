@@ -5,7 +5,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use flotilla_actors::execution::{job_host, preparation, reaper};
+use flotilla_execution::{preparation, reaper};
+use flotilla_sandbox::job_host;
 use flotilla_shell;
 
 /// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.

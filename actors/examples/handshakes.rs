@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::net::link::{
-    Admission, Close, Link, LinkEvent, LinkNews, Quotas, Settings, Tls, listen,
-};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::Hello;
+use flotilla_net::link::{
+    Admission, Close, Link, LinkEvent, LinkNews, Quotas, Settings, Tls, listen,
+};
+use flotilla_net::trust::TrustedKeys;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 /// Number of links that are being made at a time.

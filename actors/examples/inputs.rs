@@ -13,10 +13,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::content::blobs::{BlobStore, Owner};
-use flotilla_actors::content::inputs::{Packs, Selection, StatCache, Tree, scan};
-use flotilla_actors::content::workspace::Workspace;
 use flotilla_messages::inputs::{Digest, SurveyError, TreeLimits, survey};
+use flotilla_store::blobs::{BlobStore, Owner};
+use flotilla_store::inputs::{Packs, Selection, StatCache, Tree, scan};
+use flotilla_store::workspace::Workspace;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut args = std::env::args_os().skip(1).map(PathBuf::from);
@@ -78,7 +78,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let place = "flotilla-changed.js".into();
     selection
         .placed
-        .push(flotilla_actors::content::inputs::Placed { source, place });
+        .push(flotilla_store::inputs::Placed { source, place });
     let changed = scan(&selection, &mut load())?;
     ship(&changed, &mut store)?;
     timed("update, one file changed", || {

@@ -11,11 +11,11 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::daemon::registry::GetPeers;
-use flotilla_actors::daemon::{Daemon, Settings, UdpSettings};
-use flotilla_actors::net::discovery::{Interfaces, Network};
-use flotilla_actors::trust::Command;
-use flotilla_actors::trust::identity::{Home, public_key_file};
+use flotilla_daemon::registry::GetPeers;
+use flotilla_daemon::{Daemon, Settings, UdpSettings};
+use flotilla_net::discovery::{Interfaces, Network};
+use flotilla_net::trust::Command;
+use flotilla_net::trust::identity::{Home, public_key_file};
 use tokio::io::AsyncReadExt;
 
 /// The interval at which the daemons are asked for their peers.

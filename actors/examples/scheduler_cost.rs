@@ -10,11 +10,11 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
-use flotilla_actors::execution::executor::{
+use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
-use flotilla_actors::run::scheduler::{Effect, Input, SchedulerCore};
 use flotilla_messages::{CaseId, Entry, Judgement, Outcome, Output, Place, TestCase};
+use flotilla_scheduler::scheduler::{Effect, Input, SchedulerCore};
 
 const SLOTS: usize = 16;
 const TESTS_PER_SLOT: u64 = 100;

@@ -10,16 +10,14 @@ use std::time::{Duration, Instant};
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::net::link::{
-    Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
-};
-use flotilla_actors::trust::TrustedKeys;
-use flotilla_actors::trust::identity::Home;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Presence};
+use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_net::trust::identity::Home;
+use flotilla_os::unix_seconds;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 const PRESENCE: Presence = Presence {

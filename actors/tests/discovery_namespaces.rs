@@ -14,13 +14,13 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::net::discovery::{
+use flotilla_messages::MachineName;
+use flotilla_messages::for_tests::skipped;
+use flotilla_net::discovery::{
     Announced, Census, Discovery, DiscoverySetup, GetCensus, Network, Notice, OwnState,
     StopDiscovery,
 };
-use flotilla_actors::net::membership::Peer;
-use flotilla_messages::MachineName;
-use flotilla_messages::for_tests::skipped;
+use flotilla_net::membership::Peer;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::sync::Barrier;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};

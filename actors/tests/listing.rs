@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::execution::listing::ListProcesses;
-use flotilla_actors::execution::process::Launcher;
+use flotilla_execution::listing::ListProcesses;
+use flotilla_execution::process::Launcher;
 use flotilla_messages::{Exit, ListCommand, ListOutput, ListRunner};
 
 fn listed(script: &str, timeout: Duration) -> ListOutput {

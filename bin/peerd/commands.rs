@@ -2,22 +2,13 @@
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use flotilla_actors::trust::identity::{Home, Identity};
+use flotilla_net::trust::identity::{Home, Identity};
 
 use crate::manual;
 use crate::peerd::cli::{Command, DrainState, PeerdCli, ServeArgs};
-use crate::peerd::config;
-use crate::peerd::control;
 use crate::peerd::error::CommandError;
 use crate::peerd::out::print;
-use crate::peerd::pair;
-use crate::peerd::serve;
-use crate::peerd::tail;
-use crate::peerd::top;
-use crate::peerd::trusting;
-use crate::peerd::user;
-use crate::peerd::verify;
-use crate::peerd::web;
+use crate::peerd::{config, control, pair, serve, tail, top, trusting, user, verify, web};
 
 /// The `peerd.toml` of a new home: every setting is commented out.
 const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");

@@ -4,18 +4,17 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::run::daemon_client::Client;
-use flotilla_actors::trust::identity::{Home, Identity, Ports};
+use flotilla_cluster::daemon_client::Client;
 use flotilla_messages::port::local::{Answer, Question};
+use flotilla_net::trust::identity::{Home, Identity, Ports};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
-use crate::peerd::config;
 use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
 use crate::peerd::launch::{self, Launched};
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::out::print;
-use crate::peerd::{user, web};
+use crate::peerd::{config, user, web};
 
 /// How long the Local port may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_actors::content::blobs::BlobError;
-use flotilla_actors::content::workspace::WorkspaceError;
-use flotilla_actors::daemon::StartError;
-use flotilla_actors::trust::Refusal;
-use flotilla_actors::trust::identity::{ClaimError, HomeError};
+use flotilla_daemon::StartError;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::FingerprintError;
+use flotilla_net::trust::Refusal;
+use flotilla_net::trust::identity::{ClaimError, HomeError};
+use flotilla_store::blobs::BlobError;
+use flotilla_store::workspace::WorkspaceError;
 
 use crate::manual::PagesError;
 use crate::options::ConfigError;

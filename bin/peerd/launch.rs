@@ -15,8 +15,8 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use flotilla_actors::trust::identity::Home;
 use flotilla_messages::Fingerprint;
+use flotilla_net::trust::identity::Home;
 
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::exit_code::{FAILED, USAGE};

@@ -386,7 +386,7 @@ mod tests {
 
     #[test]
     fn a_line_has_time_level_and_part_and_is_one_line() {
-        let line = line_of("flotilla_actors::net::link::gate", "a\nb\u{1b}[31mc é");
+        let line = line_of("flotilla_net::link::gate", "a\nb\u{1b}[31mc é");
         let (time, rest) = line.split_once(' ').unwrap();
         assert!(
             time.ends_with('Z') && time.len() == "2026-11-22T21:03:35.123Z".len(),
@@ -396,10 +396,10 @@ mod tests {
         assert!(line_of("rustls::server", "x").contains(" rustls: x"));
         for (target, part) in [
             ("flotilla::peerd::serve", "peerd"),
-            ("flotilla_actors::daemon::start", "daemon"),
-            ("flotilla_actors::daemon::work::session", "work"),
-            ("flotilla_actors::trust::store", "trust"),
-            ("flotilla_actors::trust::identity", "identity"),
+            ("flotilla_daemon::start", "daemon"),
+            ("flotilla_daemon::work::session", "work"),
+            ("flotilla_net::trust::store", "trust"),
+            ("flotilla_net::trust::identity", "identity"),
         ] {
             assert!(
                 line_of(target, "x").contains(&format!(" {part}: x")),
@@ -497,7 +497,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_message_is_one_line(text in "(?s).*") {
-            let line = line_of("flotilla_actors::net::link", &text);
+            let line = line_of("flotilla_net::link", &text);
             proptest::prop_assert_eq!(line.lines().count(), 1);
             proptest::prop_assert!(!line.trim_end_matches('\n').contains(char::is_control));
         }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use ed25519_dalek::VerifyingKey;
-use flotilla_actors::daemon::registry::{Viewpoint, view};
-use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::trust::identity::{Home, Lock};
-use flotilla_actors::trust::{Effect, Input, Ledger, Policy, follows};
+use flotilla_daemon::registry::{Viewpoint, view};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
+use flotilla_net::trust::identity::{Home, Lock};
+use flotilla_net::trust::{Effect, Input, Ledger, Policy, follows};
+use flotilla_os::unix_seconds;
 
 use crate::peerd::changed::Changed;
 use crate::peerd::error::CommandError;

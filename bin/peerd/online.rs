@@ -1,13 +1,12 @@
 //! Sends requests to the daemon that runs on this home.
 
-use flotilla_actors::kit::Endpoint;
-use flotilla_actors::run::daemon_client::{AskError, Client, ConnectError};
-use flotilla_actors::run::proxy::PeerNames;
-use flotilla_actors::trust::identity::{Home, HomeError, Identity};
-
+use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
+use flotilla_cluster::proxy::PeerNames;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{FingerprintError, MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
+use flotilla_net::Endpoint;
+use flotilla_net::trust::identity::{Home, HomeError, Identity};
 
 use crate::peerd::changed::Changed;
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal};
 use std::time::Duration;
 
-use flotilla_actors::run::daemon_client::{AskError, Client};
-use flotilla_actors::trust::identity::Home;
+use flotilla_cluster::daemon_client::{AskError, Client};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::MIN_DIGITS;
 use flotilla_messages::port::local::{
     Answer, PairWith, PairedMachine, PairingEvent, PeerView, Question,
 };
 use flotilla_messages::port::status::STATUS_PORT;
+use flotilla_net::trust::identity::Home;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 

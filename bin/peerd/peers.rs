@@ -1,6 +1,6 @@
 //! The output of `peers`: what is known of other machines.
 
-use flotilla_actors::run::proxy::shown_address;
+use flotilla_cluster::proxy::shown_address;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView, RunRefusal};
 use flotilla_messages::port::status::Load;

@@ -5,12 +5,12 @@ use std::pin::pin;
 use std::time::Duration;
 
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
-use flotilla_actors::daemon::work::{Patience, WorkSettings};
-use flotilla_actors::daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
-use flotilla_actors::execution::limits::{JobLimits, delegated_cgroup};
-use flotilla_actors::kit::host_name;
-use flotilla_actors::net::link::SHUTTING_DOWN;
-use flotilla_actors::trust::identity::{Claim, Home, Ports};
+use flotilla_daemon::work::{Patience, WorkSettings};
+use flotilla_daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
+use flotilla_net::link::SHUTTING_DOWN;
+use flotilla_net::trust::identity::{Claim, Home, Ports};
+use flotilla_os::host_name;
+use flotilla_sandbox::limits::{JobLimits, delegated_cgroup};
 use sd_notify::NotifyState;
 
 use crate::helper_process;

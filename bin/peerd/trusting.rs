@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use ed25519_dalek::VerifyingKey;
-use flotilla_actors::trust::identity::{Home, public_key_file};
-use flotilla_actors::trust::{Input, Policy};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Consequence, PeerView};
+use flotilla_net::trust::identity::{Home, public_key_file};
+use flotilla_net::trust::{Input, Policy};
 
 use crate::peerd::changed::Changed;
 use crate::peerd::cli::{PeersArgs, StatusArgs};

@@ -1,10 +1,10 @@
 //! `verify`: checks the inputs that this machine keeps for others.
 
-use flotilla_actors::content::Findings;
-use flotilla_actors::content::blobs::verify_store;
-use flotilla_actors::content::workspace::verify_workspaces;
-use flotilla_actors::trust::identity::Home;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_net::trust::identity::Home;
+use flotilla_store::Findings;
+use flotilla_store::blobs::verify_store;
+use flotilla_store::workspace::verify_workspaces;
 
 use crate::peerd::error::CommandError;
 use crate::peerd::out::print;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::history::DatabaseError;
+use flotilla_history::DatabaseError;
 use flotilla_report::record::RecordError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 

@@ -14,8 +14,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
-use flotilla_actors::kit::explain_thread_panics;
-use flotilla_os::keep_descriptors;
+use flotilla_os::{explain_thread_panics, keep_descriptors};
 use log::LevelFilter;
 
 use self::cli::{Cli, command_line, rerun_command};

@@ -7,15 +7,15 @@ use std::rc::Rc;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::content::inputs::Packs;
-use flotilla_actors::net::link::{Admission, Link, LinkEvent, LinkNews, Settings, Tls};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
+use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, Settings, Tls};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_store::inputs::Packs;
 use serde_json::Value;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 

@@ -7,15 +7,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_actors::net::link::{
-    Admission, Link, LinkEvent, LinkNews, Quotas, SendMessage, Settings, Tls, listen,
-};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output};
-
+use flotilla_net::link::{
+    Admission, Link, LinkEvent, LinkNews, Quotas, SendMessage, Settings, Tls, listen,
+};
+use flotilla_net::trust::TrustedKeys;
 use support::machine::{Machine, failed};
 use support::{Fixture, Ran, runner_path};
 

@@ -12,16 +12,14 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::net::link::{
-    Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
-};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
+use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_os::unix_seconds;
 use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
 use serde_json::Value;
 use tokio::net::{TcpSocket, TcpStream};

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use flotilla_actors::content::inputs::{Packs, Tree};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{Digest, PackPart, Packer};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
+use flotilla_store::inputs::{Packs, Tree};
 
 use crate::harness::{Cluster, Polls};
 use support::client::{Client, Files, lease};

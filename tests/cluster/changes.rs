@@ -5,9 +5,9 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 use std::rc::Rc;
 
-use flotilla_actors::run::RunOptions;
-use flotilla_actors::run::scheduler::ConfirmFailures;
+use flotilla_actors::RunOptions;
 use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Why};
+use flotilla_scheduler::scheduler::ConfirmFailures;
 use serde_json::json;
 
 use crate::run::{Ran, cluster, open, options, peers};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::daemon::work::confinement;
+use flotilla_daemon::work::confinement;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
@@ -18,7 +18,7 @@ async fn is_confined(needs: Extent) -> bool {
     let best = confinement(
         peer.home().path(),
         &peer.settings.work_settings,
-        flotilla_actors::execution::confine::guest_user(),
+        flotilla_sandbox::confine::guest_user(),
     )
     .await
     .unwrap();

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use flotilla_actors::run::StopRequest;
 use flotilla_messages::{EventKind, PeerNews, PeerPart};
+use flotilla_scheduler::StopRequest;
 
 use crate::harness::{Cluster, Polls, usable};
 use crate::run::{Ran, open, options, peers};

@@ -5,12 +5,12 @@ use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-use flotilla_actors::content::inputs::{Packs, Tree};
-use flotilla_actors::run::proxy::Reach;
+use flotilla_cluster::proxy::Reach;
 use flotilla_messages::inputs::{Digest, PackPart, Packer};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::{EventKind, PeerNews, PeerPart};
+use flotilla_store::inputs::{Packs, Tree};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

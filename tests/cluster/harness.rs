@@ -6,16 +6,16 @@ use std::net::{SocketAddr, UdpSocket};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::daemon::registry::{GetPeers, PeerSnapshot};
-use flotilla_actors::daemon::work::{Patience, WorkSettings};
-use flotilla_actors::daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
-use flotilla_actors::net::discovery::{Interfaces, Network};
-use flotilla_actors::net::link::Timing;
-use flotilla_actors::run::daemon_client::Client;
-use flotilla_actors::trust::identity::{Home, Identity};
-use flotilla_actors::trust::{Command, CommandError, CommandOutcome, GetStandings};
+use flotilla_cluster::daemon_client::Client;
+use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
+use flotilla_daemon::work::{Patience, WorkSettings};
+use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_messages::{Extent, Fingerprint};
+use flotilla_net::discovery::{Interfaces, Network};
+use flotilla_net::link::Timing;
+use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetStandings};
 
 use crate::cable::{Cable, Cables};
 

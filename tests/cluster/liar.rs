@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::net::link::{
-    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls,
-    listen,
-};
-use flotilla_actors::run::proxy::{Reach, Target};
-use flotilla_actors::trust::TrustedKeys;
+use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::judge::Judgement;
 use flotilla_messages::port::work::{JudgedRun, MAX_NEWS, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Exit, Fingerprint, Outcome, Output, TestName};
+use flotilla_net::link::{
+    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls,
+    listen,
+};
+use flotilla_net::trust::TrustedKeys;
 
 use crate::visitor::{name, stranger};
 

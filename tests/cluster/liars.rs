@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flotilla_actors::run::scheduler::ConfirmFailures;
 use flotilla_messages::Outcome;
+use flotilla_scheduler::scheduler::ConfirmFailures;
 use flotilla_suites::Tree;
 
 use crate::harness::Cluster;

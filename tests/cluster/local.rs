@@ -1,8 +1,7 @@
 //! The Local port: questions of this host's own runners and commands.
 
-use flotilla_actors::daemon::DaemonEvent;
-use flotilla_actors::run::daemon_client::{AskError, Client, ConnectError};
-
+use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
+use flotilla_daemon::DaemonEvent;
 use flotilla_messages::port::local::{
     Answer, Consequence, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, PEERS_A_PAGE, Question,
     TestDuration,

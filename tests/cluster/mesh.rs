@@ -5,9 +5,9 @@ mod node;
 #[path = "../../actors/examples/mesh/world.rs"]
 mod world;
 
-use flotilla_actors::daemon::status::FULL_MESH;
-use flotilla_actors::net::membership;
-use flotilla_actors::trust::{self, Policy};
+use flotilla_daemon::status::FULL_MESH;
+use flotilla_net::membership;
+use flotilla_net::trust::{self, Policy};
 use node::Input;
 use world::{Setup, World, address};
 

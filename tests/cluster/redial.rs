@@ -4,8 +4,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use flotilla_actors::daemon::Daemon;
-use flotilla_actors::run::daemon_client::DaemonSession;
+use flotilla_cluster::daemon_client::DaemonSession;
+use flotilla_daemon::Daemon;
 use flotilla_messages::{EventKind, TestReport};
 
 use crate::cable::Cable;
@@ -36,7 +36,7 @@ async fn a_peer_whose_link_was_cut_is_used_again() {
     let mut peers = peers(&cluster, &tree, &[1]);
     let work = cluster.daemon(1).addresses().work;
     cluster.cables.status_port(1, work.port());
-    peers.peers[0].reach = flotilla_actors::run::proxy::Reach::Port(cluster.cables.lead(0, work));
+    peers.peers[0].reach = flotilla_cluster::proxy::Reach::Port(cluster.cables.lead(0, work));
     let options = options(&fixture.root(), 1, Some(peers));
     let cables = Rc::clone(&cluster.cables);
     let mut cut = false;

@@ -1,7 +1,7 @@
 //! Reruns of failed tests in runs with peers: the verdicts are the same, and this machine decides.
 
-use flotilla_actors::run::scheduler::Reruns;
 use flotilla_messages::{EventKind, Place};
+use flotilla_scheduler::scheduler::Reruns;
 
 use crate::run::{Ran, cluster, open, options, peers};
 use support::Fixture;

@@ -8,16 +8,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::content::inputs::{Placed, Selection};
-use flotilla_actors::net::link::Timing;
-use flotilla_actors::run::proxy::{Reach, Target};
-use flotilla_actors::run::scheduler::ConfirmFailures;
-use flotilla_actors::run::{PeersOptions, RunError, RunOptions, StopRequest, StopSource, drive};
-use flotilla_actors::trust::identity::Ports;
+use flotilla_actors::{RunError, RunOptions, StopSource, drive};
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::{
     Counts, Event, EventKind, Reporter, RunEnd, RunHeader, Summary, TestReport,
 };
+use flotilla_net::link::Timing;
+use flotilla_net::trust::identity::Ports;
+use flotilla_scheduler::StopRequest;
+use flotilla_scheduler::scheduler::ConfirmFailures;
+use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Options, Tree};
 use support::Fixture;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -527,7 +529,7 @@ async fn the_runner_asks_its_own_daemon_for_peers() {
     }
     let home = cluster.peers[0].home();
     let claim = home.claim().unwrap();
-    let flotilla_actors::daemon::Addresses {
+    let flotilla_daemon::Addresses {
         local,
         work,
         status,

@@ -1,7 +1,7 @@
 //! Trust spreads over links and is withdrawn.
 
-use flotilla_actors::trust::{Command, CommandError};
 use flotilla_messages::port::local::{LinkView, PeerView};
+use flotilla_net::trust::{Command, CommandError};
 
 use crate::cable::Cable;
 use crate::harness::{Cluster, linked, usable};
@@ -74,7 +74,7 @@ async fn trust_spreads_over_a_chain_and_a_revocation_closes_the_link() {
 
 #[actix_rt::test]
 async fn without_chains_only_those_approved_here_are_trusted() {
-    let change = |number, settings: &mut flotilla_actors::daemon::Settings| {
+    let change = |number, settings: &mut flotilla_daemon::Settings| {
         settings.trust.transitive = number != 0;
     };
     let cluster = Cluster::start_with(3, change).await;

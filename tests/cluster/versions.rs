@@ -1,6 +1,6 @@
 //! Peers that speak other versions of the protocol.
 
-use flotilla_actors::run::daemon_client::AskError;
+use flotilla_cluster::daemon_client::AskError;
 use flotilla_messages::port::activity::RunProgress;
 use flotilla_messages::port::local::Question;
 use flotilla_messages::port::status::StatusMessage;

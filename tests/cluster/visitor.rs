@@ -5,12 +5,12 @@ use std::rc::Rc;
 
 use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_actors::net::link::{
-    Admission, End, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WireMessage,
-};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::Hello;
+use flotilla_net::link::{
+    Admission, End, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WireMessage,
+};
+use flotilla_net::trust::TrustedKeys;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// Maximum time that a visitor waits for anything.

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_actors::daemon::Settings;
-use flotilla_actors::run::daemon_client;
+use flotilla_cluster::daemon_client;
+use flotilla_daemon::Settings;
 use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::{Digest, PackPart, Packer};
 use flotilla_messages::packet::{Engine, Native};

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_actors::execution::executor::{
+use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
-use flotilla_actors::run::scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
-use flotilla_actors::trust::TrustedKeys;
 use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_scheduler::scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
 
 use crate::plan::{ANCHOR, MILLI, Micros, Nature, key};
 use crate::pool::{NO_SPACE, stamp};

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_actors::daemon::registry::{self, Viewpoint, view};
-use flotilla_actors::daemon::status::{self, LinkReport};
-use flotilla_actors::daemon::work::queue;
-use flotilla_actors::net::discovery::OwnState;
-use flotilla_actors::net::link::{Admission, LinkId, SHUTTING_DOWN};
-use flotilla_actors::net::membership::{self, Destination, Way};
-use flotilla_actors::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
+use flotilla_daemon::registry::{self, Viewpoint, view};
+use flotilla_daemon::status::{self, LinkReport};
+use flotilla_daemon::work::queue;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Datagram, DatagramKind, Presence};
+use flotilla_net::discovery::OwnState;
+use flotilla_net::link::{Admission, LinkId, SHUTTING_DOWN};
+use flotilla_net::membership::{self, Destination, Way};
+use flotilla_net::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
 
 use crate::network::Listener;
 use crate::plan::{KEYS, MILLI, SECOND, address, key, machine_at};

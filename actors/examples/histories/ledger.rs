@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_actors::trust::{Input, State, TrustRecord, TrustedKeys};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
+use flotilla_net::trust::{Input, State, TrustRecord, TrustedKeys};
 
 use crate::plan::{KEYS, key};
 

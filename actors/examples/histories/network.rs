@@ -3,15 +3,15 @@
 use std::net::SocketAddr;
 use std::sync::LazyLock;
 
-use flotilla_actors::daemon::Settings;
-use flotilla_actors::net::link::{
-    Admission, Allowance, Effect, End, Input, KEY_NOT_TRUSTED, LinkCore, LinkId, Timing,
-};
-use flotilla_actors::net::membership::{self, Way};
-use flotilla_actors::trust::TrustedKeys;
+use flotilla_daemon::Settings;
 use flotilla_messages::Datagram;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::Hello;
+use flotilla_net::link::{
+    Admission, Allowance, Effect, End, Input, KEY_NOT_TRUSTED, LinkCore, LinkId, Timing,
+};
+use flotilla_net::membership::{self, Way};
+use flotilla_net::trust::TrustedKeys;
 
 use crate::plan::{MILLI, Micros, SECOND, address, key, machine_at, one_in};
 use crate::room::{Pid, Room, Timer, WORLD, effects};

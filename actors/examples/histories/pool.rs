@@ -3,9 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_actors::execution::executor::{
-    Death, ExecutorEventKind, Judged, LeaseId, LeaseResult,
-};
+use flotilla_execution::executor::{Death, ExecutorEventKind, Judged, LeaseId, LeaseResult};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
 
 use crate::plan::{ANCHOR, MILLI, Nature, Test};

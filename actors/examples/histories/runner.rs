@@ -4,23 +4,21 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
 
-use flotilla_actors::daemon::status;
-use flotilla_actors::execution::executor::{
-    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease,
-};
-use flotilla_actors::execution::pool::LocalPool;
-use flotilla_actors::net::link::{Admission, LinkId};
-use flotilla_actors::run::aggregator::{self, AggregatorMsg, VerdictPolicy};
-use flotilla_actors::run::daemon_client::{KnownPeers, PeerChange};
-use flotilla_actors::run::peers;
-use flotilla_actors::run::proxy::{self, PeerLimits, PeerNames, Reach, Target};
-use flotilla_actors::run::scheduler::{self, FailureLimit, NoHistory, Reruns};
-use flotilla_actors::trust::TrustedKeys;
+use flotilla_cluster::daemon_client::{KnownPeers, PeerChange};
+use flotilla_cluster::peers;
+use flotilla_cluster::proxy::{self, PeerLimits, PeerNames, Reach, Target};
+use flotilla_daemon::status;
+use flotilla_execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
+use flotilla_execution::pool::LocalPool;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerNews, Place};
+use flotilla_net::link::{Admission, LinkId};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
+use flotilla_scheduler::scheduler::{self, FailureLimit, NoHistory, Reruns};
 
 use crate::audit::Audit;
 use crate::daemon::{Daemon, stored_trust};

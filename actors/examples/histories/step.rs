@@ -1,19 +1,17 @@
 //! Everything that can happen, and its line in a trace.
 
-use flotilla_actors::daemon::work::{queue, session, sharing};
-use flotilla_actors::daemon::{registry, status};
-use flotilla_actors::execution::executor::{
-    ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult,
-};
-use flotilla_actors::net::link::{self, Allowance, End};
-use flotilla_actors::net::membership;
-use flotilla_actors::run::aggregator::AggregatorMsg;
-use flotilla_actors::run::{peers, proxy, scheduler};
-use flotilla_actors::trust;
+use flotilla_cluster::{peers, proxy};
+use flotilla_daemon::work::{queue, session, sharing};
+use flotilla_daemon::{registry, status};
+use flotilla_execution::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint};
+use flotilla_net::link::{self, Allowance, End};
+use flotilla_net::{membership, trust};
+use flotilla_scheduler::aggregator::AggregatorMsg;
+use flotilla_scheduler::scheduler;
 
 use crate::plan::{Fault, MILLI};
 

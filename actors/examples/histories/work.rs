@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flotilla_actors::daemon::status;
-use flotilla_actors::daemon::work::queue::{self, ClientQueue};
-use flotilla_actors::daemon::work::session::{Effect, Input, Session};
-use flotilla_actors::daemon::work::sharing::{self, Demand, Sharing};
-use flotilla_actors::daemon::work::{AdmissionPolicy, Patience};
-use flotilla_actors::execution::executor::{ExecutorEventKind, LeaseId};
-use flotilla_actors::net::link::{KEY_NOT_TRUSTED, LinkId};
-use flotilla_actors::trust::TrustedKeys;
+use flotilla_daemon::status;
+use flotilla_daemon::work::queue::{self, ClientQueue};
+use flotilla_daemon::work::session::{Effect, Input, Session};
+use flotilla_daemon::work::sharing::{self, Demand, Sharing};
+use flotilla_daemon::work::{AdmissionPolicy, Patience};
+use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::Load;
 use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_net::link::{KEY_NOT_TRUSTED, LinkId};
+use flotilla_net::trust::TrustedKeys;
 
 use crate::audit::GRACE;
 use crate::network::exporter;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_actors::daemon::work::queue;
-use flotilla_actors::run::scheduler;
-use flotilla_actors::trust;
+use flotilla_daemon::work::queue;
 use flotilla_messages::StopReason;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::{LIFETIME, SKEW};
+use flotilla_net::trust;
+use flotilla_scheduler::scheduler;
 
 use crate::audit::ENDINGS;
 use crate::daemon::Daemon;

@@ -11,7 +11,7 @@ mod world;
 use std::error::Error;
 use std::time::Duration;
 
-use flotilla_actors::daemon::registry::TICK;
+use flotilla_daemon::registry::TICK;
 use flotilla_messages::statement::Statement;
 use world::{Setup, World};
 

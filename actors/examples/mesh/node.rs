@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use ed25519_dalek::SigningKey;
-use flotilla_actors::daemon::status::LinkReport;
-use flotilla_actors::daemon::{UdpSettings, registry, status};
-use flotilla_actors::net::discovery::OwnState;
-use flotilla_actors::net::membership::{self, Destination};
-use flotilla_actors::trust::{self, Decision, Policy, State, TrustOrder};
+use flotilla_daemon::status::LinkReport;
+use flotilla_daemon::{UdpSettings, registry, status};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_messages::{Fingerprint, Label, Presence};
+use flotilla_net::discovery::OwnState;
+use flotilla_net::membership::{self, Destination};
+use flotilla_net::trust::{self, Decision, Policy, State, TrustOrder};
 
 /// An input of one of the cores.
 pub enum Input {

@@ -5,15 +5,15 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use ed25519_dalek::SigningKey;
-use flotilla_actors::daemon::registry::{self, TICK, Viewpoint, view};
-use flotilla_actors::daemon::status::{self, Effect, FULL_MESH};
-use flotilla_actors::net::link::{Allowance, End, LinkId};
-use flotilla_actors::net::membership::{self, Destination, Way};
-use flotilla_actors::trust::{self, Policy, State};
+use flotilla_daemon::registry::{self, TICK, Viewpoint, view};
+use flotilla_daemon::status::{self, Effect, FULL_MESH};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::{Statement, StatementError};
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
 use flotilla_messages::{Datagram, Fingerprint};
+use flotilla_net::link::{Allowance, End, LinkId};
+use flotilla_net::membership::{self, Destination, Way};
+use flotilla_net::trust::{self, Policy, State};
 
 use super::node::{Input, Node, Output};
 

@@ -17,11 +17,11 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
     ExecutionPolicy, Platform, platform,
 };
 use bazel_remote_apis::google::protobuf;
-use flotilla_actors::content::inputs::{Source, Tree};
-use flotilla_actors::run::proxy::GatewayEvent;
+use flotilla_cluster::proxy::GatewayEvent;
 use flotilla_messages::Captured;
 use flotilla_messages::inputs::Digest as OwnDigest;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_store::inputs::{Source, Tree};
 use flotilla_wrapper::{MADE, OUTPUTS, Plan, Report, STREAM_LIMIT};
 use prost::Message;
 use tokio::sync::mpsc::UnboundedSender;

@@ -3,15 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_actors::execution::executor::LeaseResult;
-use flotilla_actors::execution::job_host::probe_failure;
-use flotilla_actors::execution::pool::{
-    RunEvidence, expected_output, setup_failure, trial_failure,
-};
+use flotilla_execution::executor::LeaseResult;
+use flotilla_execution::pool::{RunEvidence, expected_output, setup_failure, trial_failure};
 use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Exit, Judgement, LeftBehind, Outcome, Output, TestCase};
+use flotilla_sandbox::job_host::probe_failure;
 use flotilla_wrapper::{Ending, STREAM_LIMIT, Step};
 use tokio::sync::OnceCell;
 

@@ -13,8 +13,8 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
 };
 use bazel_remote_apis::google::bytestream::byte_stream_client::ByteStreamClient;
 use bazel_remote_apis::google::bytestream::{ReadRequest, WriteRequest};
-use flotilla_actors::content::inputs::Source;
 use flotilla_messages::inputs::Digest as OwnDigest;
+use flotilla_store::inputs::Source;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::run::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
 use futures_util::StreamExt;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
-use flotilla_actors::content::inputs::{SendError, Source};
-use flotilla_actors::content::sealed;
 use flotilla_messages::inputs::{Digest as OwnDigest, Hasher};
+use flotilla_os::sealed;
+use flotilla_store::inputs::{SendError, Source};
 use rayon::prelude::*;
 use sha2::digest::DynDigest;
 
@@ -157,7 +157,7 @@ fn hexadecimal(hasher: &mut dyn DynDigest) -> String {
 }
 
 fn save(path: &Path, text: &str) -> io::Result<()> {
-    flotilla_roots::create_dirs(path.parent().unwrap_or(path))?;
+    flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
     sealed::write(path, &MAGIC, text.as_bytes()).map(drop)
 }
 
@@ -173,7 +173,7 @@ pub struct CheckedFile {
 impl CheckedFile {
     pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
         let path = source.path.clone();
-        let file = flotilla_roots::open(&path).map_err(|source| SendError::Io {
+        let file = flotilla_os::open(&path).map_err(|source| SendError::Io {
             path: path.clone(),
             source,
         })?;

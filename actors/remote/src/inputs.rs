@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
     Digest, Directory, DirectoryNode, FileNode, SymlinkNode,
 };
-use flotilla_actors::content::inputs::Tree;
 use flotilla_messages::inputs::{Digest as OwnDigest, Directory as OwnDirectory, EntryKind};
+use flotilla_store::inputs::Tree;
 use prost::Message;
 
 use crate::blobs::{BlobSet, Content};

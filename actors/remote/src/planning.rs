@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::daemon::work::environment;
-use flotilla_actors::execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
+use flotilla_daemon::work::environment;
+use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Program, Streams, Supplied, TestCase};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use flotilla_wrapper::{MADE, Plan, ROOT, Report, Step, StepStreams, TEST_DIR, TMP};
 
 use crate::action::{ActionSpec, SHELL, TREE};

@@ -9,8 +9,7 @@ use std::time::Duration;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value::{
     self, Blake3, Md5, Sha256, Sha512,
 };
-use flotilla_actors::content::inputs::{Selection, StatCache, scan};
-use flotilla_actors::run::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::work::{
     JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
@@ -19,6 +18,7 @@ use flotilla_messages::{
     Arg, Exit, Fingerprint, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams,
     TestCase,
 };
+use flotilla_store::inputs::{Selection, StatCache, scan};
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::Code;
 

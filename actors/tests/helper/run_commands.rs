@@ -17,9 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use flotilla_actors::execution::reaper;
-use flotilla_actors::run::{TypedKeys, drive};
-use flotilla_actors::{RunOptions, StopSource};
+use flotilla_actors::{RunOptions, StopSource, TypedKeys, drive};
+use flotilla_execution::reaper;
 use flotilla_messages::{
     Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, RunHeader, TestCase, TestName,
     Unrunnable,

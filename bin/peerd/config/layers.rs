@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::str::FromStr;
 
-use flotilla_actors::trust::identity::Home;
+use flotilla_net::trust::identity::Home;
 use serde::Deserialize;
 use toml::Table;
 
@@ -17,7 +17,7 @@ pub const NAME: &str = "peerd.toml";
 const OTHER_VARIABLES: [&str; 3] = [
     "FLOTILLA_HOME",
     "FLOTILLA_LOG",
-    flotilla_actors::execution::marker::VARIABLE,
+    flotilla_execution::marker::VARIABLE,
 ];
 /// The prefix of the runner's variables.
 const RUNNER_PREFIX: &str = "FLOTILLA_RUNNER__";

@@ -6,18 +6,17 @@ use std::num::{NonZeroU16, NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_actors::daemon::UdpSettings;
-use flotilla_actors::execution::confine::JobNetwork;
-use flotilla_actors::execution::limits::JobLimits;
-use flotilla_actors::trust::Policy;
+use flotilla_daemon::UdpSettings;
 use flotilla_messages::Extent;
+use flotilla_net::trust::Policy;
+use flotilla_sandbox::confine::JobNetwork;
+use flotilla_sandbox::limits::JobLimits;
 use log::LevelFilter;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::host;
 use crate::options::{Declares, Section};
-
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[

@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use actix_rt::signal::unix::{SignalKind, signal};
-use flotilla_actors::kit::unix_seconds;
-use flotilla_actors::run::daemon_client::{AskError, Client};
-use flotilla_actors::trust::identity::Home;
+use flotilla_cluster::daemon_client::{AskError, Client};
+use flotilla_net::trust::identity::Home;
+use flotilla_os::unix_seconds;
 use flotilla_report::terminal::is_capable;
 use ratatui::Terminal;
 use ratatui::backend::CrosstermBackend;

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use blake3::Hash;
-use flotilla_actors::execution::confine::is_installed;
-use flotilla_actors::trust::identity::{Home, HomeError};
+use flotilla_net::trust::identity::{Home, HomeError};
+use flotilla_sandbox::confine::is_installed;
 
 use crate::host;
 use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};

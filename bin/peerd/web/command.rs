@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use flotilla_actors::trust::identity::Home;
+use flotilla_net::trust::identity::Home;
 use flotilla_report::format::span;
 use flotilla_report::terminal::is_capable;
 

@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
-use flotilla_actors::daemon::Observer;
-use flotilla_actors::kit::unix_seconds;
+use flotilla_daemon::Observer;
+use flotilla_os::unix_seconds;
 use futures_util::stream::{self, Stream, StreamExt};
 use tokio::sync::{Notify, watch};
 

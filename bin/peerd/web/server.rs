@@ -10,8 +10,8 @@ use actix_web::dev::ServerHandle;
 use actix_web::http::{KeepAlive, Method, StatusCode, header};
 use actix_web::web::{self, Data};
 use actix_web::{App, HttpRequest, HttpResponse, HttpResponseBuilder, HttpServer};
-use flotilla_actors::daemon::Observer;
-use flotilla_actors::trust::identity::Home;
+use flotilla_daemon::Observer;
+use flotilla_net::trust::identity::Home;
 
 use super::access::{Access, is_local_host};
 use super::feed::Feed;

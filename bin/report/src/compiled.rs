@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Event, EventKind, Recipe, Reporter, TestCase};
-use flotilla_roots::{ReadRoot, WriteRoot};
+use flotilla_os::{ReadRoot, WriteRoot};
 
 use crate::console::Console;
 use crate::context::Context;
@@ -28,7 +28,7 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
     let assembled = recipe
         .assemble(root, |path| root.read(path))
         .map_err(io::Error::other)?;
-    flotilla_roots::create_dirs(dir)?;
+    flotilla_os::create_dirs(dir)?;
     // The tree chooses the names here, also those of the links.
     let kept = WriteRoot::open(dir)?;
     let path = kept_path(Path::new(""), case);

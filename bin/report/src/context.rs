@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_messages::{TestCase, TestReport, shell_words};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
 use crate::compiled::{FailedFiles, kept_path};

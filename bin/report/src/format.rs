@@ -6,8 +6,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-pub use flotilla_actors::kit::date;
 pub use flotilla_messages::amount::bytes;
+pub use flotilla_os::date;
 
 /// `0.42 s`, `12.3 s`, `3 min 20 s`.
 pub fn seconds(duration: Duration) -> String {

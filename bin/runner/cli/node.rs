@@ -4,10 +4,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use flotilla_actors::execution::marker::RunId;
-use flotilla_actors::execution::preparation::check_isolation;
+use flotilla_execution::marker::RunId;
+use flotilla_execution::preparation::check_isolation;
+use flotilla_os::ReadRoot;
 use flotilla_report::refuse_links;
-use flotilla_roots::ReadRoot;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, is_node};
 
 use crate::runner::config::settings::{OnFlaky, Progress, Settings};

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, ValueEnum};
-use flotilla_actors::history::{DatabaseError, HistoryReader, KeptTest, Record};
+use flotilla_history::{DatabaseError, HistoryReader, KeptTest, Record};
 use flotilla_messages::Outcome;
 use flotilla_messages::quoted::typed;
 use flotilla_report::printable::for_stdout;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
-use flotilla_actors::run::launch::SshHost;
+use flotilla_cluster::launch::SshHost;
 use flotilla_suites::split_words;
 use serde::{Deserialize, Serialize};
 

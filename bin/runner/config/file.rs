@@ -5,10 +5,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use flotilla_actors::kit::other_owner;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_os::{ReadRoot, other_owner};
 use flotilla_report::is_protected;
-use flotilla_roots::ReadRoot;
 use toml::{Table, Value};
 
 use crate::options::{Class, ConfigError, Declares, all, parse, paths};

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::with_bytes_shown;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};

@@ -8,8 +8,8 @@ pub mod worker;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_actors::run::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
-use flotilla_actors::run::proxy::{Gateway, Reach, Target};
+use flotilla_cluster::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_cluster::proxy::{Gateway, Reach, Target};
 
 use super::config::executors::{LaunchTable, RemoteTable, RemoteUrl};
 use crate::runner::config::{cache_directory, expanded};

@@ -5,24 +5,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::content::engine::survey;
-use flotilla_actors::content::inputs::{Placed, Selection};
-use flotilla_actors::execution::pool::Permits;
-use flotilla_actors::kit::{Endpoint, unix_seconds};
-use flotilla_actors::net::link::Timing;
-use flotilla_actors::run::PeersOptions;
-use flotilla_actors::run::daemon_client::{Client, ConnectError, DaemonSession, ProgressReporter};
-use flotilla_actors::run::history::DurationEstimates;
-use flotilla_actors::run::proxy::{PeerNames, Reach, Target};
-use flotilla_actors::run::scheduler::INFRA_RETRIES;
-use flotilla_actors::trust::identity::{Home, Identity};
-use flotilla_actors::trust::{Ledger, Policy};
+use flotilla_cluster::daemon_client::{Client, ConnectError, DaemonSession, ProgressReporter};
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_cluster::proxy::{PeerNames, Reach, Target};
+use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::wire::NODE_VERSION;
 use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
-use flotilla_roots::ReadRoot;
+use flotilla_net::Endpoint;
+use flotilla_net::link::Timing;
+use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_net::trust::{Ledger, Policy};
+use flotilla_os::{ReadRoot, unix_seconds};
+use flotilla_scheduler::history::DurationEstimates;
+use flotilla_scheduler::scheduler::INFRA_RETRIES;
+use flotilla_store::engine::survey;
+use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Inputs, Outside, Products, RESERVED, is_node};
 use tokio::task::JoinHandle;
 
@@ -181,7 +181,7 @@ impl Network {
                     .unwrap_or_else(|| request.root.join(".flotilla"))
                     .join("inputs");
                 // If this fails, so does saving the cache, which says why.
-                let _ = cache.parent().map(flotilla_roots::create_dirs);
+                let _ = cache.parent().map(flotilla_os::create_dirs);
                 let identity = Arc::new(Identity::anonymous());
                 (
                     Found {

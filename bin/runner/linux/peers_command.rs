@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_actors::run::PeersOptions;
-use flotilla_actors::run::launch::{Launchers, WorkerStart};
-use flotilla_actors::run::proxy::{Reach, Target, check_port};
+use flotilla_cluster::launch::{Launchers, WorkerStart};
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_cluster::proxy::{Reach, Target, check_port};
 use flotilla_messages::{PeerNews, PeerPart};
 use flotilla_report::printable::for_stdout;
 use unicode_width::UnicodeWidthStr;

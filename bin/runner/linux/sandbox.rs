@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::content::engine::survey;
-use flotilla_actors::execution::confine::{Confinement, JobNetwork};
-use flotilla_actors::execution::job_host::{detect, list_confined};
-use flotilla_actors::execution::process::Launcher;
-use flotilla_actors::run::SandboxOptions;
+use flotilla_actors::SandboxOptions;
+use flotilla_execution::process::Launcher;
 use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
+use flotilla_sandbox::confine::{Confinement, JobNetwork};
+use flotilla_sandbox::job_host::{detect, list_confined};
+use flotilla_store::engine::survey;
 use flotilla_suites::{Inputs, Products};
 
 use crate::helper_process::job_host_command;

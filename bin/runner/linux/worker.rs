@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use actix_rt::signal::unix::{SignalKind, signal};
 use clap::Parser;
-use flotilla_actors::daemon::work::WorkSettings;
-use flotilla_actors::daemon::{RunnerAt, WorkerError, serve_runner};
-use flotilla_actors::kit::{allow_descriptors, host_name};
+use flotilla_daemon::work::WorkSettings;
+use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
+use flotilla_os::{allow_descriptors, host_name};
 
 use crate::helper_process::{job_host_command, shell_command};
 use crate::runner;

@@ -1,10 +1,10 @@
 //! `--debugger`: runs the one selected test in a debugger.
 
-use flotilla_actors::execution::pool::{DebuggingError, debug};
-use flotilla_actors::execution::process::Launcher;
+use flotilla_execution::pool::{DebuggingError, debug};
+use flotilla_execution::process::Launcher;
 use flotilla_messages::{CaseId, Cases};
+use flotilla_os::ReadRoot;
 use flotilla_report::Console;
-use flotilla_roots::ReadRoot;
 use flotilla_suites::syntax::text::shlex::{self, SplitError};
 
 use crate::helper_process;

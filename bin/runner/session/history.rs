@@ -6,16 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_actors::content::engine::with_files_beside;
-use flotilla_actors::history::{
-    BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest,
-};
-use flotilla_actors::run::history::{DurationEstimates, HistoryWriter, Kept};
+use flotilla_history::{BUILD_HISTORY_DIR, DatabaseError, EngineFiles, HistoryReader, UnrunTest};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
 use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
+use flotilla_os::ReadRoot;
 use flotilla_report::record::RecordStore;
-use flotilla_roots::ReadRoot;
+use flotilla_scheduler::history::{DurationEstimates, HistoryWriter, Kept};
+use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats};
 
 use crate::runner::config::cache_directory;

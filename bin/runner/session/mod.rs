@@ -14,8 +14,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_actors::kit::{THREAD_LIMIT, is_about_thread_limit};
 use flotilla_messages::{Cases, Entry, RunHeader};
+use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
 use flotilla_report::record::RecordStore;
 use flotilla_report::{Console, random_order};
 use flotilla_suites::expectations::may_be_plain_list;

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use actix_rt::signal::unix::{SignalKind, signal};
-use flotilla_actors::run::TypedKeys;
+use flotilla_actors::TypedKeys;
 use flotilla_messages::{Cases, Reporter};
+use flotilla_os::ReadRoot;
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,
@@ -14,7 +15,6 @@ use flotilla_report::{
     Plain, Regenerate, Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule,
     Scorer, ShownOutput, Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
-use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
 
 use crate::runner::cli::modes::{Control, Special};
@@ -386,7 +386,7 @@ pub fn of_expectations(
     let index = known_list(path, settings, &context.root, tree)?;
     let old = match index {
         Some(_) => OldList::Updated(
-            flotilla_roots::read(path).map_err(|source| ReportError::new(path, source))?,
+            flotilla_os::read(path).map_err(|source| ReportError::new(path, source))?,
         ),
         None => OldList::replaced(path, context),
     };

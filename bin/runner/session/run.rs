@@ -7,17 +7,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_actors::kit::allow_descriptors;
-use flotilla_actors::run::scheduler::{ConfirmFailures, Reruns};
-use flotilla_actors::run::{WatchOptions, drive};
-use flotilla_actors::{RunError, RunOptions, StopSource};
+use flotilla_actors::{RunError, RunOptions, StopSource, drive};
 use flotilla_messages::{
     BuildHeader, Cases, Event, EventKind, Forecast, Omission, OutputViewer, Program, Reporter,
     Rounds, RunHeader, Warmth,
 };
+use flotilla_os::{ReadRoot, allow_descriptors};
 use flotilla_report::record::{Encoder, LogWriter, RunInfo};
 use flotilla_report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Rerun};
-use flotilla_roots::ReadRoot;
+use flotilla_scheduler::changes::WatchOptions;
+use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
 use flotilla_suites::{
     Description, Framework, Products, Repeats, Shard, Warming, has_suite, is_node,
 };

@@ -10,12 +10,12 @@ use flotilla_messages::{
     CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary,
     TestCase, Unrunnable,
 };
+use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, LogWriter, RecordStore, RunFacts};
 use flotilla_report::{
     Conformance, Console, Context, FailedFiles, ReportError, ReportFiles, Reported, Scorer,
     ShownOutput, Tap,
 };
-use flotilla_roots::ReadRoot;
 use flotilla_suites::Repeats;
 
 use crate::runner::cli::Cli;

@@ -330,9 +330,7 @@ pub fn checked_out(root: &Path) -> Option<String> {
 /// Returns the lines of a regular file; none of a link or a pipe.
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
-    let file = is_regular
-        .then(|| flotilla_roots::open(path).ok())
-        .flatten();
+    let file = is_regular.then(|| flotilla_os::open(path).ok()).flatten();
     file.into_iter().flat_map(|file| {
         BufReader::new(file.take(MAX_BYTES))
             .lines()

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Event, EventKind, Omission, Reporter, SkippedTest, shell_words};
+use flotilla_os::ReadRoot;
 use flotilla_report::Console;
-use flotilla_roots::ReadRoot;
 use flotilla_suites::{Products, Unmatched};
 
 use crate::runner::config::settings::{OnMissing, Settings};

@@ -13,11 +13,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use flotilla_actors::content::engine::survey;
-use flotilla_actors::execution::confine::is_installed;
-use flotilla_actors::trust::identity::Home;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_roots::{OutsideError, ReadRoot};
+use flotilla_net::trust::identity::Home;
+use flotilla_os::{OutsideError, ReadRoot};
+use flotilla_sandbox::confine::is_installed;
+use flotilla_store::engine::survey;
 use flotilla_suites::Inputs;
 
 use crate::runner::config::settings::Settings;

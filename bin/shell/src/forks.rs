@@ -10,7 +10,7 @@ use std::hash::BuildHasher;
 use std::io;
 use std::path::PathBuf;
 
-use flotilla_actors::execution::process::{FORK_SERVER, ForkServer};
+use flotilla_execution::process::{FORK_SERVER, ForkServer};
 
 use crate::args::{self, Options, ShellCommand, Source};
 use crate::engine::{self, Realm};

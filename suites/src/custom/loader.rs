@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::config::CustomKind;
 use super::find::stem;

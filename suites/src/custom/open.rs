@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::config::{Config, CustomKind, SUITE_HOLES};
-use super::find;
 use super::opening::{CustomOpening, FILE};
 use super::places::{SuitePlaces, no_value_message};
 use super::suite::CustomSuite;
 use super::template::{Hole, Template};
-use super::words;
+use super::{find, words};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::kind::{Opened, VariantChoice};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::places::SuitePlaces;
 use super::template::{Hole, Template};

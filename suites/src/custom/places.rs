@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flotilla_messages::Arg;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::template::{Hole, Values};
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use flotilla_messages::with_bytes_shown;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::ReadError;
 

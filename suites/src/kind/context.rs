@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::{Expectation, TestName};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::expectations::Outcomes;
 

@@ -36,7 +36,7 @@ pub fn stamp(it: &Stat, file_system: u32, now: SystemTime) -> Option<u64> {
 
 /// Returns the text that was saved; `None` if the file is missing or damaged.
 pub fn load(file: &Path) -> Option<String> {
-    let mut bytes = flotilla_roots::read(file).ok()?;
+    let mut bytes = flotilla_os::read(file).ok()?;
     let digest = bytes.split_off(bytes.len().checked_sub(Digest::SIZE)?);
     String::from_utf8(bytes)
         .ok()
@@ -57,8 +57,8 @@ pub fn save(file: &Path, text: String) -> io::Result<()> {
     {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
-    flotilla_roots::create_dirs(file.parent().unwrap_or(file))?;
-    flotilla_roots::replace(file, &bytes)
+    flotilla_os::create_dirs(file.parent().unwrap_or(file))?;
+    flotilla_os::replace(file, &bytes)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use serde::Serialize;
 
 /// The rule, option or file that something comes from. Formats as `the test, test/s/a.js:3`.

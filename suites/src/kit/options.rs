@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{ListCommand, ListOutput, ListRunner};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::ListError;
 use crate::kit::facts::FilterFacts;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::Program;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::probe::BinaryFacts;
 use super::runtime::Runtime;

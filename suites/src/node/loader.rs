@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::Program;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::case::NodePrepared;
 use super::checkout::{NodeCheckout, relative, testcfg};

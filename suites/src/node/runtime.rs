@@ -118,7 +118,7 @@ impl Runtime {
         if let Some((_, text)) = KINDS.iter().find(|(kind, _)| *kind == name) {
             return Self::parse(name, text);
         }
-        match flotilla_roots::read(Path::new(name)) {
+        match flotilla_os::read(Path::new(name)) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {
                 kinds: KINDS.map(|(kind, _)| kind).join(" "),

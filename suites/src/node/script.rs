@@ -1,6 +1,6 @@
 //! What a tree's own runner does, as far as versions of Node differ. A tree without it gets the newest rules.
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::OpenError;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flotilla_messages::nearest::nearest;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::checkout::testcfg;
 use super::path_pattern::PathPattern;

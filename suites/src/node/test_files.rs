@@ -1,6 +1,6 @@
 //! Which files of a suite are tests, and their names (Node 18 `test/testpy/__init__.py`: `Ls`).
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::testcfg::SuiteClass;
 use crate::kit::error::ReadError;

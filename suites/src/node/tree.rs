@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::script::OwnRunner;
 use crate::expectations::Vocabulary;

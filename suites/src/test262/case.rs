@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::choice::imports;
 use super::frontmatter::Frontmatter;

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use flotilla_messages::case::normalize;
-use flotilla_roots::ReadRoot;
+use flotilla_messages::nearest::nearest;
+use flotilla_os::ReadRoot;
 
 use super::frontmatter::Frontmatter;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::OpenError;
 use crate::syntax::text::glob::Glob;
 use crate::v8::dialect::TEST262 as SUITE;
-use flotilla_messages::nearest::nearest;
 
 /// The file that lists all features, in the root.
 const FEATURES: &str = "features.txt";

@@ -145,11 +145,11 @@ impl Host {
             return Self::parse(kind, text, |_| Ok((*prelude).to_owned()));
         }
         let path = Path::new(name);
-        match flotilla_roots::read(path) {
+        match flotilla_os::read(path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
                 let path = path.with_file_name(prelude);
-                let bytes = flotilla_roots::read(&path)
-                    .map_err(|source| HostError::Read { path, source })?;
+                let bytes =
+                    flotilla_os::read(&path).map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {

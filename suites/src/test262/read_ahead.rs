@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use flotilla_messages::{Negative, Phase};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, fstat, fstatfs, open, statat};
 
 use super::frontmatter::Frontmatter;

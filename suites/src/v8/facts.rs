@@ -5,15 +5,14 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Expectation, Judge, Outcome, Program};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::build::{Build, config_of};
 use super::dialect::{Detected, Dialect, Layout, Predictable, Property, detect, has_harness};
 use super::flags::{base_timeout, extra_flags, mode_flags, split};
-use super::newer_tables;
-use super::sanitizers;
 pub use super::sanitizers::SYMBOLIZER;
 use super::tables::Tables;
+use super::{newer_tables, sanitizers};
 use crate::kind::Missing;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::OpenError;
 use crate::syntax::python::{Module, ModuleValue};

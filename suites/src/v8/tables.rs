@@ -11,7 +11,7 @@ use crate::v8::runner_source::{self, StatusWords};
 use crate::v8::table_file::TableFile;
 pub use crate::v8::table_file::{Lists, Variant};
 use flotilla_messages::nearest::nearest;
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use flotilla_actors::execution::preparation::check_isolation;
+use flotilla_execution::preparation::check_isolation;
 use flotilla_messages::for_tests::skipped;
 
 use super::kit::ended;

@@ -9,17 +9,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_actors::content::inputs::{Packs, Selection, StatCache, Tree, scan};
-use flotilla_actors::net::link::{
-    Admission, End, Established, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
-};
-use flotilla_actors::trust::TrustedKeys;
-use flotilla_actors::trust::identity::Identity;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Arg, Fingerprint, Program, TestCase};
+use flotilla_net::link::{
+    Admission, End, Established, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
+};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_net::trust::identity::Identity;
+use flotilla_store::inputs::{Packs, Selection, StatCache, Tree, scan};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::timeout;
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use flotilla_actors::trust::identity::{Home, Ports};
+use flotilla_net::trust::identity::{Home, Ports};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 /// Settings of a daemon that meets no others.

@@ -50,7 +50,7 @@ impl OldList {
     pub fn replaced(path: &Path, context: &Context) -> Self {
         // Even to open a pipe would disturb its writer.
         let bytes = if path.is_file() {
-            flotilla_roots::read(path).unwrap_or_default()
+            flotilla_os::read(path).unwrap_or_default()
         } else {
             Vec::new()
         };

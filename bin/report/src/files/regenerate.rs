@@ -15,7 +15,7 @@ use flotilla_messages::{
     Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, Stream,
     TestCase, TestReport,
 };
-use flotilla_roots::WriteRoot;
+use flotilla_os::WriteRoot;
 
 use super::{Delivery, ReportError, ReportFiles, followed, is_protected, replace};
 use crate::console::Console;

@@ -7,7 +7,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::history::{BUILD_HISTORY_DIR, check_not_planted};
+use flotilla_history::{BUILD_HISTORY_DIR, check_not_planted};
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
 use zstd::stream::raw::CParameter;
@@ -147,7 +147,7 @@ impl RecordStore {
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
         check_not_planted(&path)
-            .and_then(|()| flotilla_roots::open(&path))
+            .and_then(|()| flotilla_os::open(&path))
             .map_err(RecordError::reading(&path))
     }
 
@@ -171,9 +171,7 @@ impl RecordStore {
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
-            self.dir
-                .parent()
-                .map_or(Ok(()), flotilla_roots::create_dirs)?;
+            self.dir.parent().map_or(Ok(()), flotilla_os::create_dirs)?;
             DirBuilder::new()
                 .recursive(true)
                 .mode(0o700)

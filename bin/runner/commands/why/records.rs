@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use flotilla_actors::history::{DatabaseError, HistoryReader, KeptTest};
+use flotilla_history::{DatabaseError, HistoryReader, KeptTest};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind, shell_words};
 use flotilla_report::format::date;

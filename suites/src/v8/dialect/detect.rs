@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::checkout::looks_like_test262;
 use super::newer::NEWEST_COMPARED;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::recent::{EXPERIMENTAL, NEWEST};
 use super::{Dialect, FileCheckExit, Version};

@@ -1,6 +1,6 @@
 //! The keys of a build's configuration, and the status variables they give.
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::source::{between, function, tokens};
 use crate::syntax::python::token::Token;

@@ -1,6 +1,6 @@
 //! The order in which a tree's runner puts a command line together.
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::source::function;
 use crate::syntax::python::token::Token;

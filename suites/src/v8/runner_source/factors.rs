@@ -1,6 +1,6 @@
 //! Factors of time limits, by status variable.
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::source::{between, function, tokens};
 use crate::syntax::python::token::Token;

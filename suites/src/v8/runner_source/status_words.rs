@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 use serde::Deserialize;
 
 use super::source::{between, tokens};

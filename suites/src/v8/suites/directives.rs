@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::syntax::text::shlex;
 use crate::v8::dialect::Directives;

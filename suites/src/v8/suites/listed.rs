@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use super::walk_rules::walk_rules;
 use crate::files::binary;

@@ -1,7 +1,7 @@
 //! Extra configuration of wasm-js and wasm-spec-tests: flags chosen by a test's name, and META directives (V8 9.2 to
 //! 13.8 `testcfg.py` of both suites).
 
-use flotilla_roots::ReadRoot;
+use flotilla_os::ReadRoot;
 
 use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;

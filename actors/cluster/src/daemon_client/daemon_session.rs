@@ -1,0 +1,463 @@
+//! The messages between a run and this host's own daemon while tests run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Message, Recipient};
+use flotilla_execution::pool::Permits;
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::RunProgress;
+use flotilla_messages::port::local::{
+    Answer, Exclusion, LONGEST_TEXT, MAX_DURATIONS, PeerView, Question, TestDuration,
+};
+use flotilla_messages::untrusted::untrusted_text;
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use super::client::{AskError, Client};
+use crate::proxy::{PeerNames, Target};
+
+/// The time between two looks at the daemon's list of peers.
+const PEERS_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum number of requests that wait to be sent. Further ones are dropped: the messages are useful, not necessary.
+const MAX_REQUESTS: usize = 256;
+
+/// A change of a peer while a run lasts.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub enum PeerChange {
+    /// A peer lost trust, by local revocation or by a key in its chain.
+    Distrusted {
+        /// The peer's key.
+        key: Fingerprint,
+        /// Why, and how to keep the peer if only its chain has broken; reads well after its name and a colon.
+        reason: String,
+    },
+    /// The peer can be used from now on, or has another address.
+    Usable(Target),
+}
+
+/// A run's session with this host's own daemon. Dropping all clones of it ends the link and releases the slots that
+/// were claimed over it.
+#[derive(Clone, Debug)]
+pub struct DaemonSession {
+    requests: Sender<Request>,
+    rates: BTreeMap<Fingerprint, u32>,
+}
+
+#[derive(Debug)]
+enum Request {
+    SendMessage(Question),
+    Durations {
+        configuration: String,
+        answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>>,
+    },
+    Watch(Recipient<PeerChange>),
+    Permits(PermitSource),
+}
+
+/// Gets the permits of a run from the daemon. Once it is dropped, tests need none.
+#[derive(Debug, Default)]
+struct PermitSource {
+    permits: Arc<Permits>,
+    /// Whether the user knows that tests wait.
+    told: bool,
+}
+
+impl PermitSource {
+    async fn ask(
+        &mut self,
+        client: &mut Client,
+        tests: Vec<(u64, Exclusion)>,
+    ) -> Result<(), AskError> {
+        let claimed = tests.len();
+        let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
+            return Err(AskError::Other);
+        };
+        if granted.len() < claimed && !std::mem::replace(&mut self.told, true) {
+            log::warn!(
+                "HEAVY tests and groups take turns with those of another run on this machine"
+            );
+        }
+        self.permits.grant(granted);
+        Ok(())
+    }
+}
+
+impl Drop for PermitSource {
+    fn drop(&mut self) {
+        self.permits.waive();
+    }
+}
+
+impl DaemonSession {
+    /// Starts a session over `client`; `peers` is the daemon's current list of peers. Must be called in an actix
+    /// `System`. The task ends when the link has been closed.
+    pub fn start(client: Client, peers: &[PeerView]) -> (Self, JoinHandle<()>) {
+        let (requests, received) = channel(MAX_REQUESTS);
+        let rate = |peer: &PeerView| Some((peer.fingerprint, peer.performance?));
+        let rates = peers.iter().filter_map(rate).collect();
+        let known = KnownPeers::new(peers);
+        (
+            Self { requests, rates },
+            actix_rt::spawn(serve(client, received, known)),
+        )
+    }
+
+    /// Returns the speed of this peer in earlier runs, see [`Question::UpdatePerformance`].
+    pub fn rate(&self, peer: Fingerprint) -> Option<u32> {
+        self.rates.get(&peer).copied()
+    }
+
+    /// Reports the speed of this peer, see [`Question::UpdatePerformance`].
+    pub fn update_performance(&self, peer: Fingerprint, permille: u32) {
+        self.request(Request::SendMessage(Question::UpdatePerformance {
+            peer,
+            permille,
+        }));
+    }
+
+    /// Reports that this peer has refused the run for this reason, or else that it has run a test.
+    pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
+        let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
+        self.request(Request::SendMessage(Question::InformService {
+            peer,
+            refusal,
+        }));
+    }
+
+    /// Reports how far the run is.
+    pub fn inform_progress(&self, progress: RunProgress) {
+        self.request(Request::SendMessage(Question::InformProgress(progress)));
+    }
+
+    /// Reports that this peer did not answer.
+    pub fn unresponsive(&self, peer: Fingerprint, reason: &str) {
+        // The daemon rejects longer reasons.
+        let reason = reason.chars().take(200).collect();
+        self.request(Request::SendMessage(Question::Unresponsive {
+            peer,
+            reason,
+        }));
+    }
+
+    /// Returns the durations of tests under `configuration`, as far as runners have reported them. The answer is
+    /// dropped if nobody is waiting for it anymore.
+    ///
+    /// # Errors
+    /// The same as [`Client::durations`].
+    pub async fn durations(&self, configuration: &str) -> Result<Vec<TestDuration>, AskError> {
+        let (answer, answered) = oneshot::channel();
+        self.request(Request::Durations {
+            configuration: configuration.to_owned(),
+            answer,
+        });
+        answered
+            .await
+            .unwrap_or_else(|_| Err(AskError::Gone("its link was closed".to_owned())))
+    }
+
+    /// Reports the durations that tests had under `configuration`.
+    pub fn inform_durations(&self, configuration: &str, tests: &[TestDuration]) {
+        for tests in tests.chunks(MAX_DURATIONS) {
+            let configuration = configuration.to_owned();
+            let tests = tests.to_vec();
+            self.request(Request::SendMessage(Question::InformDurations {
+                configuration,
+                tests,
+            }));
+        }
+    }
+
+    /// Makes the session notify `to` of changes since it has started, each within about two seconds.
+    pub fn watch(&self, to: Recipient<PeerChange>) {
+        self.request(Request::Watch(to));
+    }
+
+    /// Returns the permits of a run that allows this many HEAVY tests at a time. If the daemon is lost, all are granted.
+    pub fn permits(&self, max_heavy: usize) -> Arc<Permits> {
+        let permits = Arc::new(Permits::new(max_heavy));
+        self.request(Request::Permits(PermitSource {
+            permits: Arc::clone(&permits),
+            told: false,
+        }));
+        permits
+    }
+
+    fn request(&self, request: Request) {
+        if self.requests.try_send(request).is_err() {
+            log::info!("the local peerd cannot keep up; it misses some updates of this run");
+        }
+    }
+}
+
+/// The peers as the daemon listed them last.
+#[derive(Debug)]
+pub struct KnownPeers {
+    /// The name of each trusted peer, and the names of those through which it is trusted.
+    trusted: BTreeMap<Fingerprint, (String, Vec<Fingerprint>)>,
+    usable: BTreeMap<Fingerprint, Target>,
+}
+
+impl KnownPeers {
+    /// Starts with this list.
+    pub fn new(peers: &[PeerView]) -> Self {
+        let is_trusted = |peer: &&PeerView| !peer.chain.is_empty() && !peer.barred;
+        let names = PeerNames::of(peers);
+        let usable = |peer: &PeerView| Some((peer.fingerprint, Target::reported(peer, &names)?));
+        let trusted = |peer: &PeerView| {
+            let through = peer
+                .chain
+                .split_last()
+                .map_or(&[][..], |(_, through)| through);
+            (peer.fingerprint, (names.name(peer), through.to_vec()))
+        };
+        Self {
+            trusted: peers.iter().filter(is_trusted).map(trusted).collect(),
+            usable: peers.iter().filter_map(usable).collect(),
+        }
+    }
+
+    /// Returns what has changed since the last call.
+    pub fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
+        let before = std::mem::replace(self, Self::new(peers));
+        let lost = before
+            .trusted
+            .keys()
+            .filter(|key| !self.trusted.contains_key(key))
+            .map(|key| {
+                let now = peers.iter().find(|peer| peer.fingerprint == *key);
+                PeerChange::Distrusted {
+                    key: *key,
+                    reason: before.reason(key, now),
+                }
+            });
+        // A peer keeps its first name in a run.
+        let is_new = |(key, target): &(&Fingerprint, &Target)| {
+            before
+                .usable
+                .get(key)
+                .is_none_or(|known| known.reach != target.reach)
+        };
+        let new = self.usable.iter().filter(is_new);
+        lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone())))
+            .collect()
+    }
+}
+
+impl KnownPeers {
+    /// Returns why a key of this list is no longer trusted. `now` is how the daemon lists it now.
+    fn reason(&self, key: &Fingerprint, now: Option<&PeerView>) -> String {
+        if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
+            return format!("its key is no longer trusted here: it was {revocation}");
+        }
+        let through = self
+            .trusted
+            .get(key)
+            .map(|(_, through)| through.as_slice())
+            .unwrap_or_default();
+        if through.is_empty() {
+            return "its key is no longer trusted here".to_owned();
+        }
+        let name = |key: &Fingerprint| {
+            self.trusted
+                .get(key)
+                .map_or_else(|| key.short(), |(name, _)| name.clone())
+        };
+        let through = through.iter().map(name).collect::<Vec<_>>().join(", ");
+        format!(
+            "its key is no longer trusted here, as it was trusted only through {through} (to keep it, run `peerd approve \
+             {}`)",
+            key.short()
+        )
+    }
+}
+
+async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: KnownPeers) {
+    let mut watcher = None;
+    let mut source = PermitSource::default();
+    let mut looks = actix_rt::time::interval(PEERS_INTERVAL);
+    loop {
+        let asked = tokio::select! {
+            biased;
+            request = received.recv() => match request {
+                None => break,
+                Some(Request::Watch(to)) => {
+                    watcher = Some(to);
+                    Ok(())
+                }
+                Some(Request::Permits(new)) => {
+                    source = new;
+                    Ok(())
+                }
+                Some(Request::Durations { configuration, answer }) => {
+                    let durations = client.durations(&configuration).await;
+                    let (durations, asked) = match durations {
+                        // The daemon may still answer other questions.
+                        Err(AskError::Refused(reason)) => (Err(AskError::Refused(reason)), Ok(())),
+                        Err(error) => (Err(AskError::Gone(error.to_string())), Err(error)),
+                        durations => (durations, Ok(())),
+                    };
+                    let _ = answer.send(durations);
+                    asked
+                }
+                Some(Request::SendMessage(question)) => client.ask(question).await.map(drop),
+            },
+            _ = looks.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
+                for change in known.changes(&peers) {
+                    if let Some(watcher) = &watcher {
+                        watcher.do_send(change);
+                    }
+                }
+            }),
+            tests = source.permits.due() => source.ask(&mut client, tests).await,
+        };
+        match asked {
+            Ok(()) | Err(AskError::Outdated) => {}
+            Err(AskError::Refused(reason)) => log::info!("the local peerd refused: {reason}"),
+            // Trust stays as it was when the daemon was last asked, as in a run without a daemon.
+            Err(error) => return log::info!("lost the local peerd: {error}"),
+        }
+    }
+    client.close().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::port::local::LinkView;
+
+    use super::*;
+
+    fn view(number: u8, trusted: bool, barred: bool) -> PeerView {
+        let fingerprint = Fingerprint([number; 32]);
+        PeerView {
+            fingerprint,
+            address: None,
+            jobs: None,
+            platform: None,
+            software: None,
+            load: None,
+            chain: if trusted {
+                vec![fingerprint]
+            } else {
+                Vec::new()
+            },
+            trusts_me: Vec::new(),
+            barred,
+            heard: None,
+            present: true,
+            link: LinkView::None,
+            obstacle: None,
+            performance: None,
+            name: None,
+            remedy: None,
+            replaced: false,
+            inherits: None,
+            revocation: None,
+            refusal: None,
+        }
+    }
+
+    #[test]
+    fn losing_trust_is_reported_once() {
+        let all = [
+            view(1, true, false),
+            view(2, true, false),
+            view(3, true, false),
+            view(4, false, false),
+        ];
+        let mut known = KnownPeers::new(&all);
+        assert_eq!(known.changes(&all), []);
+        // Peer 1 is barred, peer 2 has no chain, peer 3 is forgotten.
+        let fewer = [
+            view(1, true, true),
+            view(2, false, false),
+            view(4, false, false),
+        ];
+        let reason = "its key is no longer trusted here";
+        let lost = [1, 2, 3].map(|number| PeerChange::Distrusted {
+            key: Fingerprint([number; 32]),
+            reason: reason.into(),
+        });
+        assert_eq!(known.changes(&fewer), lost);
+        assert_eq!(known.changes(&fewer), []);
+        assert_eq!(known.changes(&all), []);
+    }
+
+    /// Regression: revoking beta also lost gamma, and nothing said why, or how to keep it.
+    #[test]
+    fn a_peer_that_was_trusted_only_through_another_comes_with_the_command_that_keeps_it() {
+        let named = |number, name: &str| PeerView {
+            name: Some(name.into()),
+            ..view(number, true, false)
+        };
+        let beta = named(1, "beta");
+        let mut gamma = named(2, "gamma");
+        gamma.chain = vec![beta.fingerprint, gamma.fingerprint];
+        let mut known = KnownPeers::new(&[beta, gamma]);
+        let changes = known.changes(&[view(1, false, true), view(2, false, false)]);
+        let [
+            PeerChange::Distrusted { .. },
+            PeerChange::Distrusted { reason, .. },
+        ] = &changes[..]
+        else {
+            panic!("{changes:?}")
+        };
+        assert_eq!(
+            reason,
+            "its key is no longer trusted here, as it was trusted only through beta (to keep it, run `peerd approve \
+             0202020202020202`)"
+        );
+    }
+
+    #[test]
+    fn a_peer_that_another_has_revoked_comes_without_that_command() {
+        let mut gamma = view(2, true, false);
+        gamma.chain.insert(0, Fingerprint([1; 32]));
+        let revoked = PeerView {
+            revocation: Some("revoked by beta".into()),
+            ..view(2, false, false)
+        };
+        let reason = "its key is no longer trusted here: it was revoked by beta".into();
+        let lost = PeerChange::Distrusted {
+            key: gamma.fingerprint,
+            reason,
+        };
+        assert_eq!(KnownPeers::new(&[gamma]).changes(&[revoked]), [lost]);
+    }
+
+    #[test]
+    fn a_peer_that_returns_or_moves_is_reported_once() {
+        let at = |address: &str, obstacle: Option<&str>| {
+            let address = Some(address.to_owned());
+            let obstacle = obstacle.map(str::to_owned);
+            [PeerView {
+                address,
+                obstacle,
+                ..view(1, true, false)
+            }]
+        };
+        let usable = |name: &str, address: &str| {
+            let name = name.to_owned();
+            let address = address.parse().unwrap();
+            [PeerChange::Usable(Target {
+                name,
+                reach: crate::proxy::Reach::Port(address),
+                key: Some(Fingerprint([1; 32])),
+            })]
+        };
+        let mut known = KnownPeers::new(&at("10.0.0.1:9992", Some("left the network")));
+        let here = at("10.0.0.1:9992", None);
+        assert_eq!(known.changes(&here), usable("10.0.0.1", "10.0.0.1:9992"));
+        assert_eq!(known.changes(&here), []);
+        let local = at("[fe80::1%3]:9992", None);
+        assert_eq!(
+            known.changes(&local),
+            usable("fe80::1%3", "[fe80::1%3]:9992")
+        );
+        assert_eq!(known.changes(&at("[fe80::1%3]:9992", Some("silent"))), []);
+        assert_eq!(known.changes(&local).len(), 1);
+    }
+}

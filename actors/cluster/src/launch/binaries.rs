@@ -1,0 +1,156 @@
+//! The worker's program for each platform.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, Seek};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use flotilla_messages::inputs::Digest;
+use flotilla_store::digest_of;
+use tokio::sync::OnceCell;
+
+/// A program that can be sent.
+#[derive(Clone, Debug)]
+pub(super) struct WorkerBinary {
+    pub path: PathBuf,
+    /// Its size in bytes.
+    pub size: u64,
+    /// Its name on other machines, which follows from its content.
+    pub name: String,
+}
+
+impl WorkerBinary {
+    /// Whether its content has this digest.
+    pub(super) fn has(&self, content: Digest) -> bool {
+        self.name == name(content)
+    }
+}
+
+/// The programs of one run. Each is read once.
+pub(super) struct Binaries {
+    own: PathBuf,
+    dir: Option<PathBuf>,
+    read: RefCell<BTreeMap<PathBuf, Rc<OnceCell<WorkerBinary>>>>,
+}
+
+/// Returns the name of a platform, such as `aarch64-linux`, from the output of `uname -sm`.
+pub(super) fn platform(uname: &str) -> String {
+    let (system, machine) = uname.split_once(' ').unwrap_or(("", uname));
+    let letters = machine.chars().chain(['-']).chain(system.chars()).take(64);
+    letters
+        .filter(|it| it.is_ascii_alphanumeric() || "-_".contains(*it))
+        .collect::<String>()
+        .to_lowercase()
+}
+
+fn own_platform() -> String {
+    let uname = rustix::system::uname();
+    platform(&format!(
+        "{} {}",
+        uname.sysname().to_string_lossy(),
+        uname.machine().to_string_lossy()
+    ))
+}
+
+impl Binaries {
+    /// `own` is this program. The files `runner-PLATFORM` in `dir` take precedence over it.
+    pub(super) fn new(own: PathBuf, dir: Option<PathBuf>) -> Self {
+        Self {
+            own,
+            dir,
+            read: RefCell::default(),
+        }
+    }
+
+    /// Returns the platforms that have a program.
+    pub(super) fn platforms(&self) -> Vec<String> {
+        let entries = self
+            .dir
+            .iter()
+            .flat_map(std::fs::read_dir)
+            .flatten()
+            .flatten();
+        let named = entries
+            .filter_map(|it| Some(it.file_name().to_str()?.strip_prefix("runner-")?.to_owned()));
+        let own = own_platform();
+        named
+            .filter(|platform| *platform != own)
+            .chain([own.clone()])
+            .collect()
+    }
+
+    /// Returns the program for a platform. Fails if it is missing or unreadable.
+    pub(super) async fn of(&self, platform: &str) -> Result<WorkerBinary, String> {
+        let name = format!("runner-{platform}");
+        let own = own_platform();
+        let path = match self.dir.as_ref().map(|dir| dir.join(&name)) {
+            Some(path) if path.exists() => path,
+            _ if platform == own => self.own.clone(),
+            Some(path) => {
+                return Err(format!(
+                    "it is {platform}, and there is no {}",
+                    path.display()
+                ));
+            }
+            None => {
+                return Err(format!(
+                    "it is {platform}, this runner is for {own}: put a build named {name} into a directory, and pass \
+                     that as --worker-binaries"
+                ));
+            }
+        };
+        let cell = Rc::clone(self.read.borrow_mut().entry(path.clone()).or_default());
+        let file = path.clone();
+        let read = cell
+            .get_or_try_init(|| async { tokio::task::spawn_blocking(move || read(&file)).await? });
+        read.await
+            .cloned()
+            .map_err(|error: io::Error| format!("cannot read {}: {error}", path.display()))
+    }
+}
+
+fn read(path: &Path) -> io::Result<WorkerBinary> {
+    let mut file = flotilla_os::open(path)?;
+    let digest = digest_of(&mut file)?;
+    Ok(WorkerBinary {
+        path: path.into(),
+        size: file.stream_position()?,
+        name: name(digest),
+    })
+}
+
+fn name(content: Digest) -> String {
+    format!("runner-{:.32}", content.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[actix_rt::test]
+    async fn another_platform_needs_a_program_of_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let own = dir.path().join("own");
+        let other = dir.path().join("runner-vax-linux");
+        std::fs::write(&own, "a").unwrap();
+        std::fs::write(&other, "bc").unwrap();
+        assert_eq!(platform("Linux ../vax"), "vax-linux");
+        let alone = Binaries::new(own.clone(), None);
+        assert!(
+            alone
+                .of("vax-linux")
+                .await
+                .unwrap_err()
+                .contains("a build named runner-vax-linux")
+        );
+        let both = Binaries::new(own.clone(), Some(dir.path().into()));
+        let [here, there] = [
+            both.of(&own_platform()).await.unwrap(),
+            both.of("vax-linux").await.unwrap(),
+        ];
+        assert_eq!((here.path, there.path, there.size), (own, other, 2));
+        assert_ne!(here.name, there.name);
+        assert_eq!(both.platforms(), ["vax-linux".into(), own_platform()]);
+    }
+}

@@ -1,0 +1,237 @@
+//! The job of a run's pilots: its directory, its submission, and its cancellation.
+
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use flotilla_execution::marker::RunId;
+use flotilla_net::link::find_line;
+use flotilla_net::pilot::PilotFile;
+use flotilla_os::{WriteRoot, other_owner};
+use flotilla_store::digest_of;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use super::private::make_private;
+use crate::launch::binaries::{Binaries, WorkerBinary};
+use crate::launch::options::SlurmOptions;
+use crate::launch::process::{self, CommandStream};
+
+/// The maximum time for a command of Slurm. They try for a while to reach a controller that is down.
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the end of a run waits for the cancellation, which goes on without it.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Copies of the program that were not used for this long are removed.
+const BINARY_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// The reaper of the job, with the directory and the arguments of `sbatch`. It submits the job itself, so there is no
+/// moment in which the death of the runner would leave it behind. It cancels the job when its input ends.
+///
+/// Sites wrap `sbatch` in scripts that print more, drop `--parsable`, or fail after the submission. So the id may be on any
+/// line, in either form. If there are several, none is taken: it may be that of another job.
+const REAPER: &str = r#"
+trap '' HUP INT TERM PIPE
+dir=$1; shift
+said=$(sbatch "$@" </dev/null); status=$?
+job=$(printf '%s\n' "$said" | sed -nE -e "s/$(printf '\033')[[][0-9;]*m//g" -e 's/ on cluster /;/' \
+  -e 's/^[[:space:]]*([0-9]+(;[[:alnum:]_.-]+)?)[[:space:]]*$/\1/p' \
+  -e 's/.*Submitted batch job ([0-9]+(;[[:alnum:]_.-]+)?).*/\1/p' | sort -u)
+if [ $(echo "$job" | wc -w) -eq 1 ]; then
+  echo "flotilla-job $job"
+  read -r _
+  case $job in *';'*) set -- "--clusters=${job#*;}" "${job%%;*}" ;; *) set -- "$job" ;; esac
+  for pause in 2 10 60 300 0; do scancel --quiet "$@" && break; sleep $pause; done
+else
+  printf '%s\n' "$said"
+  [ $status -ne 0 ] || echo "cannot tell the id of the job: find it with squeue, and cancel it with scancel"
+fi
+rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
+"#;
+
+/// The batch script, with the directory and more options of the worker.
+const PILOT: &str = r#"#!/bin/sh
+dir=$1; shift
+platform=$(uname -m)-$(uname -s | tr A-Z a-z)
+[ -x "$dir/runner-$platform" ] || { echo "there is no runner for $platform (--worker-binaries)"; exit 1; }
+exec "$dir/runner-$platform" --subcommand=worker --connect="$dir/token" --pilot="$SLURM_ARRAY_TASK_ID" \
+  --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
+"#;
+
+/// A job that was submitted. It is cancelled when this is dropped.
+pub(super) struct SlurmJob {
+    /// As `sbatch --parsable` prints it: `ID` or `ID;CLUSTER`.
+    pub id: String,
+    /// The directory with the token and the logs.
+    pub dir: PathBuf,
+    reaper: CommandStream,
+}
+
+impl SlurmJob {
+    /// Submits the pilots. `program` is this program.
+    pub(super) async fn submit(
+        options: &SlurmOptions,
+        program: &Path,
+        binaries: &Binaries,
+        file: &PilotFile,
+    ) -> Result<Self, String> {
+        which::which("sbatch").map_err(|_| "cannot start `sbatch`: no such program")?;
+        for name in ["bin", "slurm"] {
+            let dir = options.directory.join(name);
+            make_private(&dir).map_err(|error| {
+                format!(
+                    "cannot use {}: {error}; or set launch.slurm.directory",
+                    dir.display()
+                )
+            })?;
+        }
+        let mut copies = Vec::new();
+        for platform in binaries.platforms() {
+            let binary = binaries.of(&platform).await?;
+            let dir = options.directory.join("bin");
+            let shown = dir.display().to_string();
+            let copy = tokio::task::spawn_blocking(move || copy(&binary, &dir))
+                .await
+                .map_err(io::Error::from);
+            copies.push((
+                platform,
+                copy.flatten()
+                    .map_err(|error| format!("cannot copy runner to {shown}: {error}"))?,
+            ));
+        }
+        let dir = options
+            .directory
+            .join("slurm")
+            .join(RunId::random().to_string());
+        if let Err(error) = lay_out(&dir, &copies, file) {
+            let _ = fs::remove_dir_all(&dir);
+            return Err(format!("cannot write to {}: {error}", dir.display()));
+        }
+        let mut argv = with_plain_environment(&["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"]);
+        argv.extend([dir.clone().into()].into_iter().chain(arguments(options)));
+        let logs = format!(
+            "--output={}/%a.log",
+            dir.display().to_string().replace('%', "%%")
+        );
+        argv.extend([
+            logs.into(),
+            "--open-mode=append".into(),
+            dir.join("pilot.sh").into(),
+            dir.clone().into(),
+        ]);
+        argv.extend(
+            options
+                .store
+                .iter()
+                .map(|store| format!("--store={store}").into()),
+        );
+        let (mut reaper, mut watch) = process::start(program, argv)
+            .await
+            .map_err(|error| error.to_string())?;
+        match find_line(&mut reaper, &["flotilla-job"]).await {
+            Ok((_, id)) => Ok(Self { id, dir, reaper }),
+            Err(stdout) => Err(watch.failure(&stdout).await),
+        }
+    }
+
+    /// Cancels the job, and removes its directory.
+    pub(super) async fn cancel(mut self) {
+        let _ = self.reaper.shutdown().await;
+        let _ = timeout(CANCEL_TIMEOUT, self.reaper.read_to_end(&mut Vec::new())).await;
+    }
+}
+
+/// Asks Slurm whether it would accept the job, and when it would start.
+pub(in crate::launch) async fn check(
+    options: &SlurmOptions,
+    program: &Path,
+) -> Result<String, String> {
+    let argv = ["sbatch".into()]
+        .into_iter()
+        .chain(arguments(options))
+        .chain(["--test-only".into(), "--wrap=true".into()]);
+    let [_, words] = process::output(program, argv.collect(), COMMAND_TIMEOUT).await?;
+    let start = words
+        .split_once(" to start at ")
+        .and_then(|(_, rest)| rest.split(' ').next());
+    Ok(start.map_or_else(
+        || "Slurm accepts the job".into(),
+        |time| format!("Slurm expects the first to start at {time}"),
+    ))
+}
+
+/// Returns a command without the user's variables that hide a job from `squeue` and `scancel`, delay its id, or divert its
+/// log. Other variables of `sbatch` stay: sites choose the account and the partition with them.
+pub(super) fn with_plain_environment(words: &[&str]) -> Vec<OsString> {
+    let mut argv = vec!["env".into()];
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        let is_filter = text.starts_with("SQUEUE_") || text.starts_with("SCANCEL_");
+        if is_filter || name == "SBATCH_WAIT" || name == "SBATCH_ERROR" {
+            argv.extend(["-u".into(), name]);
+        }
+    }
+    argv.extend(words.iter().map(OsString::from));
+    argv
+}
+
+/// The user's arguments may replace the first of ours, but not the last.
+fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
+    let array = format!("--array=1-{}", options.pilots);
+    let last = [
+        "--parsable".into(),
+        "--no-requeue".into(),
+        "--chdir=/".into(),
+        array,
+    ];
+    ["--job-name=flotilla".to_owned()]
+        .into_iter()
+        .chain(options.args.iter().cloned())
+        .chain(last)
+        .map(Into::into)
+}
+
+fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(dir)?;
+    copies
+        .iter()
+        .try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
+    flotilla_os::replace(&dir.join("pilot.sh"), PILOT.as_bytes())?;
+    file.write(&dir.join("token"))
+}
+
+/// Copies a program to where the nodes can run it, unless a sound copy is there. It may be rebuilt while pilots wait.
+fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
+    let path = dir.join(&binary.name);
+    // Another user could change a file of theirs after its digest was checked.
+    let is_ours = path
+        .symlink_metadata()
+        .is_ok_and(|found| other_owner(&found).is_none());
+    let content = || flotilla_os::open(&path).and_then(|mut file| digest_of(&mut file));
+    if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
+        let _ = flotilla_os::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
+        return Ok(path);
+    }
+    for entry in fs::read_dir(dir)?
+        .flatten()
+        .filter(|it| it.file_name().as_encoded_bytes().starts_with(b"runner-"))
+    {
+        if entry
+            .metadata()
+            .and_then(|it| it.modified())
+            .is_ok_and(|then| then.elapsed().is_ok_and(|age| age > BINARY_AGE))
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+    let programs = WriteRoot::open(dir)?;
+    let mut draft = programs.draft(binary.name.as_ref(), 0o700)?;
+    io::copy(&mut flotilla_os::open(&binary.path)?, &mut draft.file)?;
+    draft
+        .file
+        .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+    draft.replace()?;
+    Ok(path)
+}

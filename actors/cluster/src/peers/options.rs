@@ -1,0 +1,73 @@
+//! What a run tells its peers, and how it reaches them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_messages::packet::Engine;
+use flotilla_messages::{Fingerprint, Trial};
+use flotilla_net::link::Timing;
+use flotilla_net::trust::identity::Identity;
+use flotilla_store::inputs::Selection;
+
+use crate::daemon_client::DaemonSession;
+use crate::launch::LaunchOptions;
+use crate::proxy::{Gateway, Target};
+
+/// The options for running tests on peers.
+#[derive(Clone, Debug)]
+pub struct PeersOptions {
+    /// The identity of this client.
+    pub identity: Arc<Identity>,
+    /// The peers to use from the start.
+    pub peers: Vec<Target>,
+    /// How those of them are started that are workers.
+    pub launch: LaunchOptions,
+    /// The gateway, if it is one of them.
+    pub gateway: Option<Arc<dyn Gateway>>,
+    /// Whether other peers join as soon as the daemon reports that they can be used.
+    pub others_join: bool,
+    /// The keys that are accepted from a peer whose key is not known in advance.
+    pub trusted: Vec<Fingerprint>,
+    /// Peers are brought in once the run has lasted this long without ending; `None`: once that is expected to pay off.
+    pub after: Option<Duration>,
+    /// The files that the tests need.
+    pub inputs: Selection,
+    /// The file that keeps the digests of inputs between runs.
+    pub cache: PathBuf,
+    /// The engine's requirements of a machine.
+    pub engine: Engine,
+    /// Environment variables for the tests on peers.
+    pub env: Vec<(String, String)>,
+    /// How long a peer may make no progress, on top of the time that its work may take.
+    pub timeout: Duration,
+    /// How often a test that is suspected of killing executors runs alone on a peer before it is given up.
+    pub infra_retries: u32,
+    /// How long a run without local jobs waits for a peer to come back.
+    pub infra_wait: Duration,
+    /// The oldest protocol version whose peers can run these tests.
+    pub oldest_version: u16,
+    /// The timeouts of links.
+    pub timing: Timing,
+    /// A session with this host's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to
+    /// it, and learns from it which peers lose trust, come back or move. Without it, all stays as it was when the run
+    /// began.
+    pub daemon: Option<DaemonSession>,
+}
+
+/// The settings of a run that apply on its peers as well.
+#[derive(Clone, Debug)]
+pub struct RunTerms {
+    /// The tree's root on this machine.
+    pub root: PathBuf,
+    /// Number of bytes of each output stream that are kept.
+    pub output_cap: usize,
+    /// The trials of engines that may be unable to run any test.
+    pub trials: Vec<Trial>,
+    /// Whether to record how much memory tests use.
+    pub memory: bool,
+    /// Number of HEAVY tests that run at a time on each machine; 0 counts as 1.
+    pub max_heavy: usize,
+    /// Whether to keep the output of tests that ended as expected.
+    pub keep_passing_output: bool,
+}

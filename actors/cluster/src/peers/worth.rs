@@ -1,0 +1,115 @@
+//! Whether a run is long enough to ask peers: their inputs have to be read and sent, which slows this machine down.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use flotilla_messages::inputs::Digest;
+use flotilla_os::sealed::{self, Magic};
+
+/// The time between two estimates. By the first one, tests without a history have shown whether they are short.
+pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
+/// The time to join that is assumed for a tree which has never been sent.
+const ASSUMED: Duration = Duration::from_millis(500);
+/// Less work than this is never worth the risk that a slow peer has the last test.
+const MIN_RUN_LENGTH: Duration = Duration::from_secs(1);
+/// A run that lasts this long asks in any case: the estimate may be wrong, and the last join may have sent much more.
+const LATEST: Duration = Duration::from_secs(3);
+
+const MAGIC: Magic = *b"FLJOIN\0\x01";
+/// The size of a record: 8 bytes of the digest of a root's path, and 4 of milliseconds.
+const RECORD: usize = 12;
+/// The number of trees that are remembered.
+const MAX_TREES: usize = 64;
+
+/// Whether to ask peers that take `join` to get ready, in a run of this `age` whose waiting tests would take `left`.
+pub(super) fn is_worthwhile(age: Duration, left: Duration, join: Duration) -> bool {
+    age >= LATEST || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
+}
+
+/// How long the first peer took to join the last run of a tree, from the start of the scan.
+#[derive(Clone, Debug)]
+pub(super) struct JoinTime {
+    file: PathBuf,
+    tree: Digest,
+}
+
+impl JoinTime {
+    pub(super) fn new(file: PathBuf, root: &Path) -> Self {
+        Self {
+            file,
+            tree: Digest::of(root.as_os_str().as_encoded_bytes()),
+        }
+    }
+
+    pub(super) fn expected(&self) -> Duration {
+        let own = self
+            .records()
+            .into_iter()
+            .find(|record| self.is_own(record));
+        own.and_then(|record| record.last_chunk().copied())
+            .map_or(ASSUMED, |millis| {
+                Duration::from_millis(u32::from_be_bytes(millis).into())
+            })
+    }
+
+    pub(super) fn record(&self, took: Duration) {
+        let millis = u32::try_from(took.as_millis())
+            .unwrap_or(u32::MAX)
+            .to_be_bytes();
+        let others = self
+            .records()
+            .into_iter()
+            .filter(|record| !self.is_own(record))
+            .take(MAX_TREES - 1);
+        let body: Vec<u8> = self.tree.0[..8]
+            .iter()
+            .copied()
+            .chain(millis)
+            .chain(others.flatten())
+            .collect();
+        if let Err(error) = sealed::write(&self.file, &MAGIC, &body) {
+            log::info!("cannot write {}: {error}", self.file.display());
+        }
+    }
+
+    fn is_own(&self, record: &[u8; RECORD]) -> bool {
+        record[..8] == self.tree.0[..8]
+    }
+
+    fn records(&self) -> Vec<[u8; RECORD]> {
+        sealed::read(&self.file, &MAGIC)
+            .unwrap_or_default()
+            .as_chunks()
+            .0
+            .to_vec()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peers_are_asked_if_they_would_be_there_for_half_of_the_rest() {
+        let asks = |times: [u64; 3]| {
+            let [age, left, join] = times.map(Duration::from_millis);
+            is_worthwhile(age, left, join)
+        };
+        assert!(asks([100, 1900, 50]) && asks([100, 8000, 4000]) && asks([3000, 0, 60_000]));
+        assert!(!asks([100, 900, 50]) && !asks([100, 7000, 4000]));
+    }
+
+    #[test]
+    fn each_tree_has_the_time_of_its_last_join() {
+        let dir = tempfile::tempdir().unwrap();
+        let [a, b, c] =
+            ["a", "b", "c"].map(|root| JoinTime::new(dir.path().join("joins"), root.as_ref()));
+        for (tree, seconds) in [(&a, 1), (&b, 2), (&a, 3)] {
+            tree.record(Duration::from_secs(seconds));
+        }
+        assert_eq!(
+            [a, b, c].map(|tree| tree.expected().as_millis()),
+            [3000, 2000, 500]
+        );
+    }
+}

@@ -1,0 +1,404 @@
+//! Decides where each peer gets a large blob from: from this machine, or from a peer that has it. Without a clock or an
+//! actor.
+//!
+//! The first peer that requests a blob gets it from this machine. The others wait until that peer is ready, and fetch
+//! the blob from it. Each ready peer serves others in turn, a few at a time. So a hundred peers do not all pull the
+//! same engine through this machine's network connection. A peer that cannot fetch a blob requests it again, and gets
+//! it from this machine. So does a peer that has waited too long.
+//!
+//! Nobody waits for a peer that is silent, or is sent to one from which a fetch has failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_execution::executor::ExecutorId;
+use flotilla_messages::Fingerprint;
+use flotilla_messages::inputs::Digest;
+
+/// Maximum number of peers that one peer serves at a time.
+const MAX_AT_ONE: usize = 3;
+
+/// A peer that has blobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Holder {
+    /// The peer's key.
+    pub key: Fingerprint,
+    /// The exporter value of the link to the peer, by which tickets name the job there.
+    pub job: [u8; 32],
+}
+
+/// The source of some blobs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Grant {
+    /// This machine sends them.
+    Own(Vec<Digest>),
+    /// The peer fetches them from another peer.
+    Elsewhere(Vec<Digest>, Holder),
+}
+
+/// The state of all large blobs among the peers of a run.
+#[derive(Debug, Default)]
+pub struct Exchange {
+    peers: BTreeMap<ExecutorId, ExchangePeer>,
+}
+
+#[derive(Debug)]
+struct ExchangePeer {
+    holder: Holder,
+    /// True if the peer has all inputs of the run, and no fetch from it has failed.
+    serves: bool,
+    silent: bool,
+    /// The blobs that the peer has requested, each with its source.
+    blobs: BTreeMap<Digest, SourceState>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SourceState {
+    Waits,
+    /// It gets the blob from this machine.
+    Own,
+    /// It fetches the blob from that peer.
+    From(ExecutorId),
+}
+
+/// The grants to send, each with its receiver.
+pub type Grants = Vec<(ExecutorId, Grant)>;
+
+impl ExchangePeer {
+    fn new(holder: Holder) -> Self {
+        Self {
+            holder,
+            serves: false,
+            silent: false,
+            blobs: BTreeMap::new(),
+        }
+    }
+
+    /// Gives this source to the blobs that it waits for and that `takes` accepts, and returns them.
+    fn grant(&mut self, source: SourceState, mut takes: impl FnMut(Digest) -> bool) -> Vec<Digest> {
+        let mut granted = Vec::new();
+        for (digest, state) in &mut self.blobs {
+            if *state == SourceState::Waits && takes(*digest) {
+                *state = source;
+                granted.push(*digest);
+            }
+        }
+        granted
+    }
+
+    /// Returns the peers that it fetches from.
+    fn holders(&self) -> BTreeSet<ExecutorId> {
+        self.blobs
+            .values()
+            .filter_map(|state| state.holder())
+            .collect()
+    }
+}
+
+impl SourceState {
+    fn holder(self) -> Option<ExecutorId> {
+        if let Self::From(holder) = self {
+            Some(holder)
+        } else {
+            None
+        }
+    }
+}
+
+impl Exchange {
+    /// Handles a peer's request for large blobs. A blob that the peer requests a second time is sent from this machine.
+    pub fn asks(&mut self, peer: ExecutorId, holder: Holder, digests: &[Digest]) -> Grants {
+        let asker = self
+            .peers
+            .entry(peer)
+            .or_insert_with(|| ExchangePeer::new(holder));
+        let mut again = Vec::new();
+        let mut failed = Vec::new();
+        for digest in digests {
+            match asker.blobs.get_mut(digest) {
+                Some(state) => {
+                    failed.extend(std::mem::replace(state, SourceState::Own).holder());
+                    again.push(*digest);
+                }
+                None => drop(asker.blobs.insert(*digest, SourceState::Waits)),
+            }
+        }
+        for holder in failed {
+            self.peers
+                .entry(holder)
+                .and_modify(|holder| holder.serves = false);
+        }
+        let mut grants = self.grant_waiting();
+        if !again.is_empty() {
+            grants.push((peer, Grant::Own(again)));
+        }
+        grants
+    }
+
+    /// Records that a peer has all inputs, whether it had to request any or not.
+    pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> Grants {
+        let peer = self
+            .peers
+            .entry(peer)
+            .or_insert_with(|| ExchangePeer::new(holder));
+        peer.serves = true;
+        peer.silent = false;
+        peer.blobs.clear();
+        self.grant_waiting()
+    }
+
+    /// Removes a peer that has gone. Peers that were fetching from it will request the blobs again.
+    pub fn left(&mut self, peer: ExecutorId) -> Grants {
+        self.peers.remove(&peer);
+        self.grant_waiting()
+    }
+
+    /// Grants a peer that has waited long enough all blobs that it still waits for, from this machine.
+    pub fn impatient(&mut self, peer: ExecutorId) -> Option<Grant> {
+        let blobs = self.peers.get_mut(&peer)?.grant(SourceState::Own, |_| true);
+        (!blobs.is_empty()).then_some(Grant::Own(blobs))
+    }
+
+    /// Whether the peer has requested large blobs, and is neither ready nor gone.
+    pub fn is_receiving(&self, peer: ExecutorId) -> bool {
+        self.peers
+            .get(&peer)
+            .is_some_and(|peer| !peer.blobs.is_empty())
+    }
+
+    /// Records whether a peer is silent.
+    pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> Grants {
+        let Some(peer) = self
+            .peers
+            .get_mut(&peer)
+            .filter(|peer| peer.silent != silent)
+        else {
+            return Vec::new();
+        };
+        peer.silent = silent;
+        self.grant_waiting()
+    }
+
+    /// Grants waiting peers the blobs that have a source now.
+    fn grant_waiting(&mut self) -> Grants {
+        let mut holders = self.holders();
+        let blobs = self
+            .peers
+            .values()
+            .filter(|peer| !peer.silent)
+            .flat_map(|peer| &peer.blobs);
+        let mut underway: BTreeSet<Digest> = blobs
+            .filter(|(_, state)| **state != SourceState::Waits)
+            .map(|(digest, _)| *digest)
+            .collect();
+        let mut grants = Vec::new();
+        for (&number, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.silent) {
+            let Some((&(served, from), &holder)) = holders.first_key_value() else {
+                let blobs = peer.grant(SourceState::Own, |digest| underway.insert(digest));
+                grants.extend((!blobs.is_empty()).then_some((number, Grant::Own(blobs))));
+                continue;
+            };
+            // All from one holder: a peer runs only two fetches at a time.
+            let blobs = peer.grant(SourceState::From(from), |_| served < MAX_AT_ONE);
+            if !blobs.is_empty() {
+                holders.pop_first();
+                holders.insert((served + 1, from), holder);
+                grants.push((number, Grant::Elsewhere(blobs, holder)));
+            }
+        }
+        grants
+    }
+
+    /// Returns the peers that can be fetched from, by the number of peers that they serve.
+    fn holders(&self) -> BTreeMap<(usize, ExecutorId), Holder> {
+        let heard = || self.peers.iter().filter(|(_, peer)| !peer.silent);
+        let mut served: BTreeMap<ExecutorId, usize> = BTreeMap::new();
+        for holder in heard().flat_map(|(_, peer)| peer.holders()) {
+            *served.entry(holder).or_default() += 1;
+        }
+        heard()
+            .filter(|(_, peer)| peer.serves)
+            .map(|(number, peer)| {
+                (
+                    (served.get(number).copied().unwrap_or(0), *number),
+                    peer.holder,
+                )
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn holder(number: u32) -> Holder {
+        Holder {
+            key: Fingerprint([number as u8; 32]),
+            job: [0; 32],
+        }
+    }
+
+    fn digest(number: u8) -> Digest {
+        Digest([number; 32])
+    }
+
+    fn asks(exchange: &mut Exchange, number: u32, blob: u8) -> Grants {
+        exchange.asks(ExecutorId(number), holder(number), &[digest(blob)])
+    }
+
+    fn own(number: u32) -> (ExecutorId, Grant) {
+        (ExecutorId(number), Grant::Own(vec![digest(1)]))
+    }
+
+    fn from(number: u32, there: u32) -> (ExecutorId, Grant) {
+        (
+            ExecutorId(number),
+            Grant::Elsewhere(vec![digest(1)], holder(there)),
+        )
+    }
+
+    #[test]
+    fn the_first_gets_it_from_here_and_the_others_from_those_who_have_it() {
+        let mut exchange = Exchange::default();
+        assert_eq!(asks(&mut exchange, 1, 1), [own(1)]);
+        for number in 2..=5 {
+            assert_eq!(asks(&mut exchange, number, 1), []);
+        }
+        assert_eq!(
+            exchange.ready(ExecutorId(1), holder(1)),
+            [from(2, 1), from(3, 1), from(4, 1)],
+            "three at a time"
+        );
+        assert_eq!(
+            exchange.ready(ExecutorId(2), holder(2)),
+            [from(5, 2)],
+            "each that has it serves others"
+        );
+        assert_eq!(asks(&mut exchange, 6, 1), [from(6, 2)], "the less busy one");
+    }
+
+    #[test]
+    fn who_had_it_all_along_serves_others_as_well() {
+        let mut exchange = Exchange::default();
+        assert_eq!(exchange.ready(ExecutorId(1), holder(1)), []);
+        assert_eq!(asks(&mut exchange, 2, 1), [from(2, 1)]);
+        assert_eq!(exchange.left(ExecutorId(1)), []);
+        assert_eq!(asks(&mut exchange, 3, 1), [], "the second may have it soon");
+    }
+
+    #[test]
+    fn who_cannot_fetch_it_gets_it_from_here() {
+        let mut exchange = Exchange::default();
+        asks(&mut exchange, 1, 1);
+        asks(&mut exchange, 2, 1);
+        exchange.ready(ExecutorId(1), holder(1));
+        assert_eq!(asks(&mut exchange, 2, 1), [own(2)]);
+        assert_eq!(
+            asks(&mut exchange, 2, 1),
+            [own(2)],
+            "as often as it asks, which is bounded elsewhere"
+        );
+    }
+
+    #[test]
+    fn when_the_first_is_lost_the_next_takes_its_place() {
+        let mut exchange = Exchange::default();
+        asks(&mut exchange, 1, 1);
+        asks(&mut exchange, 2, 1);
+        asks(&mut exchange, 3, 1);
+        assert_eq!(exchange.left(ExecutorId(1)), [own(2)]);
+        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(3, 2)]);
+    }
+
+    #[test]
+    fn nobody_waits_for_a_silent_peer() {
+        let mut exchange = Exchange::default();
+        (1..=7).for_each(|number| drop(asks(&mut exchange, number, 1)));
+        assert_eq!(exchange.silent(ExecutorId(1), true), [own(2)]);
+        assert_eq!(
+            exchange.ready(ExecutorId(2), holder(2)),
+            [from(3, 2), from(4, 2), from(5, 2)]
+        );
+        assert_eq!(exchange.silent(ExecutorId(6), true), []);
+        assert_eq!(exchange.silent(ExecutorId(3), true), [from(7, 2)]);
+    }
+
+    #[test]
+    fn a_holder_that_failed_one_peer_gets_no_other() {
+        let mut exchange = Exchange::default();
+        exchange.ready(ExecutorId(1), holder(1));
+        (2..=5).for_each(|number| drop(asks(&mut exchange, number, 1)));
+        assert_eq!(asks(&mut exchange, 2, 1), [own(2)]);
+        assert_eq!(exchange.ready(ExecutorId(2), holder(2)), [from(5, 2)]);
+    }
+
+    #[test]
+    fn all_blobs_of_a_peer_come_from_one_holder() {
+        let mut exchange = Exchange::default();
+        let blobs = [1, 2, 3].map(digest);
+        (1..=3).for_each(|number| drop(exchange.ready(ExecutorId(number), holder(number))));
+        let grants = exchange.asks(ExecutorId(4), holder(4), &blobs);
+        assert_eq!(
+            grants,
+            [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]
+        );
+    }
+
+    #[test]
+    fn nobody_waits_for_ever() {
+        let mut exchange = Exchange::default();
+        asks(&mut exchange, 1, 1);
+        asks(&mut exchange, 2, 1);
+        assert_eq!(exchange.impatient(ExecutorId(2)), Some(own(2).1));
+        assert_eq!(exchange.impatient(ExecutorId(2)), None);
+        assert_eq!(exchange.impatient(ExecutorId(9)), None);
+    }
+
+    proptest! {
+        #[test]
+        fn whoever_asks_gets_it_in_the_end(
+            steps in proptest::collection::vec((0..3_u8, 1..6_u32, 1..4_u8), 0..60),
+        ) {
+            let mut exchange = Exchange::default();
+            let mut granted: BTreeMap<ExecutorId, BTreeSet<Digest>> = BTreeMap::new();
+            let mut asked = granted.clone();
+            let mut gone = BTreeSet::new();
+            let note = |grants: Grants, granted: &mut BTreeMap<_, BTreeSet<_>>| {
+                for (number, grant) in grants {
+                    let (Grant::Own(blobs) | Grant::Elsewhere(blobs, _)) = grant;
+                    granted.entry(number).or_default().extend(blobs);
+                }
+            };
+            for (step, number, blob) in steps {
+                let peer = ExecutorId(number);
+                if gone.contains(&peer) {
+                    continue;
+                }
+                match step {
+                    0 => {
+                        asked.entry(peer).or_default().insert(digest(blob));
+                        note(asks(&mut exchange, number, blob), &mut granted);
+                    }
+                    // A peer becomes ready only once it was granted everything it requested.
+                    1 if granted.get(&peer) == asked.get(&peer) => {
+                        note(exchange.ready(peer, holder(number)), &mut granted);
+                    }
+                    1 => {}
+                    _ => {
+                        gone.insert(peer);
+                        note(exchange.left(peer), &mut granted);
+                    }
+                }
+                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MAX_AT_ONE));
+            }
+            let numbers: Vec<_> = exchange.peers.keys().copied().collect();
+            for number in numbers {
+                let grants = exchange.impatient(number).map(|grant| (number, grant));
+                note(grants.into_iter().collect(), &mut granted);
+                prop_assert_eq!(granted.get(&number), asked.get(&number));
+            }
+        }
+    }
+}

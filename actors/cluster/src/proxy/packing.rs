@@ -1,0 +1,150 @@
+//! Makes the packs for one peer, compressed as hard as its link leaves time for.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use flotilla_messages::inputs::{Digest, Effort, LARGEST_PACK, Pack, PackError, Packer};
+use flotilla_messages::wire::OMITTED_DIGESTS_VERSION;
+use flotilla_store::inputs::{Packs, SendError, Tree};
+
+/// With this many bytes in its queue, a link is slower than compression: the kernel has as much as it takes.
+const BUSY_QUEUE: usize = 32 << 10;
+/// The efforts, from a link that is quick to one that is slow. A pack that finds the link busy moves two steps up, any other
+/// one step down. The last effort has many steps: a slow link does not run dry as soon as its queue is empty.
+const STEPS: [Effort; 16] = {
+    use Effort::{High, Least, Low, Medium, Most};
+    [
+        Least, Least, Least, Low, Medium, Medium, High, High, Most, Most, Most, Most, Most, Most,
+        Most, Most,
+    ]
+};
+
+/// The step of a new link.
+const FIRST_STEP: usize = 5;
+
+/// How packs are made for one peer. Clones share their content.
+#[derive(Clone, Debug)]
+pub(super) struct Packing {
+    omits_digests: bool,
+    /// An index of [`STEPS`].
+    step: Arc<AtomicUsize>,
+}
+
+impl Default for Packing {
+    fn default() -> Self {
+        Self::of_version(0)
+    }
+}
+
+impl Packing {
+    /// The packing for a link of this protocol version.
+    pub(super) fn of_version(version: u16) -> Self {
+        Self {
+            omits_digests: version >= OMITTED_DIGESTS_VERSION,
+            step: Arc::new(FIRST_STEP.into()),
+        }
+    }
+
+    /// Records that a pack found this many bytes waiting before it. A small pack says nothing: it took no time to make.
+    pub(super) fn found_queue(&self, pack: &Pack, bytes: usize) {
+        if pack.unpacked as usize >= LARGEST_PACK / 4 {
+            let step = self.step.load(Relaxed);
+            let next = if bytes >= BUSY_QUEUE {
+                (step + 2).min(STEPS.len() - 1)
+            } else {
+                step.saturating_sub(1)
+            };
+            self.step.store(next, Relaxed);
+        }
+    }
+
+    /// Returns the effort for the next pack.
+    pub(super) fn effort(&self) -> Effort {
+        STEPS[self.step.load(Relaxed)]
+    }
+
+    /// Returns a packer whose packs the peer can read.
+    pub(super) fn packer(&self) -> Result<Packer, PackError> {
+        let mut packer = Packer::new()?;
+        if self.omits_digests {
+            packer.omit_digests();
+        }
+        Ok(packer)
+    }
+
+    /// Packs the requested blobs, until `take` returns false. Blocks.
+    pub(super) fn pack(
+        &self,
+        tree: &Tree,
+        asked: Vec<Digest>,
+        mut take: impl FnMut(Pack) -> bool,
+    ) -> Result<(), SendError> {
+        let mut packs = Packs::new(tree, asked)?;
+        *packs.packer() = self.packer()?;
+        loop {
+            packs.packer().set_effort(self.effort());
+            if !packs.next().transpose()?.is_some_and(&mut take) {
+                return Ok(());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use flotilla_store::inputs::{Selection, StatCache, scan};
+
+    fn only_pack(packing: &Packing) -> Pack {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("text"), include_str!("packing.rs")).unwrap();
+        let selection = Selection {
+            root: dir.path().into(),
+            chosen: vec!["text".into()],
+            ..Selection::default()
+        };
+        let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
+        let mut first = None;
+        packing
+            .pack(&tree, tree.files.keys().copied().collect(), |pack| {
+                first.replace(pack).is_none()
+            })
+            .unwrap();
+        first.unwrap()
+    }
+
+    #[test]
+    fn older_peers_get_all_digests() {
+        let states = |version| {
+            only_pack(&Packing::of_version(version))
+                .unpack()
+                .unwrap()
+                .states_digests()
+        };
+        assert_eq!([6, 7].map(states), [true, false]);
+    }
+
+    #[test]
+    fn packs_get_smaller_when_the_link_has_a_queue() {
+        let packing = Packing::default();
+        let find = |size: usize, bytes| {
+            STEPS.iter().for_each(|_| {
+                packing.found_queue(
+                    &Pack {
+                        unpacked: size as u32,
+                        data: Vec::new(),
+                    },
+                    bytes,
+                )
+            });
+        };
+        find(LARGEST_PACK, 0);
+        assert_eq!(packing.effort(), Effort::Least);
+        let quick = only_pack(&packing);
+        find(LARGEST_PACK, BUSY_QUEUE);
+        find(1000, 0);
+        assert_eq!(packing.effort(), Effort::Most);
+        assert!(only_pack(&packing).data.len() < quick.data.len());
+    }
+}

@@ -1,0 +1,534 @@
+//! The actor that keeps the registry of peers.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use actix::fut::{ready, wrap_future};
+use actix::{
+    Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
+    ResponseActFuture, ResponseFuture,
+};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::local::{HeardView, PeerView};
+use flotilla_messages::wire::Versions;
+use flotilla_net::discovery::{Census, Discovery, GetCensus, Notice, OwnState};
+use flotilla_net::membership::Peer;
+use flotilla_net::trust::{
+    Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys,
+};
+use flotilla_os::unix_seconds;
+use flotilla_runtime::{DeathWatch, reactor_now};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+
+use super::core::{Effect, Input, RegistryCore};
+use super::neighbours::TICK;
+use super::table::PeerRecord;
+use super::twins::replaced_but_present;
+use super::view::{Viewpoint, view};
+use crate::DaemonEvent;
+use crate::status::{BoundLinks, DialPeer, Doubt, LinkReport};
+
+/// The time between two checks of Work ports that did not answer.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a Work port may take to answer.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long [`GetWorkAddress`] waits for a link to a spare peer.
+const LINK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The registry of all peers. Has trusted peers dialled.
+pub struct PeerRegistry {
+    own: Fingerprint,
+    core: RegistryCore,
+    trusted: TrustedKeys,
+    trust: Addr<TrustStore>,
+    dial: Recipient<DialPeer>,
+    doubt: Recipient<Doubt>,
+    bound: Recipient<BoundLinks>,
+    /// The requests for the addresses of spare peers that are being dialled.
+    awaited: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
+    discovery: Option<Addr<Discovery>>,
+    watch: DeathWatch<DaemonEvent>,
+}
+
+/// What the registry needs to know about this machine.
+#[derive(Clone, Copy, Debug)]
+pub struct ThisMachine {
+    /// The fingerprint of its key.
+    pub own: Fingerprint,
+    /// The protocol versions that it speaks.
+    pub versions: Versions,
+    /// Its first announcement.
+    pub state: OwnState,
+}
+
+/// Discovery was started; this is its actor.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct SetDiscovery(pub Addr<Discovery>);
+
+/// Requests everything that is known about all peers.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "PeerSnapshot")]
+pub struct GetPeers;
+
+/// Everything that is known about all peers.
+#[derive(Clone, Debug)]
+pub struct PeerSnapshot {
+    /// The peers, in the order of their fingerprints.
+    pub peers: Vec<PeerView>,
+    /// Counters of what discovery has received; `None` if discovery does not run.
+    pub heard: Option<HeardView>,
+    /// The state of trust of every known key.
+    pub standings: Standings,
+    /// Warnings about keys that were used in two places.
+    pub warnings: Vec<String>,
+}
+
+/// Requests the key with this fingerprint, if its machine was heard.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<[u8; 32]>")]
+pub struct GetHeardKey(pub Fingerprint);
+
+/// Requests the address of a peer's Work port, if a link proves that the peer is on that host. A spare peer is
+/// dialled for that.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<SocketAddr>")]
+pub struct GetWorkAddress(pub Fingerprint);
+
+/// Requests the machines on which `peerd pair` runs and that are not trusted here.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<Peer>")]
+pub struct GetPairingPeers {
+    /// Requests the machine with this key instead, if it was heard, even if it does not run `peerd pair`.
+    pub only: Option<Fingerprint>,
+}
+
+/// Whether `peerd pair` runs on this machine, for others to see.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct SetPairing(pub bool);
+
+/// A report from a runner that this peer did not respond as it should.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Unresponsive(pub Fingerprint);
+
+/// A report from a runner that this peer has refused its run, or has run a test of it.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct ServiceReport {
+    /// The key of the peer.
+    pub key: Fingerprint,
+    /// The reason, if it has refused.
+    pub refusal: Option<String>,
+}
+
+/// A report from a runner about the speed of this peer.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Performance {
+    /// The key of the peer.
+    pub key: Fingerprint,
+    /// Number of tests that the peer finishes while one job slot of this machine finishes 1000.
+    pub permille: u32,
+}
+
+impl PeerRegistry {
+    /// Creates a registry without any peers.
+    pub fn new(
+        machine: ThisMachine,
+        trusted: TrustedKeys,
+        trust: Addr<TrustStore>,
+        dial: Recipient<DialPeer>,
+        doubt: Recipient<Doubt>,
+        bound: Recipient<BoundLinks>,
+        watch: DeathWatch<DaemonEvent>,
+    ) -> Self {
+        let ThisMachine {
+            own,
+            versions,
+            state,
+        } = machine;
+        let core = RegistryCore::new(versions, state).seeded(fastrand::u64(..));
+        Self {
+            own,
+            core,
+            trusted,
+            trust,
+            dial,
+            doubt,
+            bound,
+            awaited: Vec::new(),
+            discovery: None,
+            watch,
+        }
+    }
+
+    /// Answers the requests for addresses whose peers are not spare, or no longer.
+    fn answer_awaited(&mut self) {
+        let table = self.core.table();
+        let is_spare = |key: &Fingerprint| table.get(key).is_some_and(PeerRecord::is_spare);
+        for (key, answer) in self
+            .awaited
+            .extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
+        {
+            let _ = answer.send(
+                table
+                    .get(&key)
+                    .filter(|seen| seen.is_linked())
+                    .and_then(PeerRecord::work_address),
+            );
+        }
+    }
+
+    fn handle(&mut self, input: Input, context: &mut Context<Self>) {
+        let mut effects = Vec::new();
+        for input in [Input::TrustedCount(self.trusted.count()), input] {
+            self.core.handle(Instant::now(), input, &mut effects);
+        }
+        self.answer_awaited();
+        for effect in effects {
+            match effect {
+                Effect::Dial { key, addresses } => self.dial.do_send(DialPeer { key, addresses }),
+                Effect::Announced { issuer, serial } => {
+                    self.trust.do_send(TrustInput::Announced { issuer, serial });
+                }
+                Effect::Feedback(feedback) => {
+                    if let Some(discovery) = &self.discovery {
+                        discovery.do_send(feedback);
+                    }
+                }
+                Effect::Bound(bounded) => self.bound.do_send(BoundLinks(bounded)),
+                Effect::Confirm(peers) => {
+                    let asked = wrap_future::<_, Self>(self.trust.send(GetUnconfirmed(peers)));
+                    context.spawn(asked.map(|keys, this, context| {
+                        this.handle(Input::Unconfirmed(keys.unwrap_or_default()), context);
+                    }));
+                }
+                Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
+                Effect::Announce(state) => {
+                    if let Some(discovery) = &self.discovery {
+                        discovery.do_send(state);
+                    }
+                }
+                Effect::Check { key, address } => {
+                    let checked = wrap_future::<_, Self>(check(address));
+                    context.spawn(checked.map(move |failure, this, context| {
+                        this.handle(
+                            Input::Checked {
+                                key,
+                                address,
+                                failure,
+                            },
+                            context,
+                        );
+                    }));
+                }
+            }
+        }
+    }
+}
+
+impl Actor for PeerRegistry {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
+        context.set_mailbox_capacity(256);
+        context.run_interval(TICK, |this, context| this.handle(Input::Tick, context));
+        context.run_interval(CHECK_INTERVAL, |this, context| {
+            this.handle(Input::CheckAgain, context)
+        });
+    }
+}
+
+/// Returns why nothing answers at this address; `None` if something does.
+async fn check(address: SocketAddr) -> Option<String> {
+    match tokio::time::timeout(CHECK_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(connected) => connected.err().map(|error| error.to_string()),
+        Err(_) => Some("timed out".to_owned()),
+    }
+}
+
+impl Handler<SetDiscovery> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, SetDiscovery(discovery): SetDiscovery, _: &mut Self::Context) {
+        discovery.do_send(self.core.state());
+        self.discovery = Some(discovery);
+    }
+}
+
+impl Handler<Notice> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, notice: Notice, context: &mut Self::Context) {
+        match notice {
+            Notice::Dial(peer) => {
+                let trusted = self.trusted.contains(peer.fingerprint);
+                self.handle(Input::Dial { peer, trusted }, context);
+            }
+            Notice::Updated(peer) => {
+                let trusted = self.trusted.contains(peer.fingerprint);
+                self.handle(Input::Updated { peer, trusted }, context);
+            }
+            Notice::Gone { fingerprint, why } => {
+                self.handle(
+                    Input::Gone {
+                        key: fingerprint,
+                        why,
+                    },
+                    context,
+                );
+            }
+            Notice::OwnKey { boot, address } => {
+                self.handle(
+                    Input::OwnKey {
+                        key: self.own,
+                        boot,
+                        address,
+                    },
+                    context,
+                );
+            }
+            Notice::Missed => {
+                let Some(discovery) = &self.discovery else {
+                    return;
+                };
+                let census = wrap_future::<_, Self>(discovery.send(GetCensus));
+                // Later notices wait: a peer that appears after the census must not count as gone.
+                context.wait(census.map(|census, this, context| {
+                    if let Ok(census) = census {
+                        this.handle(Input::Census(census.peers), context);
+                    }
+                }));
+            }
+            Notice::Failed => self.watch.give_up(),
+        }
+    }
+}
+
+impl Handler<Decision> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, decision: Decision, context: &mut Self::Context) {
+        self.handle(Input::Decision(decision), context);
+    }
+}
+
+impl Handler<LinkReport> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, report: LinkReport, context: &mut Self::Context) {
+        // A check for a twin does not make this machine its own peer.
+        if !matches!(report, LinkReport::Shown { key, .. } if key == self.own) {
+            self.handle(Input::Link(report), context);
+        }
+    }
+}
+
+impl Handler<Unresponsive> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, Unresponsive(key): Unresponsive, context: &mut Self::Context) {
+        if self
+            .core
+            .table()
+            .get(&key)
+            .is_some_and(PeerRecord::is_spare)
+        {
+            self.handle(Input::Needed(key), context);
+        } else {
+            self.doubt.do_send(Doubt(key));
+        }
+    }
+}
+
+impl Handler<ServiceReport> for PeerRegistry {
+    type Result = ();
+
+    fn handle(
+        &mut self,
+        ServiceReport { key, refusal }: ServiceReport,
+        context: &mut Self::Context,
+    ) {
+        self.handle(
+            Input::Service {
+                key,
+                time: unix_seconds(),
+                refusal,
+            },
+            context,
+        );
+    }
+}
+
+impl Handler<Performance> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, Performance { key, permille }: Performance, context: &mut Self::Context) {
+        self.handle(Input::Performance { key, permille }, context);
+    }
+}
+
+impl Handler<SetPairing> for PeerRegistry {
+    type Result = ();
+
+    fn handle(&mut self, SetPairing(pairing): SetPairing, context: &mut Self::Context) {
+        self.handle(Input::Pairing(pairing), context);
+    }
+}
+
+impl Handler<GetHeardKey> for PeerRegistry {
+    type Result = Option<[u8; 32]>;
+
+    fn handle(&mut self, GetHeardKey(key): GetHeardKey, _: &mut Self::Context) -> Self::Result {
+        self.core
+            .table()
+            .get(&key)?
+            .peer
+            .as_ref()
+            .map(|peer| peer.key)
+    }
+}
+
+impl Handler<GetWorkAddress> for PeerRegistry {
+    type Result = ResponseFuture<Option<SocketAddr>>;
+
+    fn handle(
+        &mut self,
+        GetWorkAddress(key): GetWorkAddress,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        let (answer, answered) = oneshot::channel();
+        self.awaited.push((key, answer));
+        self.handle(Input::Needed(key), context);
+        Box::pin(async {
+            tokio::time::timeout(LINK_TIMEOUT, answered)
+                .await
+                .ok()?
+                .ok()?
+        })
+    }
+}
+
+impl Handler<GetPairingPeers> for PeerRegistry {
+    type Result = Vec<Peer>;
+
+    fn handle(
+        &mut self,
+        GetPairingPeers { only }: GetPairingPeers,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        let present = self
+            .core
+            .table()
+            .iter()
+            .filter(|(_, seen)| seen.is_present());
+        let heard = present.filter_map(|(_, seen)| seen.peer.as_ref());
+        let pairing = |peer: &&Peer| match only {
+            Some(only) => peer.fingerprint == only,
+            None => {
+                let says_so = peer.presence.label.is_some_and(|label| label.pairing);
+                says_so && !self.trusted.contains(peer.fingerprint)
+            }
+        };
+        heard.filter(pairing).cloned().collect()
+    }
+}
+
+impl Handler<GetPeers> for PeerRegistry {
+    type Result = ResponseActFuture<Self, PeerSnapshot>;
+
+    fn handle(&mut self, _: GetPeers, _: &mut Self::Context) -> Self::Result {
+        let standings = self.trust.send(GetStandings);
+        let census = self
+            .discovery
+            .as_ref()
+            .map(|discovery| discovery.send(GetCensus));
+        let asked = async move {
+            let census = match census {
+                Some(census) => census.await.ok(),
+                None => None,
+            };
+            (standings.await, census)
+        };
+        Box::pin(
+            wrap_future::<_, Self>(asked).then(|(standings, census), this, _| {
+                // If the trust store is gone, the daemon ends. Until then, no key is trusted.
+                let standings = standings.unwrap_or_default();
+                ready(this.snapshot(standings, census))
+            }),
+        )
+    }
+}
+
+impl PeerRegistry {
+    fn snapshot(&self, standings: Standings, census: Option<Census>) -> PeerSnapshot {
+        let here = Viewpoint {
+            now: reactor_now(),
+            versions: self.core.versions(),
+            own: self.own,
+            others: Some(self.core.table()),
+        };
+        let heard_keys = census
+            .iter()
+            .flat_map(|census| &census.peers)
+            .map(|peer| peer.fingerprint);
+        let certain = heard_keys
+            .chain(standings.keys.iter().map(|standing| standing.key))
+            .collect();
+        let keys = self.core.table().shown(
+            certain,
+            census.as_ref().map_or(usize::MAX, |census| census.capacity),
+        );
+        let mut peers = Vec::with_capacity(keys.len());
+        for key in keys {
+            let standing = standings
+                .keys
+                .binary_search_by_key(&key, |standing| standing.key)
+                .ok()
+                .map(|at| &standings.keys[at]);
+            peers.push(
+                match census.as_ref().and_then(|census| listed(census, &key)) {
+                    // Discovery has the newest data: it does not report every datagram.
+                    Some(peer) => {
+                        let mut seen = self.core.table().get(&key).cloned().unwrap_or_default();
+                        seen.peer = Some(peer.clone());
+                        view(key, Some(&seen), standing, here)
+                    }
+                    None => view(key, self.core.table().get(&key), standing, here),
+                },
+            );
+        }
+        let mut warnings = self.core.warnings(&standings.keys);
+        warnings.extend(replaced_but_present(&peers));
+        PeerSnapshot {
+            peers,
+            heard: census.map(|census| heard(&census)),
+            standings,
+            warnings,
+        }
+    }
+}
+
+fn listed<'a>(census: &'a Census, key: &Fingerprint) -> Option<&'a Peer> {
+    let at = census
+        .peers
+        .binary_search_by_key(key, |peer| peer.fingerprint)
+        .ok()?;
+    census.peers.get(at)
+}
+
+fn heard(census: &Census) -> HeardView {
+    HeardView {
+        port: census.unicast_port,
+        shared_port: census.shared_port,
+        good: census.heard.good,
+        forged: census.heard.forged,
+        malformed: census.heard.malformed,
+        dropped: census.heard.dropped,
+        replayed: census.counters.replayed,
+    }
+}

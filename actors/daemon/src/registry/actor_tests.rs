@@ -1,0 +1,317 @@
+//! Tests of the registry's actor, which play discovery and the links.
+
+use std::net::{SocketAddr, TcpListener};
+use std::time::Instant;
+
+use actix::{Actor, Addr, AsyncContext, Context, Handler};
+use ed25519_dalek::SigningKey;
+use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
+use flotilla_messages::port::status::Load;
+use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
+use flotilla_messages::{Fingerprint, Presence};
+use flotilla_net::discovery::{Notice, OwnState};
+use flotilla_net::membership::{Contact, Peer, Why};
+use flotilla_net::trust::identity::Home;
+use flotilla_net::trust::{
+    Command, GetStandings, Ledger, Policy, TrustOrder, TrustStore, TrustedKeys,
+};
+use flotilla_os::unix_seconds;
+use flotilla_runtime::DeathWatch;
+use tempfile::TempDir;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::{GetPeers, GetWorkAddress, PeerRegistry, Performance, ThisMachine, Unresponsive};
+use crate::status::{BoundLinks, DialPeer, Doubt, LinkReport};
+
+/// A message that the links received.
+#[derive(Debug, PartialEq)]
+enum Request {
+    DialPeer(Fingerprint, Vec<SocketAddr>),
+    Doubt(Fingerprint),
+}
+
+struct Links(UnboundedSender<Request>);
+
+impl Actor for Links {
+    type Context = Context<Self>;
+}
+
+impl Handler<DialPeer> for Links {
+    type Result = ();
+
+    fn handle(&mut self, DialPeer { key, addresses }: DialPeer, _: &mut Self::Context) {
+        let _ = self.0.send(Request::DialPeer(key, addresses));
+    }
+}
+
+impl Handler<Doubt> for Links {
+    type Result = ();
+
+    fn handle(&mut self, Doubt(key): Doubt, _: &mut Self::Context) {
+        let _ = self.0.send(Request::Doubt(key));
+    }
+}
+
+impl Handler<BoundLinks> for Links {
+    type Result = ();
+
+    fn handle(&mut self, _: BoundLinks, _: &mut Self::Context) {}
+}
+
+impl Handler<TrustOrder> for Links {
+    type Result = ();
+
+    fn handle(&mut self, _: TrustOrder, _: &mut Self::Context) {}
+}
+
+struct Host {
+    registry: Addr<PeerRegistry>,
+    heard: UnboundedReceiver<Request>,
+    /// The Work port of the peers, which the registry dials once it has a link.
+    work: TcpListener,
+    _home: TempDir,
+}
+
+fn secret() -> SigningKey {
+    SigningKey::from_bytes(&[1; 32])
+}
+
+fn friend() -> Fingerprint {
+    Fingerprint::of(&secret().verifying_key())
+}
+
+impl Host {
+    /// Creates a host that trusts one key.
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::at(dir.path());
+        home.setup().unwrap();
+        let (sender, heard) = unbounded_channel();
+        let links = Links(sender).start();
+        let (ending, _) = unbounded_channel();
+        let ledger = Ledger::open(&home, Policy::default(), unix_seconds())
+            .unwrap()
+            .0;
+        let trusted = TrustedKeys::default();
+        let registry = Context::<PeerRegistry>::new();
+        let decisions = vec![registry.address().recipient()];
+        let watch = |name| DeathWatch::new(name, ending.clone());
+        let trust = TrustStore::new(
+            ledger,
+            trusted.clone(),
+            links.clone().recipient(),
+            decisions,
+            Box::new(watch("trust")),
+        )
+        .start();
+        let approve = Command::Approve(secret().verifying_key().to_bytes());
+        trust.send(approve).await.unwrap().unwrap();
+        trust.send(GetStandings).await.unwrap();
+        let dial = links.clone().recipient();
+        let doubt = links.clone().recipient();
+        let state = OwnState {
+            jobs: 1,
+            ..OwnState::default()
+        };
+        let registry = registry.run(PeerRegistry::new(
+            ThisMachine {
+                own: Fingerprint([0; 32]),
+                versions: SUPPORTED_VERSIONS,
+                state,
+            },
+            trusted,
+            trust,
+            dial,
+            doubt,
+            links.recipient(),
+            watch("registry"),
+        ));
+        Self {
+            registry,
+            heard,
+            work: TcpListener::bind("127.0.0.1:0").unwrap(),
+            _home: dir,
+        }
+    }
+
+    async fn notice(&self, notice: Notice) {
+        self.registry.send(notice).await.unwrap();
+    }
+
+    async fn report(&self, report: LinkReport) {
+        self.registry.send(report).await.unwrap();
+    }
+
+    async fn view(&self, key: Fingerprint) -> PeerView {
+        let shown = self.registry.send(GetPeers).await.unwrap();
+        shown
+            .peers
+            .into_iter()
+            .find(|peer| peer.fingerprint == key)
+            .unwrap()
+    }
+
+    fn work_address(&self) -> SocketAddr {
+        self.work.local_addr().unwrap()
+    }
+
+    fn peer(&self, key: Fingerprint, boot: u64) -> Peer {
+        let presence = Presence {
+            boot,
+            sequence: 1,
+            interval: 5,
+            protocol: (SUPPORTED_VERSIONS.oldest, SUPPORTED_VERSIONS.newest),
+            work_port: self.work_address().port(),
+            status_port: 9994,
+            unicast_port: 7,
+            jobs: 4,
+            serial: 0,
+            label: None,
+        };
+        let addresses = vec![
+            "127.0.0.2:0".parse().unwrap(),
+            "127.0.0.1:0".parse().unwrap(),
+        ];
+        let last_heard = Instant::now();
+        Peer {
+            fingerprint: key,
+            key: key.0,
+            presence,
+            addresses,
+            last_heard,
+            contact: Contact::None,
+            distant: false,
+        }
+    }
+}
+
+fn linked(key: Fingerprint) -> [LinkReport; 2] {
+    let address = "127.0.0.1:4711".parse().unwrap();
+    [
+        LinkReport::Linked {
+            key,
+            address,
+            hello: Hello::of_this_build(4),
+        },
+        LinkReport::Shown {
+            key,
+            view: LinkView::Up { suspected: false },
+        },
+    ]
+}
+
+#[actix_rt::test]
+async fn only_trusted_peers_that_speak_the_protocol_are_dialled() {
+    let mut host = Host::new().await;
+    let stranger = Fingerprint([9; 32]);
+    host.notice(Notice::Dial(host.peer(stranger, 1))).await;
+    let mut other = host.peer(friend(), 1);
+    other.presence.protocol = (SUPPORTED_VERSIONS.newest + 1, SUPPORTED_VERSIONS.newest + 2);
+    host.notice(Notice::Dial(other)).await;
+    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
+    let addresses = vec![
+        "127.0.0.2:9994".parse().unwrap(),
+        "127.0.0.1:9994".parse().unwrap(),
+    ];
+    assert_eq!(
+        host.heard.recv().await,
+        Some(Request::DialPeer(friend(), addresses))
+    );
+    assert!(
+        host.view(stranger)
+            .await
+            .obstacle
+            .unwrap()
+            .contains("not trusted")
+    );
+    assert_eq!(host.view(friend()).await.jobs, Some(4));
+    assert!(host.heard.try_recv().is_err());
+}
+
+#[actix_rt::test]
+async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
+    let host = Host::new().await;
+    host.notice(Notice::Updated(host.peer(friend(), 1))).await;
+    for report in linked(friend()) {
+        host.report(report).await;
+    }
+    let load = Load {
+        running: 2,
+        ..Load::default()
+    };
+    host.report(LinkReport::Load {
+        key: friend(),
+        load,
+    })
+    .await;
+    let view = host.view(friend()).await;
+    assert_eq!((view.load, view.obstacle), (Some(load), None));
+    host.report(LinkReport::Lost(friend())).await;
+    let down = LinkView::Down {
+        reason: "cut".to_owned(),
+        cause: LinkFailure::Other,
+    };
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: down,
+    })
+    .await;
+    let view = host.view(friend()).await;
+    assert!(view.load.is_none() && view.platform.is_some());
+    host.notice(Notice::Gone {
+        fingerprint: friend(),
+        why: Why::Silent,
+    })
+    .await;
+    assert!(!host.view(friend()).await.present);
+    host.notice(Notice::Updated(host.peer(friend(), 2))).await;
+    let view = host.view(friend()).await;
+    assert!(view.present && view.platform.is_none(), "{view:#?}");
+}
+
+#[actix_rt::test]
+async fn reports_of_runners_reach_links_and_users() {
+    let mut host = Host::new().await;
+    host.registry.send(Unresponsive(friend())).await.unwrap();
+    assert_eq!(host.heard.recv().await, Some(Request::Doubt(friend())));
+    host.registry
+        .send(Performance {
+            key: friend(),
+            permille: 700,
+        })
+        .await
+        .unwrap();
+    assert_eq!(host.view(friend()).await.performance, Some(700));
+}
+
+#[actix_rt::test]
+async fn the_address_of_a_spare_peer_is_given_only_after_a_link_has_proved_it() {
+    let mut host = Host::new().await;
+    tokio::time::pause();
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: LinkView::Spare,
+    })
+    .await;
+    host.notice(Notice::Dial(host.peer(friend(), 1))).await;
+    assert_eq!(
+        host.registry.send(GetWorkAddress(friend())).await.unwrap(),
+        None
+    );
+    assert!(matches!(host.heard.try_recv(), Ok(Request::DialPeer(..))));
+    let address = host.registry.send(GetWorkAddress(friend()));
+    for report in linked(friend()) {
+        host.report(report).await;
+    }
+    assert_eq!(address.await.unwrap(), Some(host.work_address()));
+    host.report(LinkReport::Shown {
+        key: friend(),
+        view: LinkView::Spare,
+    })
+    .await;
+    let view = host.view(friend()).await;
+    assert_eq!(
+        (view.address, view.obstacle),
+        (Some(host.work_address().to_string()), None)
+    );
+}

@@ -1,0 +1,445 @@
+//! What the daemon does when discovery, a link or trust reports something about a peer.
+//!
+//! No clock, thread or actor: each input comes with the time. Trust is asked by the actor, which passes the answer on.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::local::{LinkFailure, LinkView};
+use flotilla_messages::wire::Versions;
+use flotilla_net::discovery::{LinkFeedback, OwnState};
+use flotilla_net::membership::{Peer, Why};
+use flotilla_net::trust::{Decision, Hearsay, Standing};
+
+use super::neighbours::Neighbours;
+use super::table::{PeerRecord, RegistryTable};
+use super::twins::Twins;
+use crate::status::{FULL_MESH, LinkReport};
+
+/// What the registry receives.
+#[derive(Debug)]
+pub enum Input {
+    /// Discovery wants a link to this peer.
+    Dial {
+        /// The peer, as it announced itself.
+        peer: Peer,
+        /// Whether its key is trusted.
+        trusted: bool,
+    },
+    /// Discovery received an announcement that changes something.
+    Updated {
+        /// The peer, as it announced itself.
+        peer: Peer,
+        /// Whether its key is trusted.
+        trusted: bool,
+    },
+    /// A peer left the network.
+    Gone {
+        /// The peer's key.
+        key: Fingerprint,
+        /// How it was noticed.
+        why: Why,
+    },
+    /// All peers that are on the network: discovery had to drop notices.
+    Census(Vec<Peer>),
+    /// Discovery received a datagram with this machine's key from another start of a daemon.
+    OwnKey {
+        /// This machine's key.
+        key: Fingerprint,
+        /// The number of that start.
+        boot: u64,
+        /// Where that daemon's Status port would be.
+        address: SocketAddr,
+    },
+    /// A decision about trust.
+    Decision(Decision),
+    /// What happened to a link.
+    Link(LinkReport),
+    /// A peer has refused a run, or has run a test of it.
+    Service {
+        /// The peer's key.
+        key: Fingerprint,
+        /// The time in seconds since 1970.
+        time: u64,
+        /// The reason, if it has refused.
+        refusal: Option<String>,
+    },
+    /// A runner has measured how fast a peer is.
+    Performance {
+        /// The peer's key.
+        key: Fingerprint,
+        /// Number of tests that the peer finishes while one job slot of this machine finishes 1000.
+        permille: u32,
+    },
+    /// A peer's Work port was checked.
+    Checked {
+        /// The peer's key.
+        key: Fingerprint,
+        /// The address of the port.
+        address: SocketAddr,
+        /// Why the port did not answer; `None` if it did.
+        failure: Option<String>,
+    },
+    /// Some time has passed: Work ports that did not answer are checked again.
+    CheckAgain,
+    /// Whether `peerd pair` runs on this machine.
+    Pairing(bool),
+    /// This many keys are trusted. Comes before the other inputs that follow from a change.
+    TrustedCount(usize),
+    /// A [`TICK`](super::TICK) has passed.
+    Tick,
+    /// If this peer is spare, a link should show now whether and where it answers.
+    Needed(Fingerprint),
+    /// The answer to [`Effect::Confirm`].
+    Unconfirmed(Vec<(u32, Fingerprint)>),
+}
+
+/// What the registry does.
+#[derive(Debug, PartialEq)]
+pub enum Effect {
+    /// Open a link to this peer.
+    Dial {
+        /// The peer's key.
+        key: Fingerprint,
+        /// The addresses to try, the most recently heard one first.
+        addresses: Vec<SocketAddr>,
+    },
+    /// Tell trust that this key has issued a statement with this serial, by an unauthenticated datagram.
+    Announced {
+        /// The key.
+        issuer: Fingerprint,
+        /// The serial.
+        serial: u64,
+    },
+    /// Tell discovery about the result of a link, or that one is wanted.
+    Feedback(LinkFeedback),
+    /// Tell the Status port whether the number of links is bounded from now on.
+    Bound(bool),
+    /// Ask trust which of these peers are [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
+    Confirm(Vec<Hearsay>),
+    /// Log this warning.
+    Warn(String),
+    /// Tell discovery what this machine announces from now on.
+    Announce(OwnState),
+    /// Check whether a linked peer's Work port answers: a firewall may let only some ports pass.
+    Check {
+        /// The peer's key.
+        key: Fingerprint,
+        /// The address of the port.
+        address: SocketAddr,
+    },
+}
+
+/// The registry without its actor.
+#[derive(Debug)]
+pub struct RegistryCore {
+    table: RegistryTable,
+    twins: Twins,
+    /// Whether too many keys are trusted to link to all.
+    bounded: bool,
+    neighbours: Neighbours,
+    versions: Versions,
+    state: OwnState,
+}
+
+impl RegistryCore {
+    /// A registry without peers, for a daemon that speaks these versions and announces this state.
+    pub fn new(versions: Versions, state: OwnState) -> Self {
+        Self {
+            table: RegistryTable::default(),
+            twins: Twins::default(),
+            bounded: false,
+            neighbours: Neighbours::new(0),
+            versions,
+            state,
+        }
+    }
+
+    /// Sets the seed for the choice of neighbours. Each daemon needs its own.
+    pub fn seeded(self, seed: u64) -> Self {
+        Self {
+            neighbours: Neighbours::new(seed),
+            ..self
+        }
+    }
+
+    /// The records of all peers.
+    pub fn table(&self) -> &RegistryTable {
+        &self.table
+    }
+
+    /// The warnings about keys that were used in two places.
+    pub fn warnings(&self, standings: &[Standing]) -> Vec<String> {
+        self.twins.warnings(standings)
+    }
+
+    /// The protocol versions spoken here.
+    pub fn versions(&self) -> Versions {
+        self.versions
+    }
+
+    /// What this machine announces.
+    pub fn state(&self) -> OwnState {
+        self.state
+    }
+
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
+    pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+        match input {
+            Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
+            Input::Updated { peer, trusted } => self.seen(now, peer, trusted, effects),
+            Input::Gone { key, why } => {
+                self.release(now, key);
+                self.table.change(now, key, |seen| seen.gone = Some(why));
+            }
+            Input::Census(peers) => self.table.replace_present(now, peers),
+            Input::Decision(Decision::Trusted(key)) => {
+                effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
+            }
+            // The handlers of the ports close its links.
+            Input::Decision(Decision::Distrusted(key)) => {
+                self.release(now, key);
+                self.twins.distrusted(key);
+            }
+            Input::Decision(Decision::Issued(serial)) => {
+                self.state.serial = serial;
+                effects.push(Effect::Announce(self.state));
+            }
+            Input::OwnKey { key, boot, address } => {
+                if self.twins.should_check(now, boot) {
+                    effects.push(Effect::Dial {
+                        key,
+                        addresses: vec![address],
+                    });
+                }
+            }
+            Input::Link(report) => self.link(now, report, effects),
+            Input::Checked {
+                key,
+                address,
+                failure,
+            } => self.table.change(now, key, |seen| {
+                if seen
+                    .checked
+                    .as_ref()
+                    .is_some_and(|(checked, _)| *checked == address)
+                {
+                    seen.checked = Some((address, failure));
+                }
+            }),
+            Input::CheckAgain => {
+                let silent = self
+                    .table
+                    .iter()
+                    .filter_map(|(key, seen)| match &seen.checked {
+                        Some((address, Some(_))) if seen.is_linked() => Some((*key, *address)),
+                        _ => None,
+                    });
+                effects.extend(silent.map(|(key, address)| Effect::Check { key, address }));
+            }
+            Input::Pairing(pairing) => {
+                self.state.pairing = pairing;
+                effects.push(Effect::Announce(self.state));
+            }
+            Input::Service { key, time, refusal } => {
+                self.table
+                    .change(now, key, |seen| seen.served(time, refusal));
+            }
+            Input::Performance { key, permille } => {
+                self.table
+                    .change(now, key, |seen| seen.performance = Some(permille));
+            }
+            Input::TrustedCount(count) => self.bound(now, count > FULL_MESH, effects),
+            Input::Tick => {
+                effects.extend(
+                    self.neighbours
+                        .hearsay(now, &self.table)
+                        .map(Effect::Confirm),
+                );
+                self.dial_neighbours(now, effects);
+            }
+            Input::Needed(key) => {
+                self.neighbours.need(key);
+                self.dial_neighbours(now, effects);
+            }
+            Input::Unconfirmed(keys) => self.neighbours.set_unconfirmed(now, keys),
+        }
+    }
+
+    fn bound(&mut self, now: Instant, bounded: bool, effects: &mut Vec<Effect>) {
+        if std::mem::replace(&mut self.bounded, bounded) == bounded {
+            return;
+        }
+        effects.push(Effect::Bound(bounded));
+        // Discovery offers these peers again, and the other rules apply to them.
+        let unlinked = self
+            .table
+            .iter()
+            .filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
+        for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.release(now, key);
+            effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
+        }
+    }
+
+    /// Stops counting on a peer as a future neighbour.
+    fn release(&mut self, now: Instant, key: Fingerprint) {
+        self.neighbours.remove(key);
+        if self.table.get(&key).is_some_and(PeerRecord::is_spare) {
+            self.table.change(now, key, PeerRecord::unspare);
+        }
+    }
+
+    fn dial_neighbours(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        for peer in self.neighbours.choose(now, &self.table) {
+            effects.push(Effect::Dial {
+                key: peer.fingerprint,
+                addresses: peer.status_addresses().collect(),
+            });
+        }
+    }
+
+    fn dial(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
+        let key = peer.fingerprint;
+        let (oldest, newest) = peer.presence.protocol;
+        let speaks = self.versions.meet(Versions { oldest, newest }).is_some();
+        let addresses: Vec<_> = peer.status_addresses().collect();
+        self.seen(now, peer, trusted, effects);
+        let can_wait = |seen: &&PeerRecord| seen.is_spare() || (self.bounded && !seen.is_linked());
+        if trusted
+            && speaks
+            && let Some(seen) = self.table.get(&key).filter(can_wait)
+        {
+            self.neighbours.offer(now, key, seen);
+            self.table.change(now, key, |seen| {
+                _ = seen.link.get_or_insert(LinkView::Spare)
+            });
+            return effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
+        }
+        self.release(now, key);
+        effects.push(if trusted && speaks {
+            Effect::Dial { key, addresses }
+        } else {
+            Effect::Feedback(LinkFeedback::DialFailed {
+                fingerprint: key,
+                hopeless: true,
+            })
+        });
+    }
+
+    fn seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
+        let issuer = peer.fingerprint;
+        let serial = peer.presence.serial;
+        // A hint, from a datagram: the statement itself is fetched over a link. In a large group, everybody would ask
+        // all neighbours for what is on its way anyway.
+        if serial > 0 && trusted && !self.bounded {
+            effects.push(Effect::Announced { issuer, serial });
+        }
+        // It approves other keys now, perhaps this machine's.
+        let new_serial = |seen: &PeerRecord| {
+            seen.peer
+                .as_ref()
+                .is_some_and(|before| before.presence.serial != serial)
+        };
+        let again = trusted
+            && self
+                .table
+                .get(&issuer)
+                .is_some_and(|seen| !seen.is_linked() && new_serial(seen));
+        if again {
+            effects.push(Effect::Feedback(LinkFeedback::Wanted(issuer)));
+        }
+        self.table.change(now, issuer, |seen| {
+            seen.gone = None;
+            // What it reported over a link before it was restarted no longer holds.
+            let restarted = |before: &Peer| before.presence.boot != peer.presence.boot;
+            if seen.peer.as_ref().is_some_and(restarted) && !seen.is_linked() {
+                seen.hello = None;
+                seen.load = None;
+            }
+            // Its last link says nothing about whom it trusts now.
+            if again && seen.is_spare() {
+                seen.hello = None;
+            }
+            seen.peer = Some(peer);
+        });
+        self.check(now, issuer, effects);
+    }
+
+    /// Has the Work port of a linked peer checked, unless that was done at this address.
+    fn check(&mut self, now: Instant, key: Fingerprint, effects: &mut Vec<Effect>) {
+        let Some(seen) = self.table.get(&key).filter(|seen| seen.is_linked()) else {
+            return;
+        };
+        let Some(address) = seen.work_address() else {
+            return;
+        };
+        if seen
+            .checked
+            .as_ref()
+            .is_none_or(|(checked, _)| *checked != address)
+        {
+            self.table
+                .change(now, key, |seen| seen.checked = Some((address, None)));
+            effects.push(Effect::Check { key, address });
+        }
+    }
+
+    fn link(&mut self, now: Instant, report: LinkReport, effects: &mut Vec<Effect>) {
+        match report {
+            LinkReport::Linked {
+                key,
+                address,
+                hello,
+            } => {
+                self.neighbours.linked(key);
+                self.table
+                    .change(now, key, |seen| seen.hello = Some((address, hello)));
+                effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
+            }
+            LinkReport::Failed { key, hopeless } => {
+                self.neighbours.failed(now, key);
+                // If the dial began below the threshold, discovery must offer the peer again soon.
+                let hopeless = hopeless && !self.bounded;
+                effects.push(Effect::Feedback(LinkFeedback::DialFailed {
+                    fingerprint: key,
+                    hopeless,
+                }));
+            }
+            LinkReport::Lost(key) => {
+                self.neighbours.lost(key);
+                self.table
+                    .change(now, key, |seen| (seen.load, seen.checked) = (None, None));
+                effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
+            }
+            // A spare peer stays usable while it is dialled.
+            LinkReport::Shown {
+                key,
+                view: LinkView::Dialling,
+            } if self.table.get(&key).is_some_and(PeerRecord::is_spare) => {}
+            LinkReport::Shown { key, view } => {
+                self.table.change(now, key, |seen| {
+                    seen.has_refused = match view {
+                        LinkView::Up { .. } => false,
+                        LinkView::Down {
+                            cause: LinkFailure::Distrust,
+                            ..
+                        } => true,
+                        _ => seen.has_refused,
+                    };
+                    seen.link = (view != LinkView::None).then_some(view);
+                });
+                self.check(now, key, effects);
+            }
+            LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
+            LinkReport::Load { key, load } => {
+                self.table.change(now, key, |seen| seen.load = Some(load))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "core_tests.rs"]
+mod tests;

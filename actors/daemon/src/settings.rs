@@ -1,0 +1,124 @@
+//! The settings of a daemon.
+
+use std::fmt;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use flotilla_messages::port::status::STATUS_PORT;
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::wire::{SUPPORTED_VERSIONS, Versions};
+use flotilla_net::discovery::Network;
+use flotilla_net::link::{Quotas, Timing};
+use flotilla_net::trust::{MAX_TRUSTED, Policy};
+
+use crate::work::WorkSettings;
+
+/// The number of machines that discovery remembers by default, beyond those that can be trusted.
+const ROOM_FOR_STRANGERS: usize = 2000;
+
+/// The settings of a daemon. For port 0, the system chooses a port.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// A TCP address for the Local port, in addition to its unix socket in the home. Should be a loopback address, since
+    /// other hosts get no answer anyway.
+    pub local: Option<SocketAddr>,
+    /// The address of the Work port, for runners of peers.
+    pub work: SocketAddr,
+    /// The address of the Status port, over which daemons exchange trust statements.
+    pub status: SocketAddr,
+    /// Number of tests that run at a time.
+    pub jobs: u16,
+    /// How peers are found. `None`: no peers are found, and no peer finds this daemon.
+    pub discovery: Option<UdpSettings>,
+    /// The policy for chains of trust.
+    pub trust: Policy,
+    /// The limits on the links of Work and of Status, as far as the limit of open files allows.
+    pub quotas: Quotas,
+    /// The timeouts of links between daemons.
+    pub timing: Timing,
+    /// The protocol versions that this daemon speaks; only tests use others than those of this build.
+    pub versions: Versions,
+    /// The settings of the Work port.
+    pub work_settings: WorkSettings,
+    /// Redirects connections to other daemons; used only by tests that cut connections.
+    pub route: Route,
+    /// The name under which other machines see this one; may be empty.
+    pub name: String,
+}
+
+/// A redirection of connections to other addresses. The default redirects none.
+#[derive(Clone, Default)]
+pub struct Route(Option<Rc<dyn Fn(SocketAddr) -> SocketAddr>>);
+
+impl Route {
+    /// Creates a route that connects to `lead(address)` instead of `address`.
+    pub fn through(lead: impl Fn(SocketAddr) -> SocketAddr + 'static) -> Self {
+        Self(Some(Rc::new(lead)))
+    }
+
+    /// Returns the address to connect to instead of this one.
+    pub fn lead(&self, address: SocketAddr) -> SocketAddr {
+        self.0.as_ref().map_or(address, |lead| lead(address))
+    }
+}
+
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() {
+            "elsewhere"
+        } else {
+            "as dialled"
+        })
+    }
+}
+
+/// The settings for finding peers over UDP.
+#[derive(Clone, Debug)]
+pub struct UdpSettings {
+    /// The port, the multicast groups and the interfaces.
+    pub network: Network,
+    /// Peers to which announcements are also sent by unicast.
+    pub static_peers: Vec<SocketAddr>,
+    /// The maximum number of peers remembered.
+    pub capacity: usize,
+}
+
+impl Default for UdpSettings {
+    fn default() -> Self {
+        Self {
+            network: Network::default(),
+            static_peers: Vec::new(),
+            capacity: MAX_TRUSTED + ROOM_FOR_STRANGERS,
+        }
+    }
+}
+
+impl Default for Settings {
+    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP 9993; as many jobs
+    /// as the machine can run in parallel. Between daemons, heartbeats are sent every 3 s; a peer is suspected after 7
+    /// s and lost after 12 s.
+    fn default() -> Self {
+        let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
+        let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        Self {
+            local: None,
+            work: any(WORK_PORT),
+            status: any(STATUS_PORT),
+            jobs: u16::try_from(jobs).unwrap_or(u16::MAX),
+            discovery: Some(UdpSettings::default()),
+            trust: Policy::default(),
+            quotas: Quotas::default(),
+            timing: Timing {
+                heartbeat: Duration::from_secs(3),
+                suspected: Duration::from_secs(7),
+                lost: Duration::from_secs(12),
+                ..Timing::default()
+            },
+            versions: SUPPORTED_VERSIONS,
+            work_settings: WorkSettings::default(),
+            route: Route::default(),
+            name: String::new(),
+        }
+    }
+}

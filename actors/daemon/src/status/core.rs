@@ -1,0 +1,764 @@
+//! Manages the links between daemons: a state machine without clock, socket or actor.
+//!
+//! Each side dials the keys that it trusts, so two daemons that trust each other may have two links. Both then keep the
+//! one that the lower fingerprint dialled. A link is *mutual* once its peer has sent any message: a peer that does not
+//! trust this machine closes the link without sending one.
+//!
+//! Links with one key and different boots lead to a daemon that has restarted, or to twins. Both are kept and pinged: a
+//! dead link ends by itself, and twins that replaced each other's links would never stop dialling.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::local::{LinkFailure, LinkView};
+use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, Serial, StatusMessage};
+use flotilla_messages::wire::Hello;
+use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
+use flotilla_net::trust::TrustOrder;
+use serde_bytes::ByteBuf;
+
+use super::bounds::{NO_ROOM, made_room, surplus};
+use super::effect::{Effect, Input, Twin};
+
+#[derive(Debug)]
+struct LiveLink {
+    key: Fingerprint,
+    address: SocketAddr,
+    hello: Hello,
+    /// The peer's key was not trusted when the link came up.
+    stranger: bool,
+    mutual: bool,
+    suspected: bool,
+    /// This end has closed the link; nothing more is sent over it.
+    closing: bool,
+    ping: PingState,
+    /// The last load that came over this link. The default is not sent.
+    load: Load,
+}
+
+/// Whether a link has answered since a daemon with another boot showed the same key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PingState {
+    Unasked,
+    Asked,
+    Answered,
+}
+
+/// The attempt to link to one key.
+#[derive(Debug)]
+struct Dial {
+    number: u64,
+    /// The port that is dialled.
+    port: u16,
+    rest: VecDeque<SocketAddr>,
+    /// The current address answered: a link is up, but not mutual yet.
+    up: bool,
+    /// This end closed the link before it was up.
+    closed: bool,
+}
+
+/// The links of one daemon.
+#[derive(Debug)]
+pub struct StatusCore {
+    own: Fingerprint,
+    boot: Option<u64>,
+    statement: Option<ByteBuf>,
+    /// The handovers that lead to this machine's key.
+    lineage: ByteBuf,
+    /// All handovers that are known here.
+    handovers: ByteBuf,
+    /// The old keys of those handovers.
+    replaced: BTreeSet<Fingerprint>,
+    links: BTreeMap<LinkId, LiveLink>,
+    dials: BTreeMap<Fingerprint, Dial>,
+    last_number: u64,
+    /// Keys for which [`Effect::LinkUp`] was emitted after the last [`Effect::LinkDown`].
+    up: BTreeSet<Fingerprint>,
+    /// Keys for which [`Effect::Linked`] was emitted after the last [`Effect::Lost`].
+    linked: BTreeSet<Fingerprint>,
+    /// Lists of serials to send as soon as a link to the key is mutual.
+    serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
+    load: Load,
+    bounded: bool,
+}
+
+impl StatusCore {
+    /// Creates a core without links, for the daemon with this fingerprint and this boot in its Hello.
+    pub fn new(own: Fingerprint, boot: Option<u64>) -> Self {
+        Self {
+            own,
+            boot,
+            statement: None,
+            lineage: ByteBuf::new(),
+            handovers: ByteBuf::new(),
+            replaced: BTreeSet::new(),
+            links: BTreeMap::new(),
+            dials: BTreeMap::new(),
+            last_number: 0,
+            up: BTreeSet::new(),
+            linked: BTreeSet::new(),
+            serials: BTreeMap::new(),
+            load: Load::default(),
+            bounded: false,
+        }
+    }
+
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which they must be performed.
+    pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
+        match input {
+            Input::Dial { key, addresses } => self.dial(key, addresses, effects),
+            Input::Up {
+                link,
+                key,
+                address,
+                hello,
+                allowance,
+            } => {
+                let stranger = allowance == Allowance::OneMessage;
+                let live = LiveLink {
+                    key,
+                    address,
+                    hello,
+                    stranger,
+                    mutual: false,
+                    suspected: false,
+                    load: Load::default(),
+                    closing: false,
+                    ping: PingState::Unasked,
+                };
+                self.up(link, live, effects);
+                self.make_room(Some(link), effects);
+            }
+            Input::Message { link, message } => self.message(link, message, effects),
+            Input::Silence { link, suspected } => {
+                let Some(live) = self.links.get_mut(&link) else {
+                    return;
+                };
+                live.suspected = suspected;
+                let key = live.key;
+                self.show(key, None, effects);
+            }
+            Input::Ended { link, end } => self.ended(link, &end, effects),
+            Input::Order(order) => self.order(order, effects),
+            Input::OwnLoad(load) => {
+                if load != self.load {
+                    self.load = load;
+                    self.broadcast(&StatusMessage::Load(load), effects);
+                }
+            }
+            Input::Bound(bounded) => {
+                self.bounded = bounded;
+                self.make_room(None, effects);
+            }
+            Input::Doubt(key) => self.close(key, "it did not respond to work", effects),
+        }
+    }
+
+    /// Returns the number of links to trusted keys.
+    pub fn count(&self) -> usize {
+        self.links.values().filter(|live| !live.stranger).count()
+    }
+
+    /// Returns one mutual link for each neighbour that responds.
+    pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
+        let links = self
+            .links
+            .iter()
+            .filter(|(_, live)| live.mutual && !live.closing && !live.suspected);
+        links.map(|(link, live)| (live.key, *link)).collect()
+    }
+
+    fn of(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
+        self.links
+            .iter()
+            .filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
+    }
+
+    fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
+        if let Some((_, live)) = self.of(key).find(|(_, live)| live.mutual) {
+            effects.push(Effect::Linked {
+                key,
+                address: live.address,
+                hello: live.hello.clone(),
+            });
+        } else if let Entry::Vacant(vacant) = self.dials.entry(key) {
+            vacant.insert(Dial {
+                number: 0,
+                port: 0,
+                rest: addresses.into(),
+                up: false,
+                closed: false,
+            });
+            if !self.try_next(key, effects) {
+                self.dials.remove(&key);
+                effects.push(Effect::Failed {
+                    key,
+                    hopeless: true,
+                });
+                return;
+            }
+            self.show(key, None, effects);
+        }
+    }
+
+    /// Dials the next address of a key. Returns false if no address is left.
+    fn try_next(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) -> bool {
+        let number = self.last_number + 1;
+        let Some(dial) = self.dials.get_mut(&key) else {
+            return false;
+        };
+        let Some(address) = dial.rest.pop_front() else {
+            return false;
+        };
+        self.last_number = number;
+        dial.number = number;
+        dial.port = address.port();
+        dial.up = false;
+        effects.push(Effect::Connect {
+            number,
+            address,
+            expected: key,
+        });
+        true
+    }
+
+    fn up(&mut self, link: LinkId, mut live: LiveLink, effects: &mut Vec<Effect>) {
+        let key = live.key;
+        let stranger = live.stranger;
+        // With the same boot, this daemon was led to dial itself.
+        if key == self.own && live.hello.boot != self.boot {
+            effects.push(Effect::Twin(Twin::Own {
+                host: live.address.ip().to_canonical(),
+                witness: None,
+            }));
+        }
+        let dial = self
+            .dials
+            .get_mut(&key)
+            .filter(|dial| link == LinkId::Dialled(dial.number));
+        let closed = dial.as_ref().is_some_and(|dial| dial.closed);
+        if let Some(dial) = dial {
+            dial.up = true;
+        }
+        live.closing = closed;
+        self.links.insert(link, live);
+        if closed {
+            return;
+        }
+        if stranger {
+            // If this end dialled the link, the key was trusted then and no longer is. If the stranger dialled it,
+            // it may send one message.
+            if matches!(link, LinkId::Dialled(_)) {
+                self.end_link(link, "key not trusted", effects);
+            }
+            return;
+        }
+        if let Some(statement) = &self.statement {
+            self.present(link, statement.clone(), effects);
+        }
+        self.report_changes(key, effects);
+    }
+
+    /// Reports that the first link to a key is up, that the last one is gone, or that no mutual one is left, if that
+    /// has changed. Links that are closing do not count.
+    fn report_changes(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
+        let any = self.of(key).next().is_some();
+        let mutual = self.is_mutual(key);
+        if any && self.up.insert(key) {
+            effects.push(Effect::LinkUp(key));
+        }
+        if !any && self.up.remove(&key) {
+            self.serials.remove(&key);
+            effects.push(Effect::LinkDown(key));
+        }
+        if !mutual && self.linked.remove(&key) {
+            effects.push(Effect::Lost(key));
+        }
+    }
+
+    fn is_mutual(&self, key: Fingerprint) -> bool {
+        self.of(key).any(|(_, live)| live.mutual)
+    }
+
+    /// Sends this machine's own statement over a link, unless it is too large for a peer that may not trust this
+    /// machine.
+    fn present(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
+        let Some(live) = self.links.get(&link) else {
+            return;
+        };
+        // Until the link is mutual, this machine may be a stranger to the peer.
+        let fits = self.fits_for_strangers(&statement);
+        let message = if !live.mutual && !self.lineage.is_empty() {
+            StatusMessage::Handovers {
+                handovers: self.lineage.clone(),
+                statement: fits.then_some(statement),
+            }
+        } else if live.mutual || fits {
+            StatusMessage::TrustYouNow(statement)
+        } else {
+            StatusMessage::Load(self.load)
+        };
+        effects.push(Effect::Send { link, message });
+    }
+
+    fn fits_for_strangers(&self, statement: &ByteBuf) -> bool {
+        self.lineage.len() + statement.len() <= LARGEST_TO_STRANGERS
+    }
+
+    fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
+        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
+            return;
+        };
+        let key = live.key;
+        if !message.is_within_limits() {
+            return self.end_link(link, "a message that exceeds the limits", effects);
+        }
+        if live.stranger {
+            match message {
+                StatusMessage::TrustYouNow(bytes) => {
+                    effects.push(Effect::Statement { from: key, bytes })
+                }
+                StatusMessage::Handovers {
+                    handovers,
+                    statement,
+                } => {
+                    effects.push(Effect::Handovers {
+                        from: key,
+                        handovers,
+                        statement,
+                    });
+                }
+                _ => {}
+            }
+            // If a thief has replaced the key, this is how its owner finds out.
+            let reason = if self.replaced.contains(&key) {
+                KEY_REPLACED
+            } else {
+                "key not trusted"
+            };
+            return self.end_link(link, reason, effects);
+        }
+        if let StatusMessage::Load(load) = message {
+            live.load = load;
+        }
+        if !live.mutual {
+            live.mutual = true;
+            self.became_mutual(link, key, effects);
+        }
+        match message {
+            StatusMessage::TrustYouNow(bytes) | StatusMessage::Statement(bytes) => {
+                effects.push(Effect::Statement { from: key, bytes });
+            }
+            StatusMessage::Handovers {
+                handovers,
+                statement,
+            } => {
+                effects.push(Effect::Handovers {
+                    from: key,
+                    handovers,
+                    statement,
+                });
+            }
+            StatusMessage::Serials(serials) => effects.push(Effect::Listed { from: key, serials }),
+            StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
+            StatusMessage::Load(load) => effects.push(Effect::Load { key, load }),
+            StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
+            StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
+            StatusMessage::Pong => self.answered(link, key, effects),
+            StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own {
+                host,
+                witness: Some(key),
+            })),
+            StatusMessage::Pairing(_) => {
+                self.end_link(link, "this link does not support pairing", effects)
+            }
+        }
+    }
+
+    fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
+        if !self.handovers.is_empty() {
+            let message = StatusMessage::Handovers {
+                handovers: self.handovers.clone(),
+                statement: None,
+            };
+            effects.push(Effect::Send { link, message });
+        }
+        if let Some(statement) = self
+            .statement
+            .clone()
+            .filter(|own| !self.fits_for_strangers(own))
+        {
+            self.present(link, statement, effects);
+        }
+        if self.load != Load::default() {
+            effects.push(Effect::Send {
+                link,
+                message: StatusMessage::Load(self.load),
+            });
+        }
+        for serials in self.serials.remove(&key).unwrap_or_default() {
+            effects.push(Effect::Send {
+                link,
+                message: StatusMessage::Serials(serials),
+            });
+        }
+        // A mutual link makes further addresses unnecessary.
+        if self.dials.get(&key).is_some_and(|dial| dial.up) {
+            self.dials.remove(&key);
+        }
+        if let Some(live) = self.links.get(&link) {
+            self.linked.insert(key);
+            effects.push(Effect::Linked {
+                key,
+                address: live.address,
+                hello: live.hello.clone(),
+            });
+        }
+        let boot = self.links.get(&link).and_then(|live| live.hello.boot);
+        self.keep_one(key, boot, effects);
+        if self
+            .of(key)
+            .any(|(_, live)| live.mutual && live.hello.boot != boot)
+        {
+            self.ping(key, effects);
+        }
+        self.show(key, None, effects);
+        self.make_room(Some(link), effects);
+    }
+
+    /// Closes the links that exceed the bounds, but not the `newest`.
+    fn make_room(&mut self, newest: Option<LinkId>, effects: &mut Vec<Effect>) {
+        if !self.bounded {
+            return;
+        }
+        let mutual: BTreeSet<LinkId> = self.mutual_links().collect();
+        for link in surplus(self.open_links().collect(), &mutual, newest) {
+            // Whoever dials trusts this machine, and may need its statement to find other neighbours.
+            if matches!(link, LinkId::Accepted(_))
+                && !mutual.contains(&link)
+                && let Some(statement) = self
+                    .statement
+                    .clone()
+                    .filter(|own| !self.fits_for_strangers(own))
+            {
+                self.send(link, StatusMessage::TrustYouNow(statement), effects);
+            }
+            self.end_link(link, NO_ROOM, effects);
+        }
+    }
+
+    /// Asks all daemons with this key whether they still run.
+    fn ping(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
+        for (link, live) in &mut self.links {
+            if live.key == key && live.mutual && !live.closing {
+                live.ping = PingState::Asked;
+                effects.push(Effect::Send {
+                    link: *link,
+                    message: StatusMessage::Ping,
+                });
+            }
+        }
+        // The newcomer needs an introduction of its own.
+        effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
+    }
+
+    /// Handles a Pong. Two daemons that both answer after both have linked run at the same time.
+    fn answered(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
+        let Some(live) = self
+            .links
+            .get_mut(&link)
+            .filter(|live| live.ping == PingState::Asked)
+        else {
+            return;
+        };
+        live.ping = PingState::Answered;
+        let boot = live.hello.boot;
+        let host = live.address.ip().to_canonical();
+        let twin = self
+            .of(key)
+            .find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
+        let Some((other_link, other)) = twin else {
+            return;
+        };
+        let other = other.address.ip().to_canonical();
+        effects.push(Effect::Twin(Twin::OfPeer {
+            key,
+            hosts: [host.min(other), host.max(other)],
+        }));
+        // They may not hear each other.
+        self.send(link, StatusMessage::Twin(other), effects);
+        self.send(*other_link, StatusMessage::Twin(host), effects);
+    }
+
+    /// Sends a message, unless the link is closing.
+    fn send(&self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
+        if self.links.get(&link).is_some_and(|live| !live.closing) {
+            effects.push(Effect::Send { link, message });
+        }
+    }
+
+    /// Sends a message to every daemon with this key, so that a twin cannot keep it from the other.
+    fn tell(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
+        let mutual = self.of(key).filter(|(_, live)| live.mutual);
+        effects.extend(mutual.map(|(link, _)| Effect::Send {
+            link: *link,
+            message: message.clone(),
+        }));
+    }
+
+    /// Closes all mutual links to one daemon except one. Both ends choose the same one.
+    fn keep_one(&mut self, key: Fingerprint, boot: Option<u64>, effects: &mut Vec<Effect>) {
+        let ours = self.own < key;
+        let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == ours;
+        let mutual: Vec<LinkId> = self
+            .of(key)
+            .filter(|(_, live)| live.mutual && live.hello.boot == boot)
+            .map(|(link, _)| *link)
+            .collect();
+        if mutual.len() < 2 {
+            return;
+        }
+        // Of two links that the same side dialled, the older one is dead: that side has given it up.
+        let best = mutual
+            .iter()
+            .copied()
+            .filter(preferred)
+            .max()
+            .or(mutual.iter().copied().max());
+        for link in mutual.into_iter().filter(|link| Some(*link) != best) {
+            self.end_link(link, "replaced by another link to this key", effects);
+        }
+    }
+
+    fn ended(&mut self, link: LinkId, end: &End, effects: &mut Vec<Effect>) {
+        let live = self.links.remove(&link);
+        let is_this = |dial: &Dial| link == LinkId::Dialled(dial.number);
+        let of_dial = || {
+            self.dials
+                .iter()
+                .find(|(_, dial)| is_this(dial))
+                .map(|(key, _)| *key)
+        };
+        let Some(key) = live.as_ref().map(|live| live.key).or_else(of_dial) else {
+            return;
+        };
+        let dialled = self.dials.get(&key).is_some_and(is_this);
+        let stranger = live.as_ref().is_some_and(|live| live.stranger);
+        if stranger && !dialled {
+            return;
+        }
+        let was_mutual = live.as_ref().is_some_and(|live| live.mutual);
+        self.report_changes(key, effects);
+        if was_mutual && self.up.contains(&key) {
+            // The peer may have closed the link before it read the last messages. Start again over the remaining link.
+            effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
+        }
+        let boot = live.as_ref().and_then(|live| live.hello.boot);
+        if was_mutual
+            && let Some((_, left)) = self
+                .of(key)
+                .find(|(_, left)| left.mutual && left.hello.boot != boot)
+        {
+            // Work must not go to the host of the twin that has left.
+            effects.push(Effect::Linked {
+                key,
+                address: left.address,
+                hello: left.hello.clone(),
+            });
+        }
+        if let Some(ended) = live.as_ref().filter(|live| live.mutual)
+            && let Some((_, left)) = self
+                .of(key)
+                .find(|(_, left)| left.mutual && left.load != ended.load)
+        {
+            // The last word may have been that of a daemon that drained before it restarted.
+            effects.push(Effect::Load {
+                key,
+                load: left.load,
+            });
+        }
+        let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
+        let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);
+        if replaced && !stranger {
+            effects.push(Effect::Twin(Twin::Successor { witness: key }));
+        }
+        let cause = if revoked || replaced {
+            LinkFailure::Distrust
+        } else {
+            LinkFailure::Other
+        };
+        let mut reason = end.to_string();
+        let mut cause = cause;
+        if dialled {
+            // The expected key answered, so this is the peer. If it refuses here, it refuses at its other addresses
+            // too.
+            let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
+            let refused = live.is_some() && !was_mutual && bye && !made_room(end);
+            if refused {
+                reason = format!("it does not trust this machine ({end})");
+                cause = LinkFailure::Distrust;
+            } else if end.is_no_answer() {
+                let port = self.dials.get(&key).map_or(0, |dial| dial.port);
+                reason = format!("TCP port {port} does not answer ({end})");
+                cause = LinkFailure::Blocked;
+            }
+            let mutual_left = self.is_mutual(key);
+            if !mutual_left && !refused && !stranger && self.try_next(key, effects) {
+                return;
+            }
+            self.dials.remove(&key);
+            if !mutual_left {
+                effects.push(Effect::Failed {
+                    key,
+                    hopeless: refused || hopeless(end),
+                });
+            }
+        }
+        let view = if made_room(end) {
+            LinkView::Spare
+        } else {
+            LinkView::Down { reason, cause }
+        };
+        self.show(key, Some(view), effects);
+    }
+
+    fn order(&mut self, order: TrustOrder, effects: &mut Vec<Effect>) {
+        match order {
+            TrustOrder::Own(statement) => {
+                self.statement = Some(statement.clone());
+                let links: Vec<LinkId> = self.open_links().collect();
+                for link in links {
+                    self.present(link, statement.clone(), effects);
+                }
+            }
+            TrustOrder::Lineage(lineage) => self.lineage = lineage,
+            TrustOrder::Handovers { all, new, replaced } => {
+                self.handovers = all;
+                self.replaced = replaced;
+                self.broadcast(
+                    &StatusMessage::Handovers {
+                        handovers: new,
+                        statement: None,
+                    },
+                    effects,
+                );
+            }
+            TrustOrder::Tell { to, statement } => {
+                let message = StatusMessage::Statement(statement);
+                to.into_iter()
+                    .for_each(|key| self.tell(key, &message, effects));
+            }
+            TrustOrder::Introduce { to, serials } => {
+                if self.is_mutual(to) {
+                    serials
+                        .into_iter()
+                        .for_each(|page| self.tell(to, &StatusMessage::Serials(page), effects));
+                } else if self.of(to).next().is_some() {
+                    self.serials.insert(to, serials);
+                }
+            }
+            TrustOrder::Ask { issuer, from } => {
+                let message = StatusMessage::Want(vec![issuer]);
+                match from {
+                    Some(from) => self.tell(from, &message, effects),
+                    None => self.broadcast(&message, effects),
+                }
+            }
+            TrustOrder::Close { key, reason } if reason.is_replacement() => {
+                self.close(key, KEY_REPLACED, effects);
+            }
+            TrustOrder::Close { key, reason } => {
+                let reason = format!("{KEY_NOT_TRUSTED}: {reason}");
+                self.close(key, &reason, effects);
+            }
+        }
+    }
+
+    /// Returns the links over which any message may be sent.
+    fn open_links(&self) -> impl Iterator<Item = LinkId> {
+        self.links
+            .iter()
+            .filter(|(_, live)| !live.stranger && !live.closing)
+            .map(|(link, _)| *link)
+    }
+
+    fn mutual_links(&self) -> impl Iterator<Item = LinkId> {
+        self.open_links()
+            .filter(|link| self.links.get(link).is_some_and(|live| live.mutual))
+    }
+
+    fn broadcast(&self, message: &StatusMessage, effects: &mut Vec<Effect>) {
+        effects.extend(self.mutual_links().map(|link| Effect::Send {
+            link,
+            message: message.clone(),
+        }));
+    }
+
+    /// Closes all links to a key, and cancels its dial.
+    fn close(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
+        if let Some(dial) = self.dials.get_mut(&key) {
+            dial.rest.clear();
+            if !dial.up && !std::mem::replace(&mut dial.closed, true) {
+                let number = dial.number;
+                effects.push(Effect::Close {
+                    link: LinkId::Dialled(number),
+                    reason: reason.to_owned(),
+                });
+            }
+        }
+        let links: Vec<LinkId> = self.of(key).map(|(link, _)| *link).collect();
+        for link in links {
+            self.end_link(link, reason, effects);
+        }
+    }
+
+    fn end_link(&mut self, link: LinkId, reason: &str, effects: &mut Vec<Effect>) {
+        let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
+            return;
+        };
+        live.closing = true;
+        let key = live.key;
+        effects.push(Effect::Close {
+            link,
+            reason: reason.to_owned(),
+        });
+        self.report_changes(key, effects);
+    }
+
+    fn show(&self, key: Fingerprint, ended: Option<LinkView>, effects: &mut Vec<Effect>) {
+        let mutual = || self.of(key).filter(|(_, live)| live.mutual);
+        let view = if mutual().next().is_some() {
+            LinkView::Up {
+                suspected: mutual().all(|(_, live)| live.suspected),
+            }
+        } else if self.dials.contains_key(&key) {
+            LinkView::Dialling
+        } else if let Some(ended) = ended {
+            ended
+        } else {
+            return;
+        };
+        effects.push(Effect::Shown { key, view });
+    }
+}
+
+/// True if another dial soon would end in the same way.
+fn hopeless(end: &End) -> bool {
+    match end {
+        End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
+            true
+        }
+        // The port admits any key, and peers of other versions are not dialled: a refusal means that it is busy.
+        End::RefusedByPeer { .. }
+        | End::Unreachable(_)
+        | End::Checked
+        | End::Late(_)
+        | End::Closed(_)
+        | End::ByeByPeer(_)
+        | End::Cut(_)
+        | End::Silent(_)
+        | End::Crowded(_) => false,
+    }
+}

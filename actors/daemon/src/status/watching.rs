@@ -1,0 +1,216 @@
+//! Who watches whom: a state machine without clock, link or actor.
+//!
+//! A daemon asks its neighbours for their activity only while somebody looks, and they send it only when it changes.
+//! So neither an idle mesh nor one that nobody watches has any traffic of this kind.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::{Activities, Activity, SAMPLE_SECONDS, SAMPLES, Sample};
+use flotilla_messages::port::status::WatchMessage;
+use flotilla_net::link::LinkId;
+
+/// How long after the last look the activity of neighbours is still wanted.
+const INTEREST_SECONDS: u64 = 30;
+
+/// Messages to send.
+type WatchOutbox = Vec<(LinkId, WatchMessage)>;
+
+/// The activities around one daemon. Times are seconds since 1970, so that the last hour includes a suspension.
+#[derive(Debug, Default)]
+pub struct Watching {
+    own: Activity,
+    /// The links that want `own`.
+    watchers: BTreeSet<LinkId>,
+    /// The links that were asked, each with its latest answer.
+    watched: BTreeMap<LinkId, Option<Activity>>,
+    last_look: u64,
+    /// The mean and the number of looks in each period of [`SAMPLE_SECONDS`].
+    hour: BTreeMap<u64, (Sample, f32)>,
+}
+
+impl Watching {
+    /// Notes that this machine's activity has changed.
+    pub fn set_own(&mut self, own: Activity) -> WatchOutbox {
+        self.own = own;
+        self.watchers.iter().map(|link| self.tell(*link)).collect()
+    }
+
+    fn tell(&self, link: LinkId) -> (LinkId, WatchMessage) {
+        (link, WatchMessage::Activity(Box::new(self.own.clone())))
+    }
+
+    /// Handles a message of a trusted neighbour.
+    pub fn message(&mut self, now: u64, link: LinkId, message: WatchMessage) -> WatchOutbox {
+        let mut outbox = Vec::new();
+        match message {
+            WatchMessage::Begin => {
+                outbox.extend(self.watchers.insert(link).then(|| self.tell(link)))
+            }
+            WatchMessage::End => drop(self.watchers.remove(&link)),
+            WatchMessage::Activity(_) if now.abs_diff(self.last_look) > INTEREST_SECONDS => {
+                outbox.extend(
+                    self.watched
+                        .remove(&link)
+                        .map(|_| (link, WatchMessage::End)),
+                );
+            }
+            WatchMessage::Activity(activity) => {
+                self.watched
+                    .entry(link)
+                    .and_modify(|latest| *latest = Some(activity.sanitized()));
+            }
+        }
+        outbox
+    }
+
+    /// Forgets a link that has ended.
+    pub fn forget(&mut self, link: LinkId) {
+        self.watchers.remove(&link);
+        self.watched.remove(&link);
+    }
+
+    /// Returns what is known of these neighbours, adds it to the last hour, and asks those that were not asked yet.
+    pub fn look(
+        &mut self,
+        now: u64,
+        neighbours: BTreeMap<Fingerprint, LinkId>,
+    ) -> (Activities, WatchOutbox) {
+        self.last_look = now;
+        let mut outbox = Vec::new();
+        let mut all = Activities {
+            own: self.own.clone(),
+            ..Activities::default()
+        };
+        for (key, link) in neighbours {
+            let latest = self.watched.entry(link).or_insert_with(|| {
+                outbox.push((link, WatchMessage::Begin));
+                None
+            });
+            all.neighbours
+                .extend(latest.clone().map(|activity| (key, activity)));
+        }
+        all.hour = self.record(now / SAMPLE_SECONDS, all.sample());
+        (all, outbox)
+    }
+
+    fn record(&mut self, period: u64, sample: Sample) -> Vec<Option<Sample>> {
+        let (mean, looks) = self.hour.entry(period).or_default();
+        *looks += 1.0;
+        mean.machines += (sample.machines - mean.machines) / *looks;
+        mean.rate += (sample.rate - mean.rate) / *looks;
+        mean.running += (sample.running - mean.running) / *looks;
+        mean.queued += (sample.queued - mean.queued) / *looks;
+        let periods = period.saturating_sub(SAMPLES - 1)..=period;
+        self.hour.retain(|period, _| periods.contains(period));
+        periods
+            .map(|period| self.hour.get(&period).map(|(mean, _)| *mean))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::port::activity::{MAX_LISTED, RunProgress, Subject};
+
+    use super::*;
+
+    const NOW: u64 = 1_800_000_000;
+    const LINK: LinkId = LinkId::Accepted(1);
+
+    fn busy(per_minute: u32) -> Activity {
+        Activity {
+            per_minute,
+            ..Activity::default()
+        }
+    }
+
+    fn told(activity: Activity) -> WatchMessage {
+        WatchMessage::Activity(Box::new(activity))
+    }
+
+    fn look(watching: &mut Watching, now: u64) -> (Activities, WatchOutbox) {
+        watching.look(now, [(Fingerprint([1; 32]), LINK)].into())
+    }
+
+    #[test]
+    fn an_activity_goes_only_to_those_who_watch() {
+        let mut watching = Watching::default();
+        assert_eq!(watching.set_own(busy(1)), []);
+        assert_eq!(
+            watching.message(NOW, LINK, WatchMessage::Begin),
+            [(LINK, told(busy(1)))]
+        );
+        assert_eq!(watching.message(NOW, LINK, WatchMessage::Begin), []);
+        assert_eq!(watching.set_own(busy(2)), [(LINK, told(busy(2)))]);
+        watching.message(NOW, LINK, WatchMessage::End);
+        assert_eq!(watching.set_own(busy(3)), []);
+    }
+
+    #[test]
+    fn a_neighbour_is_asked_once_and_released_when_nobody_looks() {
+        let mut watching = Watching::default();
+        assert_eq!(look(&mut watching, NOW).1, [(LINK, WatchMessage::Begin)]);
+        assert_eq!(watching.message(NOW, LINK, told(busy(60))), []);
+        let (all, outbox) = look(&mut watching, NOW + 1);
+        assert_eq!((all.sample().rate, outbox), (1.0, vec![]));
+        assert_eq!(
+            watching.look(NOW + 2, BTreeMap::new()).0.neighbours,
+            [],
+            "while it is silent"
+        );
+        assert_eq!(
+            watching.message(NOW + 99, LINK, told(busy(6))),
+            [(LINK, WatchMessage::End)]
+        );
+        let (all, outbox) = look(&mut watching, NOW + 100);
+        assert_eq!(
+            (all.neighbours, outbox),
+            (vec![], vec![(LINK, WatchMessage::Begin)])
+        );
+    }
+
+    #[test]
+    fn what_a_neighbour_says_is_cut_and_escaped() {
+        let mut watching = Watching::default();
+        look(&mut watching, NOW);
+        let subject = Subject {
+            tree: "x".repeat(999),
+            suite: "\x1b[2J\n".into(),
+        };
+        let runs = vec![
+            RunProgress {
+                subject,
+                ..RunProgress::default()
+            };
+            99
+        ];
+        watching.message(NOW, LINK, told(Activity { runs, ..busy(0) }));
+        let runs = &look(&mut watching, NOW).0.neighbours[0].1.runs;
+        let Subject { tree, suite } = &runs[0].subject;
+        assert_eq!(
+            (runs.len(), tree.len(), suite.as_str()),
+            (MAX_LISTED, 32, r"\x1b[2J\n")
+        );
+    }
+
+    #[test]
+    fn the_last_hour_has_means_and_gaps() {
+        let mut watching = Watching::default();
+        let mut hour = Vec::new();
+        for (now, per_minute) in [(NOW - 3600, 600), (NOW, 60), (NOW + 1, 180), (NOW + 60, 0)] {
+            watching.set_own(busy(per_minute));
+            hour = look(&mut watching, now)
+                .0
+                .hour
+                .iter()
+                .map(|mean| mean.map(|mean| mean.rate))
+                .collect();
+        }
+        assert_eq!(
+            hour,
+            [vec![None; 117], vec![Some(2.0), None, Some(0.0)]].concat()
+        );
+        assert_eq!(watching.hour.len(), 2);
+    }
+}

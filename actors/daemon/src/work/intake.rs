@@ -1,0 +1,155 @@
+//! The queue of a client's packs between its link and the input store.
+//!
+//! Packs wait here, because the store's pace varies: a pack of 500 small files takes far longer to lay out than to
+//! receive, and the network would stand idle meanwhile. The next packs are unpacked while one is written.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use actix::Addr;
+use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_net::link::LinkId;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+use super::input_store::InputStore;
+use super::store_requests::{Put, PutEarly, StoreError, StoredPack};
+
+/// The compressed bytes that may wait, for each client.
+const ROOM: usize = 6 << 20;
+/// The bytes that a pack counts as at least, which limits the number of tiny ones.
+const MIN_BYTES: usize = 64 << 10;
+
+/// The number of packs that are unpacked while an earlier one is written. Each takes up to 1 MiB. For large files,
+/// unpacking takes longer than writing, so it should be done while small ones are written.
+const UNPACKED_AHEAD: usize = 12;
+
+/// The sending end of the queue. Clones share it.
+#[derive(Clone)]
+pub struct Intake {
+    room: Arc<Semaphore>,
+    packs: mpsc::UnboundedSender<(Pack, OwnedSemaphorePermit)>,
+}
+
+/// The packs that wait, in the order of their arrival.
+pub struct WaitingPacks(mpsc::UnboundedReceiver<(Pack, OwnedSemaphorePermit)>);
+
+impl Intake {
+    /// Creates an empty intake, and its other end.
+    pub fn new() -> (Self, WaitingPacks) {
+        let (packs, waiting) = mpsc::unbounded_channel();
+        (
+            Self {
+                room: Arc::new(Semaphore::new(ROOM)),
+                packs,
+            },
+            WaitingPacks(waiting),
+        )
+    }
+
+    /// Adds a pack, once there is room for it. It is dropped if the other end is gone.
+    pub async fn add(self, pack: Pack) {
+        let size = pack.data.len().clamp(MIN_BYTES, ROOM) as u32;
+        if let Ok(permit) = self.room.acquire_many_owned(size).await {
+            let _ = self.packs.send((pack, permit));
+        }
+    }
+}
+
+impl WaitingPacks {
+    /// Stores the packs for this job, and tells after each how many blobs are still to come. Calls `request` with
+    /// [`StoredPack::large`]. Ends when the intake is gone.
+    pub async fn store(
+        mut self,
+        job: LinkId,
+        inputs: Addr<InputStore>,
+        request: impl Fn(Vec<Digest>),
+        tell: impl Fn(Result<usize, StoreError>),
+    ) {
+        let (unpacked, mut ready) = mpsc::channel(UNPACKED_AHEAD);
+        // The parts of stored packs, whose memory is reused.
+        let spare = &RefCell::new(Vec::new());
+        let unpacking = async move {
+            while let Some((pack, _room)) = self.0.recv().await {
+                // The receiver lives as long as this does.
+                let Ok(place) = unpacked.reserve().await else {
+                    return;
+                };
+                let earlier = spare.borrow_mut().pop();
+                let unpack = move || {
+                    pack.unpack_over(earlier).map(|parts| Put {
+                        job,
+                        pack,
+                        unpacked: Arc::new(parts),
+                    })
+                };
+                place.send(tokio::task::spawn_blocking(unpack));
+            }
+        };
+        let store = async |put: Put| {
+            let parts = Arc::clone(&put.unpacked);
+            let StoredPack {
+                left,
+                large,
+                has_early,
+            } = inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
+            match left {
+                0 => spare.borrow_mut().clear(),
+                _ => spare.borrow_mut().extend(Arc::into_inner(parts)),
+            }
+            // First, so that the link is not idle while the early packs are laid out.
+            if !large.is_empty() {
+                request(large);
+            }
+            if has_early {
+                inputs
+                    .send(PutEarly(job))
+                    .await
+                    .map_err(|_| StoreError::Stopped)?
+            } else {
+                Ok(left)
+            }
+        };
+        let storing = async {
+            while let Some(put) = ready.recv().await {
+                tell(match put.await {
+                    Ok(Ok(put)) => store(put).await,
+                    Ok(Err(error)) => Err(error.into()),
+                    Err(_) => Err(StoreError::Stopped),
+                });
+            }
+        };
+        tokio::join!(unpacking, storing);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[test]
+    fn a_client_waits_while_the_intake_is_full_of_large_or_of_tiny_packs() {
+        for (size, fitting) in [(1 << 20, 6), (1, 96)] {
+            let (intake, mut waiting) = Intake::new();
+            let is_added = || {
+                let adding = pin!(intake.clone().add(Pack {
+                    unpacked: 1,
+                    data: vec![0; size]
+                }));
+                adding
+                    .poll(&mut Context::from_waker(Waker::noop()))
+                    .is_ready()
+            };
+            assert_eq!((0..200).take_while(|_| is_added()).count(), fitting);
+            drop(waiting.0.try_recv().unwrap());
+            assert_eq!([is_added(), is_added()], [true, false]);
+            drop(waiting);
+            assert!(
+                (0..200).all(|_| is_added()),
+                "the link of a session that is over is read on"
+            );
+        }
+    }
+}

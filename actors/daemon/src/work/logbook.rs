@@ -1,0 +1,135 @@
+//! Adds up what the jobs of clients and this host's own runs do. No clock or actor.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
+
+use flotilla_messages::port::activity::{Activity, JobActivity, RunProgress, StoreSize, TestTally};
+use flotilla_net::link::LinkId;
+
+/// The number of readings over which the rate is taken.
+const RATE_READINGS: usize = 5;
+
+/// The source of this machine's [`Activity`].
+#[derive(Debug, Default)]
+pub struct Logbook {
+    jobs: BTreeMap<LinkId, JobActivity>,
+    runs: BTreeMap<LinkId, RunProgress>,
+    /// The tests of jobs and runs that have ended.
+    past: TestTally,
+    store: Option<StoreSize>,
+    /// The number of tests that had run at each of the last readings.
+    readings: VecDeque<(Instant, u64)>,
+    last: Activity,
+}
+
+impl Logbook {
+    /// Notes the state of a job.
+    pub fn job(&mut self, link: LinkId, job: JobActivity) {
+        self.jobs.insert(link, job);
+    }
+
+    /// Notes the end of a job, with its final numbers.
+    pub fn job_ended(&mut self, link: LinkId, tests: TestTally) {
+        self.jobs.remove(&link);
+        self.add_past(tests);
+    }
+
+    /// Notes the progress of an own run; `None` at its end.
+    pub fn run(&mut self, link: LinkId, progress: Option<RunProgress>) {
+        if let Some(progress) = progress {
+            self.runs.insert(link, progress);
+        } else if let Some(last) = self.runs.remove(&link) {
+            self.add_past(last.here);
+        }
+    }
+
+    /// Notes the size of the store.
+    pub fn store(&mut self, size: Option<StoreSize>) {
+        self.store = size;
+    }
+
+    fn add_past(&mut self, tests: TestTally) {
+        self.past = self.past.plus(TestTally {
+            queued: 0,
+            running: 0,
+            ..tests
+        });
+    }
+
+    /// Takes a reading, while this many clients wait. Returns the activity if it has changed since the last one.
+    pub fn read(&mut self, now: Instant, waiting: usize) -> Option<Activity> {
+        let current = self
+            .jobs
+            .values()
+            .map(|job| job.tests)
+            .chain(self.runs.values().map(|run| run.here));
+        let tests = current.fold(self.past, TestTally::plus);
+        let per_second = self.readings.back().map_or(0.0, |(then, ran)| {
+            tests.ran.saturating_sub(*ran) as f64 / now.duration_since(*then).as_secs_f64().max(1.0)
+        });
+        self.readings.push_front((now, tests.ran));
+        self.readings.truncate(RATE_READINGS);
+        let count = |count: usize| u16::try_from(count).unwrap_or(u16::MAX);
+        let activity = Activity {
+            tests,
+            per_minute: (per_second * 60.0).round() as u32,
+            served: count(self.jobs.len()),
+            waiting: count(waiting),
+            own_runs: count(self.runs.len()),
+            jobs: self.jobs.values().cloned().collect(),
+            runs: self.runs.values().cloned().collect(),
+            store: self.store,
+        };
+        let before = std::mem::replace(&mut self.last, activity.sanitized());
+        (before != self.last).then(|| self.last.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn totals_outlast_their_runs_and_an_idle_machine_has_no_news() {
+        let mut logbook = Logbook::default();
+        let start = Instant::now();
+        let link = LinkId::Accepted(1);
+        let at = |second| start + Duration::from_secs(second);
+        assert_eq!(logbook.read(at(0), 0), None);
+        let here = TestTally {
+            queued: 0,
+            running: 2,
+            ran: 10,
+            unexpected: 1,
+        };
+        logbook.run(
+            link,
+            Some(RunProgress {
+                here,
+                ..RunProgress::default()
+            }),
+        );
+        let busy = logbook.read(at(1), 0).unwrap();
+        assert_eq!((busy.tests, busy.per_minute, busy.own_runs), (here, 600, 1));
+        logbook.job_ended(link, here);
+        logbook.run(link, None);
+        let tests = TestTally {
+            ran: 20,
+            unexpected: 2,
+            ..TestTally::default()
+        };
+        let news: Vec<_> = (2..9)
+            .filter_map(|second| logbook.read(at(second), 0))
+            .collect();
+        assert_eq!(
+            news.last(),
+            Some(&Activity {
+                tests,
+                ..Activity::default()
+            })
+        );
+        assert_eq!(logbook.read(at(9), 0), None);
+    }
+}

@@ -1,0 +1,675 @@
+//! The conversation with one client, from its turn to its end: a state machine without clock, thread or actor.
+//!
+//! ```text
+//! Asked ──Packet──▶ Surveying ◀─────────▶ Receiving ──▶ Preparing ──▶ Working ──▶ Over
+//!                       │   all blobs of a round came       ▲
+//!                       └───────── nothing is missing ──────┘
+//! ```
+//!
+//! A message that the client may not send in the current state is answered by a refusal that names it, and the session
+//! ends.
+
+mod drain;
+mod early;
+mod effect;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::time::{Duration, Instant};
+
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::activity::{JobStage, TestTally};
+use flotilla_messages::port::local::Exclusion;
+use flotilla_messages::port::work::{
+    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    Share, WorkMessage,
+};
+use flotilla_messages::{Outcome, TestName};
+
+use self::early::{EarlyPacks, UNREQUESTED};
+pub use self::effect::{Effect, Input};
+use super::admission::{AdmissionPolicy, admit, confined};
+use super::messages::NO_TICKET;
+use super::pace::Pace;
+use super::patience::Patience;
+use super::referrals::{Referral, Referrals};
+use super::sharing::{Allotment, Demand};
+use flotilla_execution::executor::LeaseResult;
+
+/// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
+/// again.
+const MAX_ROUNDS: u32 = 200;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SessionState {
+    Asked,
+    Surveying,
+    Receiving,
+    Preparing,
+    Working,
+    Over,
+}
+
+/// A lease that has not been answered.
+#[derive(Debug)]
+struct LeasedOut {
+    arrived: Instant,
+    /// The time from the lease's arrival to the start of its process; `None` before the start.
+    queued: Option<Duration>,
+    keep_output: bool,
+    /// Whether the client withdrew it while the pool had it.
+    withdrawn: bool,
+    /// Whether it has less time than it asked for.
+    is_cut: bool,
+}
+
+/// Counts of the leases of a client.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WorkDone {
+    /// Tests that ran to their end.
+    pub ran: u64,
+    /// Of these, tests with an unexpected outcome.
+    pub unexpected: u64,
+    /// Leases that ended in any other way.
+    pub others: u64,
+}
+
+/// The session of one client.
+#[derive(Debug)]
+pub struct Session {
+    policy: AdmissionPolicy,
+    patience: Patience,
+    state: SessionState,
+    early: EarlyPacks,
+    rounds: u32,
+    /// Number of packs that are being stored.
+    storing: u32,
+    referrals: Referrals,
+    /// Who uses this machine, as far as the client knows.
+    share: Share,
+    /// As in the work packet.
+    tests: u64,
+    max_heavy: u16,
+    /// The credit that was sent last, and the highest that was ever sent.
+    credit: u32,
+    most_credit: u32,
+    /// All leases that have not been answered, by the client's numbers.
+    out: BTreeMap<u64, LeasedOut>,
+    /// Those of them that the pool does not have yet.
+    queue: VecDeque<RemoteLease>,
+    /// Number of those whose process is running.
+    running: u16,
+    pace: Pace,
+    batch: Batch,
+    others: bool,
+    draining: bool,
+    /// The time by which the client must do something.
+    until: Option<Instant>,
+    done: WorkDone,
+}
+
+/// News that are collected for one message.
+#[derive(Debug, Default)]
+struct Batch {
+    news: Vec<RemoteNews>,
+    bytes: usize,
+    finished: usize,
+    closes: Option<Instant>,
+}
+
+impl Session {
+    /// Creates the session of the client that is served next. `slots` is the number of job slots for all clients.
+    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, slots: u16) -> Self {
+        Self {
+            policy,
+            patience,
+            state: SessionState::Asked,
+            early: EarlyPacks::default(),
+            rounds: 0,
+            storing: 0,
+            referrals: Referrals::default(),
+            share: Share {
+                clients: 1,
+                slots,
+                local_run: false,
+            },
+            tests: 0,
+            max_heavy: 1,
+            credit: 0,
+            most_credit: 0,
+            out: BTreeMap::new(),
+            queue: VecDeque::new(),
+            running: 0,
+            pace: Pace::default(),
+            batch: Batch::default(),
+            others: false,
+            draining: false,
+            until: Some(now + patience.packet),
+            done: WorkDone::default(),
+        }
+    }
+
+    /// Returns the counts so far.
+    pub fn done(&self) -> WorkDone {
+        self.done
+    }
+
+    /// Returns the numbers of tests that wait, run and have run.
+    pub fn tally(&self) -> TestTally {
+        let WorkDone {
+            ran, unexpected, ..
+        } = self.done;
+        let queued = self.waiting().try_into().unwrap_or(u32::MAX);
+        TestTally {
+            queued,
+            running: self.running.into(),
+            ran,
+            unexpected,
+        }
+    }
+
+    /// Returns how far the job is.
+    pub fn stage(&self) -> JobStage {
+        match self.state {
+            SessionState::Asked | SessionState::Surveying | SessionState::Receiving => {
+                JobStage::Receiving
+            }
+            SessionState::Preparing => JobStage::Preparing,
+            SessionState::Working => JobStage::Working,
+            SessionState::Over => JobStage::Ending,
+        }
+    }
+
+    /// True if the session has ended.
+    pub fn is_over(&self) -> bool {
+        self.state == SessionState::Over
+    }
+
+    /// Returns when [`Input::Time`] is due.
+    pub fn deadline(&self) -> Option<Instant> {
+        [self.until, self.batch.closes].into_iter().flatten().min()
+    }
+
+    /// Handles one input and appends the resulting effects to `effects`.
+    pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+        if self.is_over() {
+            return;
+        }
+        match (input, self.state) {
+            (Input::Said(message), _) => self.message(now, message, effects),
+            (Input::StoreIsEmpty, SessionState::Asked) if self.early.want() => {
+                effects.push(Effect::Send(WorkMessage::WantEarly));
+            }
+            (Input::Surveyed(missing), SessionState::Surveying) => {
+                self.surveyed(now, missing, effects)
+            }
+            (Input::LacksAll, SessionState::Surveying) => {
+                self.state = SessionState::Receiving;
+                self.until = Some(now + self.patience.pack);
+                effects.push(Effect::Send(WorkMessage::WantAll));
+            }
+            (Input::AlsoLacks(large), SessionState::Receiving) => self.want(&large, effects),
+            (Input::Stored { left }, state) => {
+                self.storing = self.storing.saturating_sub(1);
+                if state == SessionState::Receiving {
+                    self.received(now, left, effects);
+                }
+            }
+            (Input::Fetched { left, missing }, state) => {
+                self.referrals.ended(missing.is_empty());
+                if state == SessionState::Receiving {
+                    if !missing.is_empty() {
+                        effects.push(Effect::Send(WorkMessage::Want(missing)));
+                    }
+                    self.received(now, left, effects);
+                }
+            }
+            (Input::Prepared, SessionState::Preparing) => {
+                self.state = SessionState::Working;
+                effects.push(Effect::Demand(Demand::Ready(self.tests)));
+                self.tell_credit(0, effects);
+            }
+            (Input::Lacking, SessionState::Preparing) => self.survey(effects),
+            (Input::Broken(reason), _) => {
+                self.refuse(format!("cannot run your tests: {reason}"), effects)
+            }
+            (Input::JobDied(reason), _) => {
+                self.flush(effects);
+                effects.push(Effect::Send(WorkMessage::JobDied {
+                    reason: reason.clone(),
+                }));
+                self.close(reason, effects);
+            }
+            (Input::Refuse(reason), _) => self.refuse(reason, effects),
+            (Input::Stop(reason), _) => {
+                self.flush(effects);
+                self.close(reason, effects);
+            }
+            (Input::LinkEnded(reason), _) => self.over(reason, effects),
+            (Input::Allotted(allotment), SessionState::Working) => {
+                self.allotted(allotment, effects)
+            }
+            (Input::Others(others), _) => self.others = others,
+            (Input::Drain(on), _) => self.drain(on, effects),
+            (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
+            (Input::Time, _) => self.time(now, effects),
+            (Input::Started { lease, name }, SessionState::Working) => {
+                self.started(now, lease, name, effects);
+            }
+            (Input::Finished { lease, ending }, SessionState::Working) => {
+                self.finished(now, lease, ending, effects);
+            }
+            // A late answer, which is no longer needed.
+            _ => {}
+        }
+        self.return_leases(now, effects);
+        self.watch_idleness(now);
+    }
+
+    fn message(&mut self, now: Instant, message: WorkMessage, effects: &mut Vec<Effect>) {
+        if !message.is_within_limits() {
+            return self.refuse("a message with too many entries".into(), effects);
+        }
+        match (message, self.state) {
+            (WorkMessage::OfferEarly, SessionState::Asked) if self.early.offer() => {
+                effects.push(Effect::CheckStore);
+            }
+            (WorkMessage::OfferEarly, _) => self.refuse("a late offer of blobs".into(), effects),
+            (WorkMessage::Pack(pack), SessionState::Asked) => match self.early.keep(pack) {
+                Ok(()) => {
+                    // The packet waits behind the packs.
+                    self.until = self.until.max(Some(now + self.patience.pack));
+                    effects.push(Effect::Send(WorkMessage::WantEarly));
+                }
+                Err(reason) => self.refuse(reason.into(), effects),
+            },
+            (WorkMessage::Packet(bytes), SessionState::Asked) => {
+                match admit(&bytes, &self.policy) {
+                    Ok(packet) => {
+                        self.tests = packet.tests;
+                        self.max_heavy = packet.max_heavy;
+                        effects.push(Effect::Admitted(Box::new(packet)));
+                        effects.extend(self.early.take().map(Effect::Early));
+                        self.survey(effects);
+                    }
+                    Err(reason) => self.refuse(reason, effects),
+                }
+            }
+            (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
+            (WorkMessage::Pack(pack), SessionState::Receiving) => {
+                self.storing += 1;
+                self.until = None;
+                effects.push(Effect::Store(pack));
+            }
+            (
+                WorkMessage::Elsewhere {
+                    blobs,
+                    holder,
+                    ticket,
+                },
+                SessionState::Receiving,
+            ) => match self.referrals.refer(&blobs) {
+                Referral::Followed => {
+                    self.until = None;
+                    effects.push(Effect::Fetch {
+                        blobs,
+                        holder,
+                        ticket,
+                    });
+                }
+                Referral::Declined => effects.push(Effect::Send(WorkMessage::Want(blobs))),
+                Referral::Refused(reason) => self.refuse(reason.into(), effects),
+            },
+            (WorkMessage::Elsewhere { .. }, _) => {
+                self.refuse("a source of blobs that were not requested".into(), effects);
+            }
+            // A peer that fetches says so in its first message, which the handler answers.
+            (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
+            (WorkMessage::Pack(_), _) => self.refuse(UNREQUESTED.into(), effects),
+            (WorkMessage::Assign(leases), SessionState::Working) => {
+                self.assign(now, leases, effects)
+            }
+            (WorkMessage::Withdraw(leases), SessionState::Working) => {
+                self.withdraw(now, &leases, effects)
+            }
+            (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
+                self.refuse("leases before this machine was ready".into(), effects);
+            }
+            (WorkMessage::Done, _) => self.close("done".into(), effects),
+            (
+                WorkMessage::Queue { .. }
+                | WorkMessage::Want(_)
+                | WorkMessage::WantAll
+                | WorkMessage::WantEarly
+                | WorkMessage::Ready { .. }
+                | WorkMessage::News(_)
+                | WorkMessage::JobDied { .. }
+                | WorkMessage::Draining
+                | WorkMessage::Share(_)
+                | WorkMessage::Refused { .. },
+                _,
+            ) => self.refuse("a message that clients may not send".into(), effects),
+        }
+    }
+
+    /// Reacts to blobs that were stored, or that another peer did not send.
+    fn received(&mut self, now: Instant, left: usize, effects: &mut Vec<Effect>) {
+        if left == 0 {
+            self.survey(effects);
+        } else if self.storing == 0 && !self.referrals.is_fetching() {
+            self.until = Some(now + self.patience.pack);
+        }
+    }
+
+    fn survey(&mut self, effects: &mut Vec<Effect>) {
+        self.rounds += 1;
+        self.until = None;
+        if self.rounds > MAX_ROUNDS {
+            return self.refuse("the inputs are still incomplete".into(), effects);
+        }
+        self.state = SessionState::Surveying;
+        effects.push(Effect::Survey);
+    }
+
+    fn surveyed(&mut self, now: Instant, missing: Vec<Digest>, effects: &mut Vec<Effect>) {
+        if missing.is_empty() {
+            self.state = SessionState::Preparing;
+            effects.push(Effect::Prepare);
+            return;
+        }
+        self.state = SessionState::Receiving;
+        self.until = Some(now + self.patience.pack);
+        self.want(&missing, effects);
+    }
+
+    fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
+        self.referrals.wanted(missing);
+        let wants = missing
+            .chunks(MAX_WANTED)
+            .map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
+        effects.extend(wants);
+    }
+
+    /// Returns the most job slots that this client can have: it gets those that others do not use.
+    fn slots(&self) -> u16 {
+        self.share.slots
+    }
+
+    /// Sends the credit if it has changed. Small changes from `before` are ignored.
+    fn tell_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
+        let credit = if self.draining {
+            0
+        } else {
+            self.pace.credit(self.slots(), before)
+        };
+        if credit != self.credit {
+            self.credit = credit;
+            self.most_credit = self.most_credit.max(credit);
+            effects.push(Effect::Send(WorkMessage::Ready { credit }));
+        }
+    }
+
+    fn assign(&mut self, now: Instant, leases: Vec<RemoteLease>, effects: &mut Vec<Effect>) {
+        // The client may have assigned leases before it received a lower credit.
+        if self.out.len() + leases.len() > self.most_credit as usize {
+            return self.refuse(
+                format!("more than {} leases at a time", self.most_credit),
+                effects,
+            );
+        }
+        // Not for the first leases, before which no slot could wait.
+        if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
+            self.pace.starved();
+        }
+        for mut lease in leases {
+            let number = lease.lease;
+            if self.out.contains_key(&number) {
+                return self.refuse(format!("lease {number} twice"), effects);
+            }
+            let is_cut = self.patience.cut(&mut lease.case);
+            let out = LeasedOut {
+                arrived: now,
+                queued: None,
+                keep_output: lease.keep_output,
+                withdrawn: false,
+                is_cut,
+            };
+            self.out.insert(number, out);
+            match confined(&lease.case) {
+                Ok(()) => {
+                    effects.push(Effect::Demand(Demand::Waits(
+                        number,
+                        Exclusion::of(&lease.case, self.max_heavy, false),
+                    )));
+                    self.queue.push_back(lease);
+                }
+                Err(reason) => {
+                    let ending = RemoteEnding::Failed {
+                        outcome: Outcome::Fail,
+                        reason,
+                    };
+                    self.answer(now, number, ending, effects);
+                }
+            }
+        }
+    }
+
+    fn withdraw(&mut self, now: Instant, leases: &[u64], effects: &mut Vec<Effect>) {
+        let mut begun = Vec::new();
+        for &number in leases {
+            // A lease that is not out was answered in the meantime.
+            let Some(out) = self.out.get_mut(&number) else {
+                continue;
+            };
+            out.withdrawn = true;
+            let before = self.queue.len();
+            self.queue.retain(|lease| lease.lease != number);
+            if self.queue.len() < before {
+                self.answer(now, number, RemoteEnding::Withdrawn, effects);
+            } else {
+                begun.push(number);
+            }
+        }
+        if !begun.is_empty() {
+            effects.push(Effect::Withdraw(begun));
+        }
+    }
+
+    /// Returns the number of leases whose process is not running yet.
+    fn waiting(&self) -> usize {
+        self.out.len() - usize::from(self.running)
+    }
+
+    fn allotted(&mut self, allotment: Allotment, effects: &mut Vec<Effect>) {
+        match allotment {
+            Allotment::Start(number) => {
+                // A lease that is not there was answered in the meantime, which frees its slot.
+                let at = self.queue.iter().position(|lease| lease.lease == number);
+                effects.extend(
+                    at.and_then(|at| self.queue.remove(at))
+                        .map(Box::new)
+                        .map(Effect::Run),
+                );
+            }
+            Allotment::Recall => effects.push(Effect::Recall),
+            Allotment::Share(share) => {
+                if mem::replace(&mut self.share, share) != share {
+                    self.tell_credit(0, effects);
+                    effects.push(Effect::Send(WorkMessage::Share(share)));
+                }
+            }
+        }
+    }
+
+    fn started(&mut self, now: Instant, lease: u64, name: TestName, effects: &mut Vec<Effect>) {
+        let Some(out) = self.out.get_mut(&lease) else {
+            return;
+        };
+        if out
+            .queued
+            .replace(now.saturating_duration_since(out.arrived))
+            .is_none()
+        {
+            self.running += 1;
+            self.news(now, RemoteNews::Started { lease, name }, 0, effects);
+        }
+    }
+
+    fn finished(
+        &mut self,
+        now: Instant,
+        lease: u64,
+        ending: LeaseResult,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(out) = self.out.get_mut(&lease) else {
+            return;
+        };
+        if let LeaseResult::Judged(judged) = &ending {
+            // With all of its time it might have passed, so this is no TIMEOUT.
+            if out.is_cut && judged.run.output.timed_out {
+                let seconds = self.patience.test.as_secs();
+                let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
+                return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+            }
+            // The job host reports a start a little late.
+            let latest = now
+                .saturating_duration_since(out.arrived)
+                .checked_sub(judged.run.output.duration);
+            out.queued = out
+                .queued
+                .map(|queued| queued.min(latest.unwrap_or(queued)));
+            self.done.ran += 1;
+            self.pace.took(judged.run.output.duration);
+            self.done.unexpected += u64::from(ending.as_expected() == Some(false));
+        }
+        let ending = ending.into_ending(out.keep_output);
+        self.answer(now, lease, ending, effects);
+    }
+
+    /// Sends the one answer to a lease.
+    fn answer(
+        &mut self,
+        now: Instant,
+        lease: u64,
+        ending: RemoteEnding,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(out) = self.out.remove(&lease) else {
+            return;
+        };
+        effects.push(Effect::Demand(Demand::Ended(lease)));
+        self.running -= u16::from(out.queued.is_some());
+        let text = match &ending {
+            RemoteEnding::Judged(JudgedRun {
+                output, difference, ..
+            }) => {
+                let difference = difference.as_ref().map_or(0, String::len);
+                output.stdout.bytes.len() + output.stderr.bytes.len() + difference
+            }
+            RemoteEnding::Failed { reason, .. } | RemoteEnding::Unable { reason } => {
+                self.done.others += 1;
+                reason.len()
+            }
+            RemoteEnding::Withdrawn => {
+                self.done.others += 1;
+                0
+            }
+        };
+        let queued = out
+            .queued
+            .unwrap_or_else(|| now.saturating_duration_since(out.arrived));
+        self.news(
+            now,
+            RemoteNews::Finished {
+                lease,
+                ending,
+                queued,
+            },
+            text,
+            effects,
+        );
+    }
+
+    fn news(&mut self, now: Instant, news: RemoteNews, bytes: usize, effects: &mut Vec<Effect>) {
+        // A frame has room for the largest output alone, but not for others before it.
+        if self.batch.bytes + bytes > NEWS_BYTES {
+            self.flush(effects);
+        }
+        let batch = &mut self.batch;
+        batch.closes.get_or_insert(now + NEWS_WAIT);
+        batch.finished += usize::from(matches!(news, RemoteNews::Finished { .. }));
+        batch.news.push(news);
+        batch.bytes += bytes;
+        let full = batch.news.len() >= MAX_NEWS || batch.bytes >= NEWS_BYTES;
+        // If too much credit were held back, this machine would run out of tests.
+        let returns = batch.finished * 4 >= self.credit as usize;
+        // If hardly any leases wait, the client has no more of them, or does not know that they are needed.
+        let starving = batch.finished > 0 && self.waiting() < usize::from(self.slots());
+        if full || returns || starving {
+            self.flush(effects);
+        }
+    }
+
+    fn flush(&mut self, effects: &mut Vec<Effect>) {
+        let batch = mem::take(&mut self.batch);
+        if !batch.news.is_empty() {
+            // Credit comes first, so that the client already uses it when it reacts to the news.
+            if self.state == SessionState::Working {
+                self.tell_credit(self.credit, effects);
+            }
+            effects.push(Effect::Send(WorkMessage::News(batch.news)));
+        }
+    }
+
+    fn time(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.batch.closes.is_some_and(|closes| closes <= now) {
+            self.flush(effects);
+        }
+        if self.until.is_some_and(|until| until <= now) {
+            let what = match self.state {
+                SessionState::Asked => "no work packet was received",
+                SessionState::Receiving => "no blobs were received",
+                // No refusal: the client may need this machine later, so it should queue again.
+                _ => return self.close("nothing was assigned while others waited".into(), effects),
+            };
+            self.refuse(format!("{what} in time"), effects);
+        }
+    }
+
+    /// Limits how long an idle client may keep others waiting.
+    fn watch_idleness(&mut self, now: Instant) {
+        if self.state == SessionState::Working {
+            let idle = self.out.is_empty() && self.others;
+            self.until = if idle {
+                self.until.or(Some(now + self.patience.idle))
+            } else {
+                None
+            };
+        }
+    }
+
+    fn refuse(&mut self, reason: String, effects: &mut Vec<Effect>) {
+        self.flush(effects);
+        effects.push(Effect::Send(WorkMessage::Refused {
+            reason: reason.clone(),
+        }));
+        self.close(reason, effects);
+    }
+
+    /// Ends the session from this side.
+    fn close(&mut self, reason: String, effects: &mut Vec<Effect>) {
+        effects.push(Effect::Close(reason.clone()));
+        self.over(reason, effects);
+    }
+
+    fn over(&mut self, reason: String, effects: &mut Vec<Effect>) {
+        self.state = SessionState::Over;
+        self.until = None;
+        self.batch = Batch::default();
+        self.out.clear();
+        self.queue.clear();
+        self.running = 0;
+        effects.push(Effect::Over(reason));
+    }
+}

@@ -1,0 +1,671 @@
+//! Tests of the core alone: which messages are legal, and inputs in any order.
+
+mod any_order;
+
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{Judged, LeaseResult};
+use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::port::work::{
+    JudgedRun, MAX_LEASES, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
+    RemoteNews, WorkMessage,
+};
+use flotilla_messages::ticket::Ticket;
+use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
+use flotilla_net::link::LinkId;
+
+use super::admission::tests::{case, key, packet, policy};
+use super::patience::Patience;
+use super::session::{Effect, Input, Session};
+use super::sharing::{self, Sharing};
+
+const JOBS: u16 = 2;
+/// Two jobs, and a queue of eight.
+const CREDIT: u32 = 10;
+
+/// Passes an input to the only session of a machine. Returns the effects that are not between the two cores.
+pub(super) fn handle(
+    session: &mut Session,
+    sharing: &mut Sharing,
+    now: Instant,
+    input: Input,
+) -> Vec<Effect> {
+    let mut effects = Vec::new();
+    let mut outer = Vec::new();
+    let mut allotted = Vec::new();
+    session.handle(now, input, &mut effects);
+    for effect in effects {
+        match effect {
+            Effect::Demand(demand) => {
+                sharing.handle(
+                    now,
+                    sharing::Input::Job(LinkId::Accepted(0), demand),
+                    &mut allotted,
+                );
+            }
+            other => outer.push(other),
+        }
+    }
+    for (_, allotment) in allotted {
+        outer.extend(handle(session, sharing, now, Input::Allotted(allotment)));
+    }
+    outer
+}
+
+/// A core and its clock.
+struct Bench {
+    core: Session,
+    sharing: Sharing,
+    now: Instant,
+}
+
+fn signed() -> WorkMessage {
+    WorkMessage::Packet(packet().sign(&key(1)).unwrap().into())
+}
+
+fn pack() -> Pack {
+    Pack {
+        unpacked: 1,
+        data: vec![1],
+    }
+}
+
+fn lease(number: u64) -> RemoteLease {
+    RemoteLease {
+        lease: number,
+        case: case("a"),
+        keep_output: false,
+    }
+}
+
+fn assign(numbers: impl IntoIterator<Item = u64>) -> Input {
+    Input::Said(WorkMessage::Assign(
+        numbers.into_iter().map(lease).collect(),
+    ))
+}
+
+fn judged(outcome: Outcome, text: usize) -> LeaseResult {
+    let stdout = Captured::whole(vec![b'x'; text]);
+    let duration = Duration::from_millis(1);
+    let output = Output {
+        stdout,
+        duration,
+        ..Output::default()
+    };
+    let judgement = Judgement { outcome, why: None };
+    LeaseResult::Judged(Box::new(Judged::of(case("a"), output, judgement)))
+}
+
+fn started(lease: u64) -> Input {
+    Input::Started {
+        lease,
+        name: case("a").name,
+    }
+}
+
+fn passed(lease: u64) -> Input {
+    Input::Finished {
+        lease,
+        ending: judged(Outcome::Pass, 5),
+    }
+}
+
+/// Returns the leases that were handed to the pool.
+fn run(effects: &[Effect]) -> Vec<u64> {
+    let runs = effects.iter().filter_map(|effect| match effect {
+        Effect::Run(lease) => Some(lease.lease),
+        _ => None,
+    });
+    runs.collect()
+}
+
+fn news(effects: &[Effect]) -> Vec<RemoteNews> {
+    let news = effects.iter().filter_map(|effect| match effect {
+        Effect::Send(WorkMessage::News(news)) => Some(news.clone()),
+        _ => None,
+    });
+    news.flatten().collect()
+}
+
+fn ended(effects: &[Effect]) -> Vec<(u64, RemoteEnding)> {
+    let ends = news(effects).into_iter().filter_map(|news| match news {
+        RemoteNews::Finished { lease, ending, .. } => Some((lease, ending)),
+        RemoteNews::Started { .. } => None,
+    });
+    ends.collect()
+}
+
+/// Returns the reason of the refusal that ends the session.
+fn refused(effects: &[Effect]) -> &str {
+    match effects {
+        [
+            ..,
+            Effect::Send(WorkMessage::Refused { reason }),
+            Effect::Close(close),
+            Effect::Over(over),
+        ] => {
+            assert_eq!((reason, reason), (close, over));
+            reason
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+impl Bench {
+    fn new() -> Self {
+        let now = Instant::now();
+        Self {
+            core: Session::new(now, policy(), Patience::default(), JOBS),
+            sharing: Sharing::new(JOBS, true),
+            now,
+        }
+    }
+
+    fn input(&mut self, input: Input) -> Vec<Effect> {
+        handle(&mut self.core, &mut self.sharing, self.now, input)
+    }
+
+    fn claim(&mut self, slots: u16) -> Vec<Effect> {
+        let mut allotted = Vec::new();
+        self.sharing
+            .handle(self.now, sharing::Input::Claimed(slots), &mut allotted);
+        allotted
+            .into_iter()
+            .flat_map(|(_, allotment)| self.input(Input::Allotted(allotment)))
+            .collect()
+    }
+
+    fn said(&mut self, message: WorkMessage) -> Vec<Effect> {
+        self.input(Input::Said(message))
+    }
+
+    fn pass(&mut self, time: Duration) -> Vec<Effect> {
+        self.now += time;
+        self.input(Input::Time)
+    }
+
+    /// Returns a session that is ready for its first lease and needed no blobs.
+    fn working() -> Self {
+        let mut this = Self::new();
+        let admitted = this.said(signed());
+        assert!(matches!(
+            &admitted[..],
+            [Effect::Admitted(_), Effect::Survey]
+        ));
+        assert_eq!(this.input(Input::Surveyed(Vec::new())), [Effect::Prepare]);
+        let ready = Effect::Send(WorkMessage::Ready { credit: CREDIT });
+        assert_eq!(this.input(Input::Prepared), [ready]);
+        this
+    }
+}
+
+#[test]
+fn blobs_are_wanted_until_none_is_missing() {
+    let mut bench = Bench::new();
+    bench.said(signed());
+    let digests: Vec<_> = (0..MAX_WANTED + 1)
+        .map(|number| Digest::of(&number.to_be_bytes()))
+        .collect();
+    let want = |digests: &[Digest]| Effect::Send(WorkMessage::Want(digests.to_vec()));
+    let (first, last) = digests.split_at(MAX_WANTED);
+    assert_eq!(
+        bench.input(Input::Surveyed(digests.clone())),
+        [want(first), want(last)]
+    );
+    assert_eq!(
+        bench.said(WorkMessage::Pack(pack())),
+        [Effect::Store(pack())]
+    );
+    assert_eq!(bench.input(Input::Stored { left: 1 }), []);
+    bench.said(WorkMessage::Pack(pack()));
+    assert_eq!(bench.input(Input::Stored { left: 0 }), [Effect::Survey]);
+    assert_eq!(bench.input(Input::Surveyed(Vec::new())), [Effect::Prepare]);
+    // A blob was found damaged when it was used.
+    assert_eq!(bench.input(Input::Lacking), [Effect::Survey]);
+    assert_eq!(bench.input(Input::Surveyed(last.to_vec())), [want(last)]);
+}
+
+#[test]
+fn early_packs_need_an_empty_store_and_room_and_are_passed_on_only_with_an_admitted_packet() {
+    let early = |packs| {
+        let mut bench = Bench::new();
+        assert_eq!(bench.said(WorkMessage::OfferEarly), [Effect::CheckStore]);
+        assert_eq!(
+            bench.input(Input::StoreIsEmpty),
+            [Effect::Send(WorkMessage::WantEarly)]
+        );
+        for _ in 0..packs {
+            assert_eq!(
+                bench.said(WorkMessage::Pack(pack())),
+                [Effect::Send(WorkMessage::WantEarly)]
+            );
+        }
+        bench
+    };
+    assert_eq!(
+        early(2).said(signed())[1..],
+        [Effect::Early(vec![pack(); 2]), Effect::Survey]
+    );
+    assert_eq!(
+        early(2).said(WorkMessage::Packet(vec![1].into())).len(),
+        3,
+        "only the refusal"
+    );
+    assert_eq!(
+        refused(&early(64).said(WorkMessage::Pack(pack()))),
+        "too many blobs before the work packet"
+    );
+    assert_eq!(
+        refused(&early(64).said(WorkMessage::OfferEarly)),
+        "a late offer of blobs"
+    );
+    assert_eq!(
+        refused(&early(2).pass(Patience::default().packet)),
+        "no work packet was received in time"
+    );
+
+    // Regression: behind a slow link, the time for the packet ran out while the packs before it arrived.
+    let mut slow = early(0);
+    for _ in 0..3 {
+        assert_eq!(slow.pass(Patience::default().pack / 2), []);
+        slow.said(WorkMessage::Pack(pack()));
+    }
+
+    let mut bench = Bench::new();
+    bench.said(WorkMessage::OfferEarly);
+    assert_eq!(
+        refused(&bench.said(WorkMessage::Pack(pack()))),
+        "blobs that were not requested"
+    );
+}
+
+#[test]
+fn what_another_peer_does_not_send_is_wanted_from_the_client() {
+    let mut bench = Bench::new();
+    bench.said(signed());
+    let blob = |number| vec![Digest([number; 32])];
+    bench.input(Input::Surveyed([1, 2, 3].map(blob).concat()));
+    let holder = policy().own;
+    let ticket = Ticket::default;
+    let elsewhere = |number| WorkMessage::Elsewhere {
+        blobs: blob(number),
+        holder,
+        ticket: ticket(),
+    };
+    let fetch = |number| Effect::Fetch {
+        blobs: blob(number),
+        holder,
+        ticket: ticket(),
+    };
+    let want = |number| Effect::Send(WorkMessage::Want(blob(number)));
+    assert_eq!(bench.said(elsewhere(1)), [fetch(1)]);
+    // The client has no deadline meanwhile: the fetcher has its own.
+    assert_eq!(bench.pass(Duration::from_secs(1000)), []);
+    // At most two fetches at a time.
+    assert_eq!(bench.said(elsewhere(2)), [fetch(2)]);
+    assert_eq!(bench.said(elsewhere(3)), [want(3)]);
+    assert_eq!(
+        bench.input(Input::Fetched {
+            left: 1,
+            missing: blob(1)
+        }),
+        [want(1)]
+    );
+    assert_eq!(
+        bench.input(Input::Fetched {
+            left: 1,
+            missing: Vec::new()
+        }),
+        []
+    );
+    // From here on, the client has a deadline again from one pack to the next.
+    bench.said(WorkMessage::Pack(pack()));
+    bench.said(WorkMessage::Pack(pack()));
+    bench.input(Input::Stored { left: 1 });
+    assert_eq!(
+        bench.pass(Duration::from_secs(1000)),
+        [],
+        "the second is still being stored"
+    );
+    bench.input(Input::Stored { left: 1 });
+    assert!(
+        refused(&bench.pass(Duration::from_secs(1000))).contains("no blobs were received in time")
+    );
+}
+
+#[test]
+fn nobody_fetches_blobs_in_its_own_turn() {
+    for mut bench in [Bench::new(), Bench::working()] {
+        let fetch = WorkMessage::Fetch {
+            blobs: vec![Digest::of(b"large")],
+            ticket: Ticket::default(),
+        };
+        assert!(refused(&bench.said(fetch)).contains("only with a ticket"));
+    }
+}
+
+#[test]
+fn a_tree_that_never_becomes_complete_is_given_up() {
+    let mut bench = Bench::new();
+    bench.said(signed());
+    for _ in 0..1000 {
+        bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+        bench.said(WorkMessage::Pack(pack()));
+        let effects = bench.input(Input::Stored { left: 0 });
+        if effects != [Effect::Survey] {
+            assert!(refused(&effects).contains("complete"));
+            return;
+        }
+    }
+    panic!("it goes on for ever");
+}
+
+#[test]
+fn unexpected_messages_are_refused_with_a_reason() {
+    let asked = || Bench::new();
+    let surveying = || {
+        let mut bench = Bench::new();
+        bench.said(signed());
+        bench
+    };
+    let receiving = || {
+        let mut bench = surveying();
+        bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+        bench
+    };
+    let preparing = || {
+        let mut bench = surveying();
+        bench.input(Input::Surveyed(Vec::new()));
+        bench
+    };
+    let states: [(&dyn Fn() -> Bench, &[usize]); 5] = [
+        // The indices of the messages below that are legal in each state. Done is always legal.
+        (&asked, &[0]),
+        (&surveying, &[]),
+        (&receiving, &[1]),
+        (&preparing, &[]),
+        (&Bench::working, &[2, 3]),
+    ];
+    for (state, (make, legal)) in states.iter().enumerate() {
+        let messages = [
+            signed(),
+            WorkMessage::Pack(pack()),
+            WorkMessage::Assign(vec![lease(1)]),
+            WorkMessage::Withdraw(vec![1]),
+            WorkMessage::Queue { ahead: 0 },
+            WorkMessage::Want(Vec::new()),
+            WorkMessage::Ready { credit: 1 },
+            WorkMessage::News(Vec::new()),
+            WorkMessage::Refused {
+                reason: String::new(),
+            },
+            WorkMessage::Withdraw(vec![1; MAX_LEASES + 1]),
+        ];
+        for (number, message) in messages.into_iter().enumerate() {
+            let effects = make().said(message);
+            if legal.contains(&number) {
+                let refusal = |effect: &Effect| matches!(effect, Effect::Over(_));
+                assert!(
+                    !effects.iter().any(refusal),
+                    "state {state}, message {number}: {effects:?}"
+                );
+            } else {
+                assert!(
+                    !refused(&effects).is_empty(),
+                    "state {state}, message {number}"
+                );
+            }
+        }
+        let done = make().said(WorkMessage::Done);
+        assert_eq!(
+            done,
+            [Effect::Close("done".into()), Effect::Over("done".into())]
+        );
+    }
+}
+
+#[test]
+fn leases_beyond_the_credit_and_twice_the_same_are_refused() {
+    let mut bench = Bench::working();
+    assert_eq!(run(&bench.input(assign(0..10))).len(), 10);
+    assert!(refused(&bench.input(assign([10]))).contains("more than 10"));
+    let mut bench = Bench::working();
+    bench.input(assign([1]));
+    assert!(refused(&bench.input(assign([1]))).contains("twice"));
+    let mut bench = Bench::working();
+    assert!(refused(&bench.input(assign([1, 1]))).contains("twice"));
+}
+
+#[test]
+fn news_wait_a_little_for_more_and_credit_returns_sooner() {
+    let mut bench = Bench::working();
+    bench.input(assign(0..10));
+    assert_eq!(bench.input(started(0)), []);
+    bench.now += Duration::from_millis(7);
+    assert_eq!(bench.input(passed(0)), []);
+    assert_eq!(
+        bench.core.deadline(),
+        Some(bench.now + NEWS_WAIT - Duration::from_millis(7))
+    );
+    let told = news(&bench.pass(NEWS_WAIT));
+    let [
+        RemoteNews::Started { lease: 0, .. },
+        RemoteNews::Finished {
+            lease: 0, queued, ..
+        },
+    ] = &told[..]
+    else {
+        panic!("{told:?}")
+    };
+    assert_eq!(*queued, Duration::ZERO);
+    // A quarter of the credit is returned at once.
+    assert_eq!(bench.input(passed(1)), []);
+    assert_eq!(bench.input(passed(2)), []);
+    assert_eq!(ended(&bench.input(passed(3))).len(), 3);
+    // If hardly any leases wait, credit is returned at once.
+    let mut bench = Bench::working();
+    bench.input(assign(0..4));
+    bench.input(started(0));
+    bench.input(started(1));
+    assert_eq!(
+        ended(&bench.input(passed(0))),
+        [],
+        "as many wait as there are jobs"
+    );
+    assert_eq!(ended(&bench.input(started(2))).len(), 1);
+    assert_eq!(ended(&bench.input(passed(1))).len(), 1);
+}
+
+#[test]
+fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
+    let mut bench = Bench::working();
+    let mut kept = lease(1);
+    kept.keep_output = true;
+    bench.said(WorkMessage::Assign(vec![
+        lease(0),
+        kept,
+        lease(2),
+        lease(3),
+    ]));
+    let finished = |lease, outcome, text| Input::Finished {
+        lease,
+        ending: judged(outcome, text),
+    };
+    let text = |effects: &[Effect]| -> Vec<(u64, usize)> {
+        let text = |(lease, ending)| match ending {
+            RemoteEnding::Judged(JudgedRun { output, .. }) => (lease, output.stdout.bytes.len()),
+            other => panic!("{other:?}"),
+        };
+        ended(effects).into_iter().map(text).collect()
+    };
+    assert_eq!(bench.input(finished(0, Outcome::Pass, 9)), []);
+    assert_eq!(bench.input(finished(1, Outcome::Pass, 8)), []);
+    let effects = bench.input(finished(2, Outcome::Fail, NEWS_BYTES));
+    assert_eq!(effects.len(), 2, "two messages");
+    assert_eq!(text(&effects), [(0, 0), (1, 8), (2, NEWS_BYTES)]);
+    let done = bench.core.done();
+    assert_eq!((done.ran, done.unexpected, done.others), (3, 1, 0));
+}
+
+#[test]
+fn claimed_slots_hold_leases_back() {
+    let mut bench = Bench::working();
+    let ready = |credit| Effect::Send(WorkMessage::Ready { credit });
+    assert_eq!(bench.claim(1)[0], ready(9));
+    // The client assigned these before it received the lower credit.
+    assert_eq!(run(&bench.input(assign(0..10))), [0]);
+    assert_eq!(run(&bench.input(passed(0))), [1]);
+    assert_eq!(bench.claim(2), [], "one slot is left in any case");
+    let effects = bench.claim(0);
+    assert_eq!(effects[0], ready(10));
+    assert_eq!(run(&effects), Vec::from_iter(2..10));
+}
+
+#[test]
+fn withdrawn_leases_that_wait_are_answered_at_once_and_others_by_the_pool() {
+    let mut bench = Bench::working();
+    bench.claim(1);
+    bench.input(assign(0..3));
+    let effects = bench.said(WorkMessage::Withdraw(vec![0, 1, 99]));
+    assert_eq!(effects, [Effect::Withdraw(vec![0])]);
+    let effects = bench.input(Input::Finished {
+        lease: 0,
+        ending: LeaseResult::Withdrawn,
+    });
+    assert_eq!(run(&effects), [2]);
+    let told = ended(&bench.pass(NEWS_WAIT));
+    assert_eq!(
+        told,
+        [(1, RemoteEnding::Withdrawn), (0, RemoteEnding::Withdrawn)]
+    );
+}
+
+#[test]
+fn an_unconfined_case_fails_without_being_run() {
+    let mut bench = Bench::working();
+    let mut bad = lease(1);
+    bad.case.args = vec![Arg::Path("../x".into())];
+    let effects = bench.said(WorkMessage::Assign(vec![bad]));
+    assert_eq!(run(&effects), [0_u64; 0]);
+    let told = ended(&effects);
+    assert!(
+        matches!(
+            &told[..],
+            [(
+                1,
+                RemoteEnding::Failed {
+                    outcome: Outcome::Fail,
+                    ..
+                }
+            )]
+        ),
+        "{told:?}"
+    );
+}
+
+#[test]
+fn an_idle_client_times_out() {
+    let patience = Patience::default();
+    let mut bench = Bench::new();
+    assert_eq!(bench.pass(patience.packet - Duration::from_millis(1)), []);
+    assert!(refused(&bench.pass(Duration::from_millis(1))).contains("packet"));
+    let mut bench = Bench::new();
+    bench.said(signed());
+    assert_eq!(
+        bench.core.deadline(),
+        None,
+        "it is this machine that has to do something"
+    );
+    bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+    assert!(refused(&bench.pass(patience.pack)).contains("blobs"));
+    let mut bench = Bench::working();
+    assert_eq!(bench.pass(10 * patience.idle), [], "nobody else waits");
+    bench.input(Input::Others(true));
+    bench.input(assign([1]));
+    assert_eq!(bench.pass(10 * patience.idle), [], "it has a lease");
+    bench.input(passed(1));
+    bench.pass(NEWS_WAIT);
+    // Regression: it was refused, and so had no peer left when its other one was lost.
+    let reason = "nothing was assigned while others waited";
+    assert_eq!(
+        bench.pass(patience.idle),
+        [Effect::Close(reason.into()), Effect::Over(reason.into())]
+    );
+}
+
+#[test]
+fn pending_results_are_sent_before_a_refusal() {
+    let mut bench = Bench::working();
+    bench.input(assign(1..6));
+    bench.input(passed(1));
+    let effects = bench.input(Input::Refuse("the end".into()));
+    assert_eq!(ended(&effects).len(), 1);
+    assert_eq!(refused(&effects), "the end");
+    // A daemon that ends does not refuse: it may be back in a moment.
+    let mut bench = Bench::working();
+    bench.input(assign(1..6));
+    bench.input(passed(1));
+    let effects = bench.input(Input::Stop("restart".into()));
+    assert_eq!(ended(&effects).len(), 1);
+    assert_eq!(
+        effects[1..],
+        [
+            Effect::Close("restart".into()),
+            Effect::Over("restart".into())
+        ]
+    );
+}
+
+fn recalled(lease: u64) -> Input {
+    Input::Recalled {
+        lease,
+        case: Box::new(case("a")),
+    }
+}
+
+#[test]
+fn draining_returns_what_has_not_started_and_ends_after_the_last_result() {
+    let mut bench = Bench::working();
+    bench.input(assign(0..2));
+    let told = [WorkMessage::Draining, WorkMessage::Ready { credit: 0 }].map(Effect::Send);
+    assert_eq!(bench.input(Input::Drain(true))[1..], told);
+    assert_eq!(
+        ended(&bench.input(recalled(1))),
+        [(1, RemoteEnding::Withdrawn)]
+    );
+    assert_eq!(
+        ended(&bench.input(assign([2]))),
+        [(2, RemoteEnding::Withdrawn)],
+        "it was on its way"
+    );
+    let effects = bench.input(passed(0));
+    assert!(matches!(
+        &effects[..],
+        [
+            Effect::Send(WorkMessage::News(_)),
+            Effect::Close(_),
+            Effect::Over(_)
+        ]
+    ));
+    assert!(matches!(
+        &Bench::new().input(Input::Drain(true))[..],
+        [Effect::Close(_), Effect::Over(_)]
+    ));
+}
+
+#[test]
+fn a_lease_that_comes_back_after_draining_runs_unless_it_was_withdrawn() {
+    let mut bench = Bench::working();
+    bench.input(assign(0..2));
+    bench.input(Input::Drain(true));
+    bench.said(WorkMessage::Withdraw(vec![1]));
+    assert_eq!(
+        bench.input(Input::Drain(false)),
+        [Effect::Send(WorkMessage::Ready { credit: CREDIT })]
+    );
+    assert_eq!(
+        ended(&bench.input(recalled(1))),
+        [(1, RemoteEnding::Withdrawn)]
+    );
+    assert_eq!(run(&bench.input(recalled(0))), [0]);
+}

@@ -1,0 +1,368 @@
+//! A worker: the Work port without a daemon. It has no identity and no port, and works for the process that started it.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "only this program names and writes these files, in a private directory"
+)]
+
+use std::fs::{DirBuilder, File, TryLockError};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+use actix::{Actor, Addr, Context, Handler};
+use flotilla_messages::Extent;
+use flotilla_messages::wire::Hello;
+use flotilla_net::link::{self, ByteStream, Duplex, Link, PrivateSocket, broke, greet};
+use flotilla_net::pilot::{PilotError, PilotFile};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_net::trust::identity::Identity;
+use flotilla_os::{host_name, lock_error};
+use flotilla_runtime::DeathWatch;
+use flotilla_sandbox::confine::guest_user;
+use flotilla_sandbox::limits::JobLimits;
+use tokio::net::unix::pipe;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::event::DaemonEvent;
+use super::status::OwnActivity;
+use super::work::{
+    self, ClientLoad, StopWork, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
+};
+
+/// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
+const LOCK_PATIENCE: Duration = Duration::from_millis(300);
+/// The time between two attempts to lock it.
+const LOCK_RETRY: Duration = Duration::from_millis(10);
+/// How often old inputs are removed.
+const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long a pilot whose link has ended waits for another one. A runner pauses for at most 15 s before it dials again.
+const REDIAL_PATIENCE: Duration = Duration::from_secs(20);
+/// The maximum time for the last messages to be sent.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// See [`WorkSettings::hold_killed`].
+const HOLD_KILLED: Duration = Duration::from_millis(500);
+
+/// Where a worker finds its runner.
+#[derive(Clone, Debug)]
+pub enum RunnerAt {
+    /// At the other end of standard input and output, which must be pipes or sockets.
+    Stdio,
+    /// The first process of this user that connects to a unix socket, which the worker creates at this path.
+    Socket(PathBuf),
+    /// Where a [`PilotFile`] says.
+    Pilot {
+        /// The file.
+        file: PathBuf,
+        /// The number of this pilot in its run.
+        number: u32,
+    },
+}
+
+/// Why a worker has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum WorkerError {
+    /// The store cannot be created or locked.
+    #[error("cannot use the store {}: {source}", .path.display())]
+    Store {
+        /// Its directory.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// No job host can be started; the reason.
+    #[error("{0}")]
+    Host(String),
+    /// There is no runner at this place, or it has refused the worker.
+    #[error("cannot work for a runner at {place}: {reason}")]
+    Runner {
+        /// An address, a path, or standard input.
+        place: String,
+        /// What went wrong.
+        reason: String,
+    },
+    /// A pilot cannot connect.
+    #[error(transparent)]
+    Pilot(#[from] PilotError),
+    /// The actor that serves the runner has died.
+    #[error("internal error: the WorkHandler stopped unexpectedly")]
+    Died,
+}
+
+/// Serves a runner with `jobs` tests at a time until it leaves, or until `stop` yields a reason to end. No test is left
+/// running in any case. Workers that use one `store` at the same time have parts of their own in it.
+///
+/// # Errors
+/// [`WorkerError`]
+pub async fn serve_runner(
+    runner: RunnerAt,
+    store: &Path,
+    jobs: u16,
+    settings: WorkSettings,
+    stop: impl Future<Output = String>,
+) -> Result<(), WorkerError> {
+    let (part, lock) = lock_part(store)
+        .await
+        .map_err(|source| WorkerError::Store {
+            path: store.into(),
+            source,
+        })?;
+    let (mut port, mut died) = WorkPort::start(&part, jobs, settings).await?;
+    if is_sweep_due(&lock) {
+        port.handler.do_send(SweepInputs);
+    }
+    let (result, reason) = tokio::select! {
+        result = port.serve_all(runner) => (result, String::new()),
+        reason = stop => (Ok(()), reason),
+        _ = died.recv() => (Err(WorkerError::Died), String::new()),
+    };
+    // An actor that has died needs no message.
+    let _ = port.handler.send(StopWork { reason }).await;
+    let _ = timeout(CLOSE_TIMEOUT, port.link.open.drained()).await;
+    result
+}
+
+/// Returns the first numbered directory in the store that no other worker uses, with the lock on it.
+async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
+    let mut number = 0_u32;
+    let until = Instant::now() + LOCK_PATIENCE;
+    loop {
+        let part = std::path::absolute(store)?.join(number.to_string());
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o711)
+            .create(&part)?;
+        let lock = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(part.join("lock"))?;
+        match lock.try_lock() {
+            Ok(()) => return Ok((part, lock)),
+            Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(LOCK_RETRY).await,
+            Err(TryLockError::WouldBlock) => number += 1,
+            Err(TryLockError::Error(error)) => return Err(lock_error(error)),
+        }
+    }
+}
+
+/// Workers rarely live until the handler's own sweep. The time of the lock file is that of the last one.
+fn is_sweep_due(lock: &File) -> bool {
+    let age = lock
+        .metadata()
+        .and_then(|it| it.modified())
+        .ok()
+        .and_then(|then| then.elapsed().ok());
+    age.is_none_or(|age| age > SWEEP_EVERY) && lock.set_modified(SystemTime::now()).is_ok()
+}
+
+/// The handler, and what its links need.
+struct WorkPort {
+    handler: Addr<WorkHandler>,
+    link: Rc<link::Settings>,
+    links: u64,
+}
+
+impl WorkPort {
+    async fn start(
+        part: &Path,
+        jobs: u16,
+        settings: WorkSettings,
+    ) -> Result<(Self, UnboundedReceiver<DaemonEvent>), WorkerError> {
+        // The tests are the user's own, so any confinement will do: containers often allow none.
+        let settings = WorkSettings {
+            confine: Extent::Off,
+            limits: JobLimits::for_slots(jobs),
+            hold_killed: HOLD_KILLED,
+            ..settings
+        };
+        let best = match work::confinement(part, &settings, guest_user()).await {
+            // Without namespaces, `nobody` cannot reach a store in root's home.
+            Err(_) if guest_user().is_some() => work::confinement(part, &settings, None).await,
+            best => best,
+        };
+        let confinement = best.map_err(WorkerError::Host)?.confinement;
+        let hello = Hello {
+            confinement: Some(confinement.extent),
+            name: host_name(),
+            ..Hello::of_this_build(jobs.into())
+        };
+        let link = Rc::new(link::Settings {
+            outgoing: work::OUTGOING,
+            ..link::Settings::new(hello)
+        });
+        let own = Identity::anonymous().fingerprint();
+        let unwatched = Unwatched.start();
+        let dependencies = WorkDependencies {
+            own,
+            trusted: TrustedKeys::from_iter([own]),
+            jobs,
+            store_paths: settings.store_paths(
+                part.join("blobs"),
+                part.join("work"),
+                confinement.user,
+            ),
+            settings,
+            confinement: Ok(confinement),
+            dialler: None,
+            activity: unwatched.clone().recipient(),
+        };
+        let (dying, died) = unbounded_channel();
+        let watch = DeathWatch::new("WorkHandler", dying);
+        let handler = WorkHandler::new(None, dependencies, unwatched.recipient(), watch).start();
+        Ok((
+            Self {
+                handler,
+                link,
+                links: 0,
+            },
+            died,
+        ))
+    }
+
+    async fn serve_all(&mut self, runner: RunnerAt) -> Result<(), WorkerError> {
+        let (place, stream) = match runner {
+            RunnerAt::Stdio => ("standard input".into(), stdio()),
+            RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
+            RunnerAt::Pilot { file, number } => return self.serve_as_pilot(&file, number).await,
+        };
+        let failed = |error: io::Error| WorkerError::Runner {
+            place: place.clone(),
+            reason: error.to_string(),
+        };
+        let mut stream = stream.map_err(failed)?;
+        match greet(&mut *stream, 0).await {
+            Ok(()) => self.serve(stream).await,
+            Err(error) if has_left(&error) => {}
+            Err(error) => return Err(failed(error)),
+        }
+        Ok(())
+    }
+
+    /// Nobody starts a pilot again, and it may have waited for hours. So it connects again for as long as it is wanted.
+    async fn serve_as_pilot(&mut self, file: &Path, number: u32) -> Result<(), WorkerError> {
+        let (place, mut stream) = PilotFile::connect(file).await?;
+        match greet(&mut *stream, number).await {
+            Ok(()) => self.serve(stream).await,
+            Err(error) if has_left(&error) => return Ok(()),
+            Err(error) => {
+                let reason = match broke(&error) {
+                    link::End::Insecure(_) => "it does not accept this token".into(),
+                    end => end.to_string(),
+                };
+                return Err(WorkerError::Runner { place, reason });
+            }
+        }
+        while let Ok((_, mut stream)) = PilotFile::connect(file).await
+            && let Ok(Ok(())) = timeout(REDIAL_PATIENCE, greet(&mut *stream, number)).await
+        {
+            self.serve(stream).await;
+        }
+        Ok(())
+    }
+
+    /// Serves one link until it is closed.
+    async fn serve(&mut self, stream: Box<dyn ByteStream>) {
+        let (reader, writer) = tokio::io::split(stream);
+        let (open, closed) = oneshot::channel::<()>();
+        self.links += 1;
+        let stream = Box::new(Duplex::new(reader, writer, open));
+        Link::over(
+            self.links,
+            stream,
+            Rc::clone(&self.link),
+            self.handler.clone().recipient(),
+        );
+        let _ = closed.await;
+    }
+}
+
+/// Whether the runner has closed the stream without using the worker.
+fn has_left(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), UnexpectedEof | BrokenPipe | ConnectionReset)
+}
+
+/// The originals stay open, so the runner sees the end of the stream only when the worker has cleaned up and exited.
+fn stdio() -> io::Result<Box<dyn ByteStream>> {
+    let [input, output] = [
+        io::stdin().as_fd().try_clone_to_owned()?,
+        io::stdout().as_fd().try_clone_to_owned()?,
+    ];
+    rustix::io::ioctl_fionbio(&input, true)?;
+    rustix::io::ioctl_fionbio(&output, true)?;
+    // Unchecked, because sshd may pass sockets.
+    let pipes = pipe::Receiver::from_owned_fd_unchecked(input).and_then(|input| {
+        Ok(Duplex::new(
+            input,
+            pipe::Sender::from_owned_fd_unchecked(output)?,
+            (),
+        ))
+    });
+    Ok(Box::new(pipes.map_err(|_| {
+        io::Error::other("input and output must be pipes or sockets; runner starts workers itself")
+    })?))
+}
+
+async fn accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
+    use std::os::unix::fs::FileTypeExt;
+    if path
+        .symlink_metadata()
+        .is_ok_and(|found| !found.file_type().is_socket())
+    {
+        return Err(io::Error::other("it exists and is not a socket"));
+    }
+    let socket = PrivateSocket::bind(path)?;
+    loop {
+        if let Ok(stream) = socket.accept().await? {
+            std::fs::remove_file(path)?;
+            return Ok(Box::new(stream));
+        }
+    }
+}
+
+/// Takes the reports that a daemon would pass on to people who watch it.
+struct Unwatched;
+
+impl Actor for Unwatched {
+    type Context = Context<Self>;
+}
+
+impl Handler<ClientLoad> for Unwatched {
+    type Result = ();
+
+    fn handle(&mut self, _: ClientLoad, _: &mut Self::Context) {}
+}
+
+impl Handler<OwnActivity> for Unwatched {
+    type Result = ();
+
+    fn handle(&mut self, _: OwnActivity, _: &mut Self::Context) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[actix_rt::test]
+    async fn workers_at_the_same_time_have_parts_of_their_own_and_later_ones_reuse_them() {
+        tokio::time::pause();
+        let store = tempfile::tempdir().unwrap();
+        let first = lock_part(store.path()).await.unwrap();
+        let second = lock_part(store.path()).await.unwrap();
+        assert_eq!(
+            [&first.0, &second.0],
+            [&store.path().join("0"), &store.path().join("1")]
+        );
+        assert!(!is_sweep_due(&first.1));
+        first.1.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        assert!(is_sweep_due(&first.1) && !is_sweep_due(&first.1));
+        first.1.unlock().unwrap();
+        assert_eq!(lock_part(store.path()).await.unwrap().0, first.0);
+    }
+}

@@ -1,0 +1,310 @@
+//! Tests from another machine: their output has the client's paths, and this machine's faults are not theirs.
+
+use std::borrow::Cow;
+use std::io;
+use std::path::Path;
+
+use flotilla_messages::packet::Elsewhere;
+use flotilla_messages::{Captured, Output};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use crate::process::{ProcessError, has_execute_bit};
+
+/// The client's names for directories of this machine. They replace the local ones in the output, before it is judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientPaths {
+    /// Texts to replace in the output of tests, with their replacements; empty texts are skipped. Where two match at
+    /// the same place, the first in the list is used.
+    pub rewrite: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl ClientPaths {
+    /// Returns the client's names for a tree at `root` and for the directory `tmp`. Directories that are in the tree here
+    /// but elsewhere on the client's machine come first, because they are below it.
+    pub fn of(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
+        let pair =
+            |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
+        let elsewhere = elsewhere
+            .iter()
+            .map(|elsewhere| pair(&root.join(&elsewhere.place), &elsewhere.path));
+        Self {
+            rewrite: elsewhere
+                .chain([pair(root, client_root), pair(tmp, "$TMPDIR")])
+                .collect(),
+        }
+    }
+
+    /// Replaces local paths in a text about a test with the client's.
+    pub fn rewrite_text(&self, text: String) -> String {
+        match self.replaced(text.as_bytes(), text.len()) {
+            (Cow::Borrowed(_), _) => text,
+            (Cow::Owned(rewritten), _) => String::from_utf8_lossy(&rewritten).into_owned(),
+        }
+    }
+
+    /// Replaces local paths in the output with the client's.
+    pub fn rewrite(&self, output: &mut Output) {
+        for stream in [&mut output.stdout, &mut output.stderr] {
+            self.rewrite_stream(stream);
+        }
+    }
+
+    fn rewrite_stream(&self, stream: &mut Captured) {
+        let cut = stream.cut();
+        let (head, tail) = stream.parts();
+        let [(head, _), (tail, _)] = [head, tail].map(|part| self.replaced(part, part.len()));
+        if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
+            return;
+        }
+        let bytes = [&*head, &*tail].concat();
+        let tail = tail.len();
+        *stream = Captured {
+            total: cut.saturating_add(bytes.len() as u64),
+            bytes,
+            tail,
+        };
+    }
+
+    /// Replaces the paths that begin before `until`. Returns the text up to the end of the last one, at least up to
+    /// `until`, and where that is in `bytes`.
+    fn replaced<'a>(&self, bytes: &'a [u8], until: usize) -> (Cow<'a, [u8]>, usize) {
+        // Each text is searched for in one pass: a server of `--remote` chooses both the paths and the output.
+        let mut searches: Vec<_> = self
+            .rewrite
+            .iter()
+            .filter(|(from, _)| (1..=bytes.len()).contains(&from.len()))
+            .map(|(from, to)| {
+                (
+                    memchr::memmem::find_iter(bytes, from).peekable(),
+                    from.len(),
+                    to,
+                )
+            })
+            .collect();
+        let mut written: Option<Vec<u8>> = None;
+        let mut at = 0;
+        loop {
+            let found = searches
+                .iter_mut()
+                .filter_map(|(places, length, to)| {
+                    while places.next_if(|place| *place < at).is_some() {}
+                    Some((*places.peek()?, *length, *to))
+                })
+                .min_by_key(|(place, ..)| *place)
+                .filter(|(place, ..)| *place < until);
+            let Some((place, length, to)) = found else {
+                break;
+            };
+            let written = written.get_or_insert_with(Vec::new);
+            written.extend_from_slice(&bytes[at..place]);
+            written.extend_from_slice(to);
+            at = place + length;
+        }
+        let end = at.max(until);
+        match written {
+            None => (Cow::Borrowed(&bytes[..end]), end),
+            Some(mut written) => {
+                written.extend_from_slice(&bytes[at..end]);
+                (Cow::Owned(written), end)
+            }
+        }
+    }
+}
+
+/// Replaces local paths in a stream that comes in pieces.
+pub(super) struct Rewriter<'s> {
+    /// `None` for this machine's own tests.
+    client: Option<&'s ClientPaths>,
+    /// The end of the last piece, in which a path may begin.
+    held: Vec<u8>,
+}
+
+impl<'s> Rewriter<'s> {
+    pub(super) fn new(client: Option<&'s ClientPaths>) -> Self {
+        Self {
+            client,
+            held: Vec::new(),
+        }
+    }
+
+    /// Takes the next piece, and gives what can be decided to `reader`.
+    pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
+        let Some(client) = self.client else {
+            return reader(piece);
+        };
+        self.held.extend_from_slice(piece);
+        let longest = client
+            .rewrite
+            .iter()
+            .map(|(from, _)| from.len())
+            .max()
+            .unwrap_or_default();
+        let (text, end) = client.replaced(
+            &self.held,
+            (self.held.len() + 1).saturating_sub(longest.max(1)),
+        );
+        reader(&text);
+        self.held.drain(..end);
+    }
+
+    /// Gives the rest to `reader`, if there is one.
+    pub(super) fn finish(self, reader: impl FnOnce(&[u8])) {
+        if let Some(client) = self.client.filter(|_| !self.held.is_empty()) {
+            reader(&client.replaced(&self.held, self.held.len()).0);
+        }
+    }
+}
+
+/// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
+/// the cause is something that the client has sent.
+pub(super) fn is_machines_fault(error: &ProcessError, root: &Path) -> bool {
+    match error {
+        ProcessError::Spawn {
+            source, program, ..
+        } => match Errno::from_io_error(source) {
+            Some(Errno::TOOBIG) => false,
+            Some(Errno::ACCESS) => has_execute_bit(program),
+            Some(Errno::NOENT) => program.exists() || !program.starts_with(root),
+            _ => source.kind() != io::ErrorKind::InvalidInput,
+        },
+        ProcessError::Follow { source, .. } => is_shortage(source),
+        ProcessError::Prepare(_) | ProcessError::NotInPath(_) => true,
+        ProcessError::Empty => false,
+    }
+}
+
+/// Whether the system is short of a resource.
+pub(super) fn is_shortage(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(
+            Errno::NOSPC
+                | Errno::DQUOT
+                | Errno::NOMEM
+                | Errno::AGAIN
+                | Errno::MFILE
+                | Errno::NFILE
+                | Errno::IO
+                | Errno::TXTBSY
+        )
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn client() -> ClientPaths {
+        let pair = |from: &str, to: &str| (from.as_bytes().to_vec(), to.as_bytes().to_vec());
+        ClientPaths {
+            rewrite: vec![
+                pair("/w/root", "/home/ada/v8"),
+                pair("/w/tmp", "$TMPDIR"),
+                pair("", "never"),
+            ],
+        }
+    }
+
+    fn rewritten(text: &str) -> String {
+        let mut stream = Captured::whole(text);
+        client().rewrite_stream(&mut stream);
+        assert_eq!(stream.cut(), 0);
+        String::from_utf8(stream.bytes).unwrap()
+    }
+
+    #[test]
+    fn paths_of_this_machine_are_replaced_by_the_clients_everywhere() {
+        assert_eq!(
+            rewritten("/w/root/a.js:1 /w/tmp/x\n/w/root"),
+            "/home/ada/v8/a.js:1 $TMPDIR/x\n/home/ada/v8"
+        );
+        assert_eq!(rewritten("/w/roo /w"), "/w/roo /w");
+        assert_eq!(rewritten(""), "");
+    }
+
+    #[test]
+    fn the_path_that_begins_first_is_replaced_and_then_the_first_in_the_list() {
+        let client = ClientPaths::of(Path::new("/t/root"), Path::new("/t"), "/v8", &[]);
+        assert_eq!(
+            client.rewrite_text("/t/root/t /t/roo /t/root".into()),
+            "/v8$TMPDIR $TMPDIR/roo /v8"
+        );
+    }
+
+    /// After each match, the other paths were searched for in all the rest. This would have taken hours.
+    #[test]
+    fn an_output_that_has_nothing_but_paths_is_read_once() {
+        let root = "/a".repeat(1000) + "/tree";
+        let client = ClientPaths::of(Path::new(&root), Path::new("/a"), "/v8", &[]);
+        assert!(client.rewrite_text("/a".repeat(500_000)) == "$TMPDIR".repeat(500_000));
+    }
+
+    /// A missing expected file was reported with its path on the peer, so reports differed from those of a local run.
+    #[test]
+    fn reasons_name_the_clients_paths() {
+        let reason = "cannot read the expected output /w/root/a.out: gone".to_owned();
+        assert_eq!(
+            client().rewrite_text(reason),
+            "cannot read the expected output /home/ada/v8/a.out: gone"
+        );
+        assert_eq!(client().rewrite_text("gone".to_owned()), "gone");
+    }
+
+    #[test]
+    fn what_the_cap_has_cut_stays_cut() {
+        let mut stream = Captured {
+            bytes: b"/w/tmp/w/root".to_vec(),
+            total: 100,
+            tail: 7,
+        };
+        client().rewrite_stream(&mut stream);
+        assert_eq!(
+            (stream.parts(), stream.cut()),
+            ((&b"$TMPDIR"[..], &b"/home/ada/v8"[..]), 87)
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn a_long_stream_is_rewritten_as_a_short_one(
+            text in "(/w/root|/w/tmp|/w/|r|/)*",
+            lengths in prop::collection::vec(1..9_usize, 0..20),
+        ) {
+            let client = client();
+            let mut rewriter = Rewriter::new(Some(&client));
+            let mut stream = Vec::new();
+            let mut rest = text.as_bytes();
+            for length in lengths.into_iter().chain([text.len()]) {
+                let (piece, more) = rest.split_at(rest.len().min(length));
+                rewriter.read(piece, |bytes| stream.extend_from_slice(bytes));
+                rest = more;
+            }
+            rewriter.finish(|bytes| stream.extend_from_slice(bytes));
+            prop_assert_eq!(String::from_utf8(stream).unwrap(), rewritten(&text));
+        }
+    }
+
+    #[test]
+    fn a_missing_interpreter_is_the_machines_fault_but_a_missing_program_is_not() {
+        let spawn = |program: &str, errno: Errno| ProcessError::Spawn {
+            program: program.into(),
+            source: errno.into(),
+            hint: "",
+        };
+        let is_machines = |error| is_machines_fault(&error, Path::new("/tree"));
+        assert!(is_machines(spawn("/", Errno::NOENT)));
+        assert!(!is_machines(spawn("/tree/missing", Errno::NOENT)));
+        assert!(is_machines(spawn("/opt/not/installed", Errno::NOENT)));
+        assert!(is_machines(spawn("/", Errno::NOEXEC)));
+        assert!(is_machines(spawn("/", Errno::NOMEM)));
+        assert!(!is_machines(spawn("/", Errno::ACCESS)));
+        assert!(
+            is_machines(spawn("/bin/sh", Errno::ACCESS)),
+            "as on a file system that is mounted noexec"
+        );
+        assert!(!is_machines(ProcessError::Empty));
+    }
+}

@@ -1,0 +1,338 @@
+//! The state that the pool's threads share with the code that stops them.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsString;
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use flotilla_messages::{CaseId, OutputViewer};
+
+use super::client_paths::ClientPaths;
+use super::leased_test::QueuedTest;
+use super::oom::OomKills;
+use super::permits::Permits;
+use super::residents::Residents;
+use super::setups::Setups;
+use super::trials::Trials;
+use crate::executor::{LeaseId, LeaseResult};
+use crate::marker::RunId;
+use crate::orphans::Orphans;
+use crate::process::{Launcher, PausedProcess, StopSignal, StopStage};
+
+/// Amends the result of a test that has just ended. It may block.
+pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
+
+/// The settings that all tests of a run share on this machine.
+pub struct Setup {
+    /// The run's identity, for the marker of its processes.
+    pub run: RunId,
+    /// The directory and environment that commands run in.
+    pub launcher: Launcher,
+    /// The built-in shell's command.
+    pub builtin: Vec<OsString>,
+    /// The number of bytes to keep of each stream.
+    pub output_cap: usize,
+    /// Whether to record the memory use of tests.
+    pub memory: bool,
+    /// Whether a missing expected file counts as an empty one: the run will write it.
+    pub writes_expected: bool,
+    /// Ends orphaned grandchildren, on systems that allow it.
+    pub orphans: Option<Orphans>,
+    /// The directory of files that are put together for tests; created for the first such file.
+    pub scratch: PathBuf,
+    /// The client's paths, if the tests are from another machine. What this machine cannot do is then
+    /// [`Unable`](LeaseResult::Unable), not a failure.
+    pub client: Option<ClientPaths>,
+    /// The trials of the run's engines.
+    pub trials: Trials,
+    /// Shows what tests print at once.
+    pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// The permits from this machine's daemon, if tests need them.
+    pub permits: Option<Arc<Permits>>,
+    /// Whether serial tests get network namespaces of their own.
+    pub isolates_serial: bool,
+    /// Sees each result before it is sent.
+    pub review: Option<Review>,
+}
+
+/// Shared state of a pool's threads, and the means to stop them from any thread, even after the pool's actor has ended.
+pub struct Control {
+    pub(super) setup: Setup,
+    /// The setup commands of the run's tests.
+    pub(super) setups: Setups,
+    /// The fork servers of the built-in shell.
+    pub(super) servers: Residents,
+    /// The warm engines.
+    pub(super) engines: Residents,
+    pub(super) oom_kills: OomKills,
+    /// One stop signal per thread.
+    stop_signals: Vec<StopSignal>,
+    state: Mutex<ControlState>,
+    idle: Condvar,
+}
+
+#[derive(Default)]
+struct ControlState {
+    /// The leases that no thread has taken, in the order in which they start. Withdrawn ones are among them, because each
+    /// is answered.
+    waiting: VecDeque<QueuedTest>,
+    /// Leases that no thread has begun and that are not withdrawn.
+    queued: BTreeSet<LeaseId>,
+    /// Leases that a thread has begun and not ended.
+    running: BTreeSet<LeaseId>,
+    /// The number of threads that have taken a place.
+    seated: usize,
+    /// The stage of a stop of the whole pool; from then on no lease is begun.
+    stopped: StopStage,
+}
+
+impl Control {
+    /// Creates the control of a pool with this number of threads.
+    ///
+    /// # Errors
+    /// No descriptors are left.
+    pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
+        let stop_signal = |_| Ok(StopSignal::new()?.viewed_by(setup.viewer.clone()));
+        let stop_signals = (0..threads.get())
+            .map(stop_signal)
+            .collect::<io::Result<_>>()?;
+        Ok(Self {
+            setup,
+            setups: Setups::default(),
+            servers: Residents::default(),
+            engines: Residents::default(),
+            oom_kills: OomKills::from_now(),
+            stop_signals,
+            state: Mutex::default(),
+            idle: Condvar::new(),
+        })
+    }
+
+    /// Gives the calling thread a place; `None` if there are more threads than places.
+    pub(super) fn worker_index(&self) -> Option<usize> {
+        let mut state = self.state();
+        let worker_index = state.seated;
+        state.seated += 1;
+        (worker_index < self.stop_signals.len()).then_some(worker_index)
+    }
+
+    /// Returns the switch of the thread in this place.
+    pub(super) fn stop_signal(&self, worker_index: usize) -> Option<&StopSignal> {
+        self.stop_signals.get(worker_index)
+    }
+
+    /// Queues leases for the threads: the urgent ones behind those that are urgent too, the others at the end.
+    pub(super) fn enqueue(&self, tests: impl IntoIterator<Item = QueuedTest>) {
+        let mut state = self.state();
+        for test in tests {
+            state.queued.insert(test.lease);
+            let at = match test.urgent {
+                true => state.waiting.iter().position(|other| !other.urgent),
+                false => None,
+            };
+            let at = at.unwrap_or(state.waiting.len());
+            state.waiting.insert(at, test);
+        }
+    }
+
+    /// Takes the next lease for the calling thread.
+    pub(super) fn take(&self) -> Option<QueuedTest> {
+        self.state().waiting.pop_front()
+    }
+
+    /// Begins this lease on the calling thread; false if it has been withdrawn or the pool is being stopped.
+    pub(super) fn begin(&self, lease: LeaseId, stop_signal: &StopSignal) -> bool {
+        // The switch first: a withdrawal that no longer finds the lease queued then finds it there.
+        let stage = stop_signal.begin(lease);
+        let mut state = self.state();
+        let wanted = state.queued.remove(&lease)
+            && stage == StopStage::Run
+            && state.stopped == StopStage::Run;
+        if wanted {
+            state.running.insert(lease);
+        } else {
+            stop_signal.end();
+        }
+        wanted
+    }
+
+    /// Ends this lease on the calling thread.
+    pub(super) fn end(&self, lease: LeaseId, stop_signal: &StopSignal) {
+        stop_signal.end();
+        let mut state = self.state();
+        state.running.remove(&lease);
+        // A notification costs a system call even if nothing waits for it.
+        if state.running.is_empty() {
+            self.idle.notify_all();
+        }
+        drop(state);
+        if let Some(orphans) = &self.setup.orphans {
+            orphans.test_ended(lease, &|lease| !self.state().running.contains(&lease));
+        }
+    }
+
+    /// Withdraws leases: queued ones will not be begun, running ones are ended.
+    pub fn withdraw(&self, leases: &[LeaseId]) {
+        for &lease in leases {
+            let queued = self.state().queued.remove(&lease);
+            if !queued {
+                self.stop_signals
+                    .iter()
+                    .any(|stop_signal| stop_signal.withdraw(lease));
+            }
+        }
+    }
+
+    /// Removes the leases that no thread has taken, and returns them in order. The pool does not answer them.
+    pub fn recall(&self) -> Vec<LeaseId> {
+        let mut state = self.state();
+        let leases: Vec<_> = state.waiting.drain(..).map(|test| test.lease).collect();
+        for lease in &leases {
+            state.queued.remove(lease);
+        }
+        leases
+    }
+
+    /// Ends all running tests; no more are begun.
+    pub fn stop(&self, kill: bool) {
+        let stage = if kill {
+            StopStage::Kill
+        } else {
+            StopStage::Terminate
+        };
+        let mut state = self.state();
+        state.stopped = state.stopped.max(stage);
+        drop(state);
+        for stop_signal in &self.stop_signals {
+            stop_signal.stop(stage);
+        }
+    }
+
+    /// Stops all running tests and their clocks until the returned values are dropped. Meanwhile no process is started.
+    /// A process that has left its test's group runs on.
+    pub fn pause(&self) -> Vec<PausedProcess<'_>> {
+        self.stop_signals.iter().map(StopSignal::pause).collect()
+    }
+
+    /// Returns the last part of what each thread's test has printed so far. The test may have ended meanwhile.
+    pub fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
+        self.stop_signals
+            .iter()
+            .filter_map(|stop_signal| stop_signal.output.look())
+            .collect()
+    }
+
+    /// Returns the number of running tests.
+    pub fn running(&self) -> usize {
+        self.state().running.len()
+    }
+
+    /// Blocks until no test is running, for at most `patience`; returns whether none is.
+    pub fn await_idle(&self, patience: Duration) -> bool {
+        let waited = self
+            .idle
+            .wait_timeout_while(self.state(), patience, |state| !state.running.is_empty());
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.running.is_empty()
+    }
+
+    /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns
+    /// whether nothing is left.
+    pub fn end_orphans(&self) -> bool {
+        self.end_residents();
+        self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
+    }
+
+    /// Ends the fork servers and warm engines that run no test.
+    pub fn end_residents(&self) {
+        self.servers.end();
+        self.engines.end();
+    }
+
+    fn state(&self) -> MutexGuard<'_, ControlState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::TestCase;
+
+    use super::super::LeasedTest;
+    use super::*;
+
+    fn control() -> Control {
+        let setup = Setup {
+            run: RunId::random(),
+            launcher: Launcher::new("/".into(), Vec::new()),
+            builtin: Vec::new(),
+            output_cap: 0,
+            memory: false,
+            writes_expected: false,
+            orphans: None,
+            scratch: PathBuf::new(),
+            client: None,
+            trials: Trials::default(),
+            viewer: None,
+            permits: None,
+            isolates_serial: false,
+            review: None,
+        };
+        Control::new(NonZeroUsize::MIN, setup).unwrap()
+    }
+
+    fn queued(lease: u64, urgent: bool) -> QueuedTest {
+        let test = LeasedTest::Case(Box::new(TestCase::for_tests("a")));
+        QueuedTest {
+            lease: LeaseId(lease),
+            test,
+            urgent,
+            alone: false,
+        }
+    }
+
+    #[test]
+    fn urgent_leases_start_first_and_in_order() {
+        let control = control();
+        control.enqueue([queued(1, false), queued(2, true), queued(3, false)]);
+        control.enqueue([queued(4, true), queued(5, false)]);
+        let order: Vec<u64> = std::iter::from_fn(|| control.take())
+            .map(|test| test.lease.0)
+            .collect();
+        assert_eq!(order, [2, 4, 1, 3, 5]);
+    }
+
+    #[test]
+    fn a_queued_lease_that_is_withdrawn_is_not_begun() {
+        let control = control();
+        let stop_signal = control.stop_signal(0).unwrap();
+        control.enqueue([queued(1, false), queued(2, false)]);
+        control.withdraw(&[LeaseId(1)]);
+        assert!(!control.begin(LeaseId(1), stop_signal));
+        assert!(control.begin(LeaseId(2), stop_signal));
+        assert_eq!(control.running(), 1);
+        assert!(!control.await_idle(Duration::ZERO));
+        control.end(LeaseId(2), stop_signal);
+        assert!(control.await_idle(Duration::ZERO));
+    }
+
+    #[test]
+    fn nothing_begins_after_a_stop() {
+        let control = control();
+        control.enqueue([queued(1, false)]);
+        control.stop(false);
+        assert!(!control.begin(LeaseId(1), control.stop_signal(0).unwrap()));
+    }
+
+    #[test]
+    fn there_is_one_seat_a_thread() {
+        let control = control();
+        assert_eq!(
+            (control.worker_index(), control.worker_index()),
+            (Some(0), None)
+        );
+    }
+}

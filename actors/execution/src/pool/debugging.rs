@@ -1,0 +1,99 @@
+//! Runs one test in a debugger (`--debugger`): with the terminal, without a time limit and without a verdict.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use flotilla_messages::TestCase;
+use rustix::process::getpgrp;
+use signal_hook::consts::{SIGINT, SIGQUIT};
+
+use super::scratch_dir::{ScratchDir, ScratchError};
+use crate::executor::LeaseId;
+use crate::marker::RunId;
+use crate::process::{Launch, Launcher, ProcessError};
+use crate::reaper::ReaperGuard;
+use crate::scratch;
+
+/// Why a test cannot run in a debugger.
+#[derive(Debug, thiserror::Error)]
+pub enum DebuggingError {
+    /// The file that the test runs cannot be put together.
+    #[error("cannot put the test together: {0}")]
+    Compiled(String),
+    /// The setup command of the test fails.
+    #[error("the setup command failed: {0}")]
+    Setup(ExitStatus),
+    /// The setup command or the debugger does not start.
+    #[error(transparent)]
+    Start(#[from] ProcessError),
+    /// The debugger cannot be waited for.
+    #[error("cannot wait for the debugger: {0}")]
+    Wait(io::Error),
+}
+
+impl From<ScratchError> for DebuggingError {
+    fn from(error: ScratchError) -> Self {
+        Self::Compiled(error.to_string())
+    }
+}
+
+/// Runs the setup command of a test, if it has one, and then the words `debugger`, followed by the command of the test, to
+/// the end. `builtin` is the command of the built-in shell, `reaper` that of the [reaper](crate::reaper), which
+/// ends what the debugger leaves behind.
+///
+/// The debugger shares this process's standard streams and process group. So it is in the foreground if this process is,
+/// and Ctrl-Z stops both. Ctrl-C is for the debugger: it does not end this process, from now on.
+///
+/// # Errors
+/// [`DebuggingError`]
+pub fn debug(
+    debugger: &[String],
+    mut case: TestCase,
+    launcher: &Launcher,
+    builtin: &[OsString],
+    reaper: &[OsString],
+) -> Result<ExitStatus, DebuggingError> {
+    let run = RunId::random();
+    // Without it, only a debugger that leaves processes behind is a nuisance.
+    let guard = ReaperGuard::spawn(reaper, &run, None, None);
+    let scratch = scratch::of(&run, None);
+    let mut scratch_dir = ScratchDir::new(&scratch, 0);
+    let recipe = case.recipe.take();
+    let compiled = recipe
+        .map(|recipe| scratch_dir.put(&recipe, launcher.root()))
+        .transpose()?;
+    case.prefix.splice(..0, debugger.iter().cloned());
+    let marker = run.value(LeaseId(0));
+    if let Some(setup) = &case.setup {
+        let argv = setup.argv(launcher.root(), builtin);
+        let launch = Launch::plain(&argv, &setup.env, &setup.unset_env, &marker);
+        let mut command = launcher.command(launch)?;
+        let status = command
+            .process_group(getpgrp().as_raw_nonzero().get())
+            .status();
+        let status =
+            status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+        if !status.success() {
+            return Err(DebuggingError::Setup(status));
+        }
+    }
+    let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
+    let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
+    let mut command = launcher.command(launch)?;
+    command.process_group(getpgrp().as_raw_nonzero().get());
+    for signal in [SIGINT, SIGQUIT] {
+        // A handler that does nothing. Unlike an ignored signal, it does not pass to the debugger.
+        let _ = signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)));
+    }
+    let mut child = command
+        .spawn()
+        .map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
+    let status = child.wait().map_err(DebuggingError::Wait);
+    scratch::remove(&scratch);
+    drop(guard);
+    status
+}

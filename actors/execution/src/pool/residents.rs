@@ -1,0 +1,101 @@
+//! Saves tests the start of a process: by the fork server of the built-in shell, or by a warm engine.
+//!
+//! Whatever goes wrong with either, the test runs in a new process instead.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use flotilla_messages::{Program, TestCase};
+
+use crate::process::{FORK_SERVER, Launch, Launcher, Resident};
+
+/// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
+/// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
+const FORKS: u32 = 256;
+/// If this number of processes have failed before any has completed a test, no more of that kind are started.
+const MAX_FAILURES: u32 = 5;
+
+/// The resident processes of one kind, at most one for each job slot.
+#[derive(Default)]
+pub(super) struct Residents {
+    kept: Mutex<BTreeMap<usize, Resident>>,
+    /// The number of processes that failed while none had completed a test.
+    failures: AtomicU32,
+    /// Whether one has. A failure is then the fault of its test.
+    is_proven: AtomicBool,
+}
+
+impl Residents {
+    /// Calls `work` with a process for `launch`, which is replaced after `most` tests. Returns `None` if no process is
+    /// available. If `work` returns `None`, the process is ended.
+    pub(super) fn with<T>(
+        &self,
+        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
+        most: u32,
+        work: impl FnOnce(&mut Resident) -> Option<T>,
+    ) -> Option<T> {
+        if !self.are_used() {
+            return None;
+        }
+        let kept = self.kept().remove(&slot);
+        let mut resident = Resident::reuse(kept, launcher, launch, most).ok();
+        let result = resident.as_mut().and_then(work);
+        if result.is_some() {
+            self.is_proven.store(true, Relaxed);
+        } else if !self.is_proven.load(Relaxed) {
+            self.failures.fetch_add(1, Relaxed);
+        }
+        let resident = resident.filter(|_| result.is_some());
+        self.kept()
+            .extend(resident.map(|resident| (slot, resident)));
+        result
+    }
+
+    /// The same with a fork server. `work` gets the arguments of the shell.
+    pub(super) fn with_server<T>(
+        &self,
+        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
+        builtin: &[OsString],
+        work: impl FnOnce(&mut Resident, &[OsString]) -> Option<T>,
+    ) -> Option<T> {
+        let argv = [builtin, &[FORK_SERVER.into()]].concat();
+        self.with(
+            (
+                slot,
+                launcher,
+                Launch {
+                    argv: &argv,
+                    ..launch
+                },
+            ),
+            FORKS,
+            |server| work(server, &launch.argv[builtin.len()..]),
+        )
+    }
+
+    pub(super) fn are_used(&self) -> bool {
+        self.failures.load(Relaxed) < MAX_FAILURES
+    }
+
+    /// Ends those that are idle, and starts no more.
+    pub(super) fn end(&self) {
+        self.failures.store(MAX_FAILURES, Relaxed);
+        self.kept().clear();
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Resident>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a fork is the same to a test as a new process with these words.
+pub(super) fn can_fork(case: &TestCase, argv: &[OsString], builtin: &[OsString]) -> bool {
+    case.program == Program::Builtin
+        && case.process.is_none()
+        && !builtin.is_empty()
+        && argv.starts_with(builtin)
+        && !argv.iter().any(|word| word.as_encoded_bytes().contains(&0))
+}

@@ -1,0 +1,301 @@
+//! The directories of files that are put together for tests: one for each thread of the pool, reused from test to test.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "files are created anew, which follows no link"
+)]
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{FileExt, symlink};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::recipe::{Assembled, harness_path};
+use flotilla_messages::{Recipe, RecipeError};
+use flotilla_os::ReadRoot;
+
+use super::tree_file::read_tree_file;
+use crate::scratch;
+
+/// The name of the file. The test's imports are next to it under their original names, which never begin like this.
+pub const NAME: &str = ".flotilla-compiled.js";
+
+/// Why a file cannot be put together. The message reads well after "cannot put the test together: ".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ScratchError {
+    /// A file of the tree is missing.
+    #[error(transparent)]
+    Recipe(#[from] RecipeError),
+    /// The input of a test cannot be read.
+    #[error("cannot read {}: {source}", .path.display())]
+    Read { path: PathBuf, source: io::Error },
+    /// A file cannot be written.
+    #[error("cannot write {}: {source}", .path.display())]
+    Write { path: PathBuf, source: io::Error },
+}
+
+impl ScratchError {
+    /// Returns the system's error if a file could not be written.
+    pub(super) fn of_system(&self) -> Option<&io::Error> {
+        match self {
+            Self::Recipe(_) | Self::Read { .. } => None,
+            Self::Write { source, .. } => Some(source),
+        }
+    }
+}
+
+/// The directory of one thread.
+#[derive(Debug)]
+pub(super) struct ScratchDir {
+    /// The pool's directory.
+    scratch: PathBuf,
+    dir: PathBuf,
+    file: ReusedFile,
+    /// The file that the engine reads before `file`.
+    harness: ReusedFile,
+    links: Vec<PathBuf>,
+    slot: usize,
+    /// The directory that the running test was given.
+    given: Option<PathBuf>,
+}
+
+/// A file that is overwritten again and again, and its length in bytes.
+#[derive(Debug, Default)]
+struct ReusedFile(Option<(File, u64)>);
+
+impl ScratchDir {
+    /// Creates the state for the thread in place `seat` of a pool with the directory `scratch`. Nothing is created on
+    /// disk before it is needed.
+    pub(super) fn new(scratch: &Path, worker_index: usize) -> Self {
+        let dir = scratch.join(format!("compiled-{worker_index}"));
+        let file = ReusedFile::default();
+        let harness = ReusedFile::default();
+        Self {
+            scratch: scratch.to_owned(),
+            dir,
+            file,
+            harness,
+            links: Vec::new(),
+            slot: worker_index,
+            given: None,
+        }
+    }
+
+    /// Returns the number of the thread's job slot.
+    pub(super) fn slot(&self) -> usize {
+        self.slot
+    }
+
+    /// Returns a directory for a test's own files, until [`Self::clear`]. Its name is short: sockets are made in it.
+    pub(super) fn for_test(&mut self) -> Result<&Path, ScratchError> {
+        let path = self.scratch.join(self.slot.to_string());
+        match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
+            Ok(()) => Ok(self.given.insert(path)),
+            Err(source) => Err(ScratchError::Write { path, source }),
+        }
+    }
+
+    /// Returns a path at which no other thread creates a file.
+    pub(super) fn for_output(&self) -> Result<PathBuf, ScratchError> {
+        let path = self.scratch.join(format!("output-{}", self.slot));
+        match scratch::make(&self.scratch) {
+            Ok(()) => Ok(path),
+            Err(source) => Err(ScratchError::Write { path, source }),
+        }
+    }
+
+    /// Removes what a test has left in the directory that it was given.
+    pub(super) fn clear(&mut self) {
+        if let Some(dir) = self
+            .given
+            .take()
+            .filter(|dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_some()))
+        {
+            scratch::remove(&dir);
+        }
+    }
+
+    /// Puts the file of a recipe together, and the file that is read before it, replacing the previous ones. The path
+    /// is valid until the next call.
+    ///
+    /// # Errors
+    /// [`ScratchError`] if a file cannot be read or written.
+    pub(super) fn put(
+        &mut self,
+        recipe: &Recipe,
+        root: &ReadRoot,
+    ) -> Result<PathBuf, ScratchError> {
+        let Assembled { file, harness } =
+            recipe.assemble(root, |path| read_tree_file(root, path))?;
+        let path = self.dir.join(NAME);
+        match self
+            .write(&path, &file, harness.as_deref())
+            .and_then(|()| self.lay_beside(recipe, root))
+        {
+            Ok(()) => Ok(path),
+            Err(source) => {
+                self.file = ReusedFile::default();
+                self.harness = ReusedFile::default();
+                Err(ScratchError::Write { path, source })
+            }
+        }
+    }
+
+    fn write(&mut self, path: &Path, file: &[u8], harness: Option<&[u8]>) -> io::Result<()> {
+        let scratch = &self.scratch;
+        let dir = &self.dir;
+        let make = || {
+            scratch::make(scratch)?;
+            scratch::make(dir)
+        };
+        self.file.write(path, file, make)?;
+        match harness {
+            Some(bytes) => self.harness.write(&harness_path(path), bytes, make),
+            None => Ok(()),
+        }
+    }
+
+    fn lay_beside(&mut self, recipe: &Recipe, root: &Path) -> io::Result<()> {
+        for link in self.links.drain(..) {
+            let _ = fs::remove_file(link);
+        }
+        for path in &recipe.beside {
+            let Some(name) = Path::new(path).file_name().filter(|name| *name != NAME) else {
+                continue;
+            };
+            let link = self.dir.join(name);
+            let _ = fs::remove_file(&link);
+            symlink(root.join(path), &link)?;
+            self.links.push(link);
+        }
+        Ok(())
+    }
+}
+
+impl ReusedFile {
+    /// Overwrites the file in place. A file that is truncated to nothing and written again is taken by file systems for
+    /// one that must not be lost, and written to disk at once (ext4's auto_da_alloc). `make` creates the directory.
+    fn write(
+        &mut self,
+        path: &Path,
+        bytes: &[u8],
+        make: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let length = bytes.len() as u64;
+        // A test may have removed the file.
+        let same = |file: &File| {
+            use std::os::unix::fs::MetadataExt;
+            let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else {
+                return false;
+            };
+            (own.dev(), own.ino()) == (there.dev(), there.ino())
+        };
+        match &mut self.0 {
+            Some((file, before)) if same(file) => {
+                file.write_all_at(bytes, 0)?;
+                if length < *before {
+                    file.set_len(length)?;
+                }
+                *before = length;
+            }
+            _ => {
+                make()?;
+                let _ = fs::remove_file(path);
+                let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
+                file.write_all(bytes)?;
+                self.0 = Some((file, length));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::Part;
+
+    use super::*;
+
+    fn own(root: &Path) -> ReadRoot {
+        root.into()
+    }
+
+    fn text(text: &str, beside: &[&str]) -> Recipe {
+        let beside = beside.iter().map(|path| (*path).to_owned()).collect();
+        Recipe {
+            parts: vec![Part::Text(text.into())],
+            beside,
+            ..Recipe::default()
+        }
+    }
+
+    #[test]
+    fn a_file_takes_the_place_of_the_one_before() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut bench = ScratchDir::new(&dir.path().join("run"), 3);
+        let mut content = |text_: &str| {
+            fs::read_to_string(bench.put(&text(text_, &[]), &own(dir.path())).unwrap())
+        };
+        assert_eq!(content("long text").unwrap(), "long text");
+        assert_eq!(content("short").unwrap(), "short");
+        fs::remove_dir_all(dir.path().join("run")).unwrap();
+        assert_eq!(
+            content("a test has removed it").unwrap(),
+            "a test has removed it"
+        );
+    }
+
+    #[test]
+    fn what_is_read_before_a_file_lies_beside_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
+        let mut put = |harness: &str| {
+            let harness = Some(vec![Part::Text(harness.into())]);
+            let path = bench
+                .put(
+                    &Recipe {
+                        harness,
+                        ..text("test", &[])
+                    },
+                    &own(dir.path()),
+                )
+                .unwrap();
+            (
+                fs::read_to_string(&path).unwrap(),
+                fs::read_to_string(harness_path(&path)).unwrap(),
+            )
+        };
+        assert_eq!(put("the harness"), ("test".into(), "the harness".into()));
+        assert_eq!(
+            put(""),
+            ("test".into(), "".into()),
+            "nothing is left of the one before"
+        );
+    }
+
+    #[test]
+    fn imports_are_next_to_the_generated_file_of_one_test_only() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("x_FIXTURE.js"), "fixture").unwrap();
+        let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
+        let path = bench
+            .put(&text("a", &["x_FIXTURE.js"]), &own(dir.path()))
+            .unwrap();
+        let beside = path.with_file_name("x_FIXTURE.js");
+        assert_eq!(fs::read_to_string(&beside).unwrap(), "fixture");
+        bench.put(&text("a", &[]), &own(dir.path())).unwrap();
+        assert!(fs::symlink_metadata(&beside).is_err());
+    }
+
+    #[test]
+    fn a_place_that_cannot_be_written_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
+        fs::write(&file, "").unwrap();
+        let error = ScratchDir::new(&file, 0)
+            .put(&text("a", &[]), &own(dir.path()))
+            .unwrap_err();
+        assert!(error.to_string().starts_with("cannot write "), "{error}");
+        assert!(error.of_system().is_some());
+    }
+}

@@ -1,0 +1,138 @@
+//! Turns the [`ProcessSetup`] of a test into its command, variables and streams on this machine.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
+use flotilla_os::ReadRoot;
+
+use super::control::Setup;
+use super::scratch_dir::{ScratchDir, ScratchError};
+use super::tree_file::read_tree_file;
+use crate::executor::LeaseId;
+use crate::preparation::{self, PrepareStep};
+use crate::process::{ProcessError, Wiring};
+
+/// What one attempt is started with.
+pub(super) struct Surroundings<'a> {
+    /// The test's variables, with those that are supplied.
+    pub(super) env: Cow<'a, BTreeMap<String, String>>,
+    steps: Vec<PrepareStep>,
+    /// Where files for its output are created, if it gets files.
+    output_file: Option<PathBuf>,
+    /// What is typed, if it gets a terminal.
+    input: Option<Vec<u8>>,
+}
+
+impl<'a> Surroundings<'a> {
+    /// Prepares for an attempt. `isolated`: it gets a network namespace.
+    ///
+    /// # Errors
+    /// The test's directory cannot be created, or its input cannot be read.
+    pub(super) fn new(
+        case: &'a TestCase,
+        (lease, isolated): (LeaseId, bool),
+        setup: &Setup,
+        scratch_dir: &mut ScratchDir,
+        root: &ReadRoot,
+    ) -> Result<Self, ScratchError> {
+        let steps = Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork));
+        let mut new = Self {
+            env: Cow::Borrowed(&case.env),
+            steps,
+            output_file: None,
+            input: None,
+        };
+        let Some(process) = case.process.as_deref() else {
+            return Ok(new);
+        };
+        new.steps.extend(steps_of(process, setup.launcher.umask()));
+        for (name, supplied) in &process.supplied {
+            let value = match supplied {
+                Supplied::LeaseNumber => lease.0.to_string(),
+                Supplied::SlotNumber => scratch_dir.slot().to_string(),
+                Supplied::Directory => scratch_dir.for_test()?.to_string_lossy().into_owned(),
+            };
+            new.env.to_mut().insert(name.clone(), value);
+        }
+        match &process.streams {
+            Streams::Pipes => {}
+            Streams::Files => new.output_file = Some(scratch_dir.for_output()?),
+            Streams::Terminal { input: None } => new.input = Some(Vec::new()),
+            Streams::Terminal { input: Some(file) } => {
+                let path = PathBuf::from(file.resolve(root));
+                new.input = Some(
+                    read_tree_file(root, &path)
+                        .map_err(|source| ScratchError::Read { path, source })?,
+                );
+            }
+        }
+        Ok(new)
+    }
+
+    /// Turns the result into an error if the preparation failed or its output may be lost, so that it is not taken for
+    /// the test's own result.
+    pub(super) fn checked<T>(
+        &self,
+        ran: Option<(Output, T)>,
+    ) -> Result<Option<(Output, T)>, ProcessError> {
+        if let Some(dir) = self
+            .output_file
+            .as_deref()
+            .and_then(Path::parent)
+            .filter(|dir| is_full(dir))
+        {
+            return Err(ProcessError::Prepare(format!(
+                "no space is left for its output in {}",
+                dir.display()
+            )));
+        }
+        let failure = ran
+            .as_ref()
+            .filter(|_| !self.steps.is_empty())
+            .and_then(|(it, _)| preparation::failure(it));
+        failure.map_or(Ok(ran), |reason| Err(ProcessError::Prepare(reason)))
+    }
+
+    /// Returns the command that starts the test, whose own command is `argv`.
+    pub(super) fn command(&self, argv: Vec<OsString>, setup: &Setup) -> Vec<OsString> {
+        match setup.builtin.first().filter(|_| !self.steps.is_empty()) {
+            Some(program) => preparation::command(program, &self.steps, argv),
+            None => argv,
+        }
+    }
+
+    pub(super) fn wiring(&self) -> Wiring<'_> {
+        match (&self.input, &self.output_file) {
+            (Some(input), _) => Wiring::Terminal(input),
+            (None, Some(path)) => Wiring::Files(path),
+            (None, None) => Wiring::Pipes,
+        }
+    }
+}
+
+/// Whether this user can write nothing more to the file system of a directory.
+fn is_full(dir: &Path) -> bool {
+    rustix::fs::statvfs(dir).is_ok_and(|disk| {
+        disk.f_blocks > 0
+            && disk.f_bavail == 0
+            && (disk.f_bfree == 0 || !rustix::process::geteuid().is_root())
+    })
+}
+
+/// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.
+fn steps_of(process: &ProcessSetup, umask: Option<u32>) -> impl Iterator<Item = PrepareStep> {
+    let steps = [
+        matches!(process.streams, Streams::Terminal { .. }).then_some(PrepareStep::Terminal),
+        process.no_core.then_some(PrepareStep::NoCore),
+        process
+            .umask
+            .filter(|wanted| Some(*wanted) != umask)
+            .map(PrepareStep::Umask),
+        // Last: the steps themselves may need more.
+        process.address_space.map(PrepareStep::AddressSpace),
+    ];
+    steps.into_iter().flatten()
+}

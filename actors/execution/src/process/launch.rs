@@ -1,0 +1,339 @@
+//! The commands to start, and the reasons why they do not start.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use flotilla_os::{ReadRoot, THREAD_LIMIT};
+use rustix::io::Errno;
+
+use crate::executor::LeaseId;
+use crate::marker;
+use crate::orphans::Orphans;
+
+/// A command to start.
+#[derive(Clone, Copy, Debug)]
+pub struct Launch<'a> {
+    /// Program and arguments. A program without `/` is looked up in the environment's PATH. A relative path with `/` is
+    /// below the root.
+    pub argv: &'a [OsString],
+    /// Variables on top of the run's environment.
+    pub env: &'a BTreeMap<String, String>,
+    /// Variables of the run's environment to leave out.
+    pub unset: &'a [String],
+    /// The value of the marker variable.
+    pub marker: &'a str,
+    /// How to find the processes that the command leaves behind, and the lease in its marker. Without it,
+    /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
+    pub orphans: Option<(&'a Orphans, LeaseId)>,
+    /// What its standard streams are connected to.
+    pub wiring: Wiring<'a>,
+}
+
+impl<'a> Launch<'a> {
+    /// Returns a command with two pipes, whose leftover processes are not reported.
+    pub fn plain(
+        argv: &'a [OsString],
+        env: &'a BTreeMap<String, String>,
+        unset: &'a [String],
+        marker: &'a str,
+    ) -> Self {
+        Self {
+            argv,
+            env,
+            unset,
+            marker,
+            orphans: None,
+            wiring: Wiring::Pipes,
+        }
+    }
+}
+
+/// What the standard streams of a command are connected to.
+#[derive(Clone, Copy, Debug)]
+pub enum Wiring<'a> {
+    /// No input, and two pipes.
+    Pipes,
+    /// No input, and two files without names. They are created at this path, which nothing else may use.
+    Files(&'a Path),
+    /// A pseudo-terminal with this input. The command gets no process group: it must
+    /// [start a session](crate::preparation::PrepareStep::Terminal) itself.
+    Terminal(&'a [u8]),
+}
+
+/// Why a command has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum ProcessError {
+    /// The command has no program.
+    #[error("the command is empty")]
+    Empty,
+    /// A program named without `/` is not in PATH.
+    #[error("cannot start `{0}`: no such program in PATH")]
+    NotInPath(String),
+    /// The system could not start the program.
+    #[error("cannot start {}: {source}{hint}", program.display())]
+    Spawn {
+        /// The program.
+        program: PathBuf,
+        /// The system's error.
+        source: io::Error,
+        /// The probable reason; empty, or begins with a space.
+        hint: &'static str,
+    },
+    /// The [preparation](crate::preparation) of the process failed; the reason.
+    #[error("{0}")]
+    Prepare(String),
+    /// The process was started but could not be followed to its end. It has been killed.
+    #[error("cannot watch process {}: {source}", program.display())]
+    Follow {
+        /// The program.
+        program: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+}
+
+/// The settings from which the commands of one run are built.
+#[derive(Clone, Debug)]
+pub struct Launcher {
+    root: ReadRoot,
+    env: Vec<(OsString, OsString)>,
+    path: Option<OsString>,
+    /// Whether `root` is the working directory of this process.
+    entered: bool,
+    umask: OnceLock<Option<u32>>,
+}
+
+impl Launcher {
+    /// Creates a launcher. Commands run in `root`, which must be absolute, with all of `env` and nothing else of this
+    /// process's environment.
+    pub fn new(root: ReadRoot, mut env: Vec<(OsString, OsString)>) -> Self {
+        // A runner that is itself a test has a marker, which must not be passed on.
+        env.retain(|(name, _)| name != marker::VARIABLE);
+        let path = env
+            .iter()
+            .find(|(name, _)| name == "PATH")
+            .map(|(_, value)| value.clone());
+        Self {
+            root,
+            env,
+            path,
+            entered: false,
+            umask: OnceLock::new(),
+        }
+    }
+
+    /// Makes the root the working directory of this process, which must not change it again. Commands then start faster,
+    /// and inherit no ignored signal.
+    ///
+    /// # Errors
+    /// The root cannot be entered.
+    pub fn enter_root(self) -> io::Result<Self> {
+        std::env::set_current_dir(&self.root)?;
+        Ok(Self {
+            entered: true,
+            ..self
+        })
+    }
+
+    /// Returns the first word of a command if it can be started [in place](super::spawn::in_place). A `Command` hides
+    /// a NUL in its words until std starts it.
+    pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
+        let in_place = self.entered
+            && !matches!(launch.wiring, Wiring::Terminal(_))
+            && !launch
+                .argv
+                .iter()
+                .any(|word| word.as_encoded_bytes().contains(&0));
+        launch
+            .argv
+            .first()
+            .filter(|_| in_place)
+            .map(OsString::as_os_str)
+    }
+
+    /// Returns the directory that commands run in, through which the files of tests are read.
+    pub fn root(&self) -> &ReadRoot {
+        &self.root
+    }
+
+    /// Returns the umask that commands inherit, if the system shows it: umask(2) would change it for all threads.
+    pub fn umask(&self) -> Option<u32> {
+        *self.umask.get_or_init(|| {
+            let status = std::fs::read_to_string("/proc/self/status").ok()?;
+            let mask = status
+                .lines()
+                .find_map(|line| line.strip_prefix("Umask:"))?;
+            u32::from_str_radix(mask.trim(), 8).ok()
+        })
+    }
+
+    /// Returns the environment of commands.
+    pub fn env(&self) -> &[(OsString, OsString)] {
+        &self.env
+    }
+
+    /// Builds a command, complete except for its standard streams.
+    ///
+    /// # Errors
+    /// [`ProcessError::Empty`], [`ProcessError::NotInPath`].
+    pub fn command(&self, launch: Launch<'_>) -> Result<Command, ProcessError> {
+        let (word, args) = launch.argv.split_first().ok_or(ProcessError::Empty)?;
+        let mut command = Command::new(self.program(word)?);
+        command
+            .arg0(word)
+            .args(args)
+            .current_dir(&self.root)
+            .env_clear();
+        if !matches!(launch.wiring, Wiring::Terminal(_)) {
+            command.process_group(0);
+        }
+        for (name, value) in &self.env {
+            if launch.unset.is_empty() || !launch.unset.iter().any(|unset| name == unset.as_str()) {
+                command.env(name, value);
+            }
+        }
+        command
+            .envs(launch.env)
+            .env(marker::VARIABLE, launch.marker);
+        Ok(command)
+    }
+
+    /// Returns the absolute path of a program: with a bare name, std would have to fork.
+    fn program(&self, word: &OsStr) -> Result<PathBuf, ProcessError> {
+        let path = Path::new(word);
+        if path.is_absolute() {
+            return Ok(path.to_owned());
+        }
+        if word.as_encoded_bytes().contains(&b'/') {
+            return Ok(self.root.join(path));
+        }
+        let found = self
+            .path
+            .as_deref()
+            .and_then(|dirs| which::which_in(path, Some(dirs), &self.root).ok());
+        found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))
+    }
+
+    /// Adds the probable reason to an error, as far as it can be found out.
+    pub(crate) fn explain(&self, program: &Path, source: io::Error) -> ProcessError {
+        let exists = program.exists();
+        let hint = match Errno::from_io_error(&source) {
+            Some(Errno::NOENT) if !self.root.is_dir() => " (the working directory does not exist)",
+            Some(Errno::NOENT) if exists => {
+                " (the file exists, but its interpreter or loader does not)"
+            }
+            Some(Errno::NOEXEC) => {
+                " (neither a program for this machine nor a script with a `#!` line)"
+            }
+            Some(Errno::ACCESS) if has_execute_bit(program) => {
+                " (its file system may be mounted noexec)"
+            }
+            Some(Errno::ACCESS) if exists => " (not executable)",
+            Some(Errno::AGAIN) => THREAD_LIMIT,
+            Some(Errno::TOOBIG) => " (arguments and environment are too long)",
+            _ => "",
+        };
+        ProcessError::Spawn {
+            program: program.to_owned(),
+            source,
+            hint,
+        }
+    }
+}
+
+/// Whether a path leads to a file that is marked as a program, whatever its file system allows.
+pub fn has_execute_bit(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(command: &Command) -> Vec<(OsString, OsString)> {
+        command
+            .get_envs()
+            .filter_map(|(name, value)| Some((name.into(), value?.into())))
+            .collect()
+    }
+
+    fn launcher() -> Launcher {
+        let env = [
+            ("PATH", "/nowhere:/bin"),
+            ("A", "1"),
+            ("FLOTILLA_RUN", "outer"),
+        ];
+        Launcher::new(
+            "/".into(),
+            env.iter()
+                .map(|(name, value)| (name.into(), value.into()))
+                .collect(),
+        )
+    }
+
+    #[test]
+    fn the_environment_is_the_runs_less_the_unset_plus_the_tests_and_the_marker() {
+        let env = BTreeMap::from([("B".to_owned(), "2".to_owned())]);
+        let launch = Launch {
+            argv: &["sh".into()],
+            env: &env,
+            unset: &["A".into()],
+            marker: "m",
+            orphans: None,
+            wiring: Wiring::Pipes,
+        };
+        let command = launcher().command(launch).unwrap();
+        let expected = [("B", "2"), ("FLOTILLA_RUN", "m"), ("PATH", "/nowhere:/bin")];
+        assert_eq!(
+            words(&command),
+            expected.map(|(name, value)| (name.into(), value.into()))
+        );
+        assert_eq!(command.get_program(), "/bin/sh");
+    }
+
+    #[test]
+    fn programs_become_absolute_or_an_error_that_names_them() {
+        let launcher = launcher();
+        assert_eq!(
+            launcher.program("/x/d8".as_ref()).unwrap(),
+            Path::new("/x/d8")
+        );
+        assert_eq!(
+            launcher.program("./d8".as_ref()).unwrap(),
+            Path::new("/./d8")
+        );
+        let error = launcher.program("no-such-program".as_ref()).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "cannot start `no-such-program`: no such program in PATH"
+        );
+    }
+
+    #[test]
+    fn a_file_in_path_that_may_not_be_executed_is_passed_over() {
+        use std::os::unix::fs::PermissionsExt;
+
+        let root = tempfile::tempdir().unwrap();
+        let file = |place: &str, mode| {
+            let path = root.path().join(place);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(&path, "#!/bin/sh\n").unwrap();
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+            path
+        };
+        file("first/d8", 0o644);
+        std::fs::create_dir_all(root.path().join("directory/d8")).unwrap();
+        let second = file("second/d8", 0o755);
+        // A relative directory in PATH is below the root, where tests run.
+        let env = [("PATH".into(), "first:directory:second".into())];
+        let launcher = Launcher::new(root.path().into(), env.into_iter().collect());
+        assert_eq!(launcher.program("d8".as_ref()).unwrap(), second);
+    }
+}

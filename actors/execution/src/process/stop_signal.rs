@@ -1,0 +1,194 @@
+//! Stops the process of a worker from another thread.
+
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use flotilla_messages::OutputViewer;
+
+use super::clock::{PausedProcess, ProcessClock};
+use super::live_output::LiveOutput;
+use crate::executor::LeaseId;
+
+/// How urgently a process should end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StopStage {
+    /// Not at all.
+    #[default]
+    Run,
+    /// SIGTERM, and SIGKILL after a grace period.
+    Terminate,
+    /// SIGKILL at once.
+    Kill,
+}
+
+/// One worker's stop signal. The worker polls its descriptor; any thread may raise it, or pause the worker's process.
+pub struct StopSignal {
+    /// The clock that the worker measures deadlines by.
+    pub(super) clock: ProcessClock,
+    /// What the worker's process prints.
+    pub(crate) output: LiveOutput,
+    state: Mutex<SignalState>,
+    waiting: PipeReader,
+    waking: PipeWriter,
+}
+
+#[derive(Default)]
+struct SignalState {
+    /// The lease that runs now.
+    lease: Option<LeaseId>,
+    /// The stage for the lease that runs now.
+    stage: StopStage,
+    /// The stage for all later leases.
+    lasting: StopStage,
+    /// The number of bytes in the pipe.
+    woken: usize,
+}
+
+impl StopSignal {
+    /// Creates a signal at [`StopStage::Run`].
+    ///
+    /// # Errors
+    /// No descriptors are left.
+    pub fn new() -> io::Result<Self> {
+        let (waiting, waking) = io::pipe()?;
+        let clock = ProcessClock::default();
+        let output = LiveOutput::default();
+        Ok(Self {
+            clock,
+            output,
+            state: Mutex::default(),
+            waiting,
+            waking,
+        })
+    }
+
+    /// Lets this viewer show what the worker's processes print.
+    #[must_use]
+    pub(crate) fn viewed_by(self, viewer: Option<Arc<dyn OutputViewer>>) -> Self {
+        Self {
+            output: LiveOutput::viewed_by(viewer),
+            ..self
+        }
+    }
+
+    /// Begins this lease and discards what an earlier lease left in the pipe. Returns the stage to start with.
+    pub(crate) fn begin(&self, lease: LeaseId) -> StopStage {
+        let mut state = self.state();
+        self.drain(&mut state);
+        state.lease = Some(lease);
+        state.stage = state.lasting;
+        state.stage
+    }
+
+    /// Records that the worker is done with its lease.
+    pub(crate) fn end(&self) {
+        self.state().lease = None;
+    }
+
+    /// Ends this lease if it runs here; returns whether it does.
+    pub fn withdraw(&self, lease: LeaseId) -> bool {
+        let mut state = self.state();
+        let runs = state.lease == Some(lease);
+        if runs {
+            self.raise(&mut state, StopStage::Terminate);
+        }
+        runs
+    }
+
+    /// Whether the current lease should end.
+    pub(crate) fn is_raised(&self) -> bool {
+        self.state().stage != StopStage::Run
+    }
+
+    /// Ends the running lease and all that begin later.
+    pub fn stop(&self, stage: StopStage) {
+        let mut state = self.state();
+        state.lasting = state.lasting.max(stage);
+        self.raise(&mut state, stage);
+    }
+
+    /// Stops the worker's process and its clock until the returned value is dropped. Meanwhile the worker starts no
+    /// other.
+    pub fn pause(&self) -> PausedProcess<'_> {
+        self.clock.pause()
+    }
+
+    /// Returns the descriptor that the worker polls. It is readable after the stage rose.
+    pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
+        self.waiting.as_fd()
+    }
+
+    /// Returns the stage, and makes the descriptor unreadable again. The worker calls this when the descriptor is
+    /// readable.
+    pub(super) fn stage(&self) -> StopStage {
+        let mut state = self.state();
+        self.drain(&mut state);
+        state.stage
+    }
+
+    fn raise(&self, state: &mut SignalState, stage: StopStage) {
+        // One byte per rise, and at most two rises per lease: the pipe cannot fill up.
+        if stage > state.stage {
+            state.stage = stage;
+            if (&self.waking).write_all(&[0]).is_ok() {
+                state.woken += 1;
+            }
+        }
+    }
+
+    fn drain(&self, state: &mut SignalState) {
+        while state.woken > 0 {
+            // The bytes were written under the lock, so this cannot block.
+            if (&self.waiting).read_exact(&mut [0]).is_err() {
+                break;
+            }
+            state.woken -= 1;
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, SignalState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+    use super::*;
+
+    #[test]
+    fn withdrawing_ends_that_lease_only() {
+        let stop_signal = StopSignal::new().unwrap();
+        assert_eq!(stop_signal.begin(LeaseId(1)), StopStage::Run);
+        assert!(!stop_signal.withdraw(LeaseId(2)));
+        assert_eq!(stop_signal.stage(), StopStage::Run);
+        assert!(stop_signal.withdraw(LeaseId(1)));
+        assert_eq!(stop_signal.stage(), StopStage::Terminate);
+        stop_signal.end();
+        assert!(!stop_signal.withdraw(LeaseId(1)));
+        assert_eq!(stop_signal.begin(LeaseId(2)), StopStage::Run);
+    }
+
+    #[test]
+    fn a_withdrawal_does_not_wake_the_next_lease() {
+        let stop_signal = StopSignal::new().unwrap();
+        stop_signal.begin(LeaseId(1));
+        stop_signal.withdraw(LeaseId(1));
+        stop_signal.begin(LeaseId(2));
+        let mut list = [PollFd::from_borrowed_fd(
+            stop_signal.descriptor(),
+            PollFlags::IN,
+        )];
+        assert_eq!(poll(&mut list, Some(&Timespec::default())), Ok(0));
+    }
+
+    #[test]
+    fn a_stop_lasts_and_only_rises() {
+        let stop_signal = StopSignal::new().unwrap();
+        stop_signal.stop(StopStage::Kill);
+        stop_signal.stop(StopStage::Terminate);
+        assert_eq!(stop_signal.begin(LeaseId(1)), StopStage::Kill);
+    }
+}

@@ -1,0 +1,217 @@
+//! Digests of files, by which the history tells whether a test or the engine has changed between two runs.
+
+use std::collections::HashMap;
+use std::fs::{self};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use flotilla_messages::TestContent;
+use flotilla_messages::inputs::{Digest, Hasher};
+use flotilla_os::{has_reliable_times, nanoseconds, unix_nanos};
+use flotilla_store::digest_of;
+
+/// Maximum number of digests to remember. Tests that share files run one after the other.
+const REMEMBERED: usize = 4096;
+
+/// Computes the digests of tests. Most tests share files with others, such as a harness.
+#[derive(Debug, Default)]
+pub struct TestDigests {
+    root: PathBuf,
+    /// When the run began, in nanoseconds since 1970.
+    began: i64,
+    /// `None` for a file that was written or removed since then.
+    files: HashMap<String, Option<Digest>>,
+}
+
+impl TestDigests {
+    /// Creates the digests of the tests of the tree at `root`, for a run that begins now.
+    pub fn new(root: PathBuf) -> Self {
+        Self {
+            root,
+            began: unix_nanos(),
+            files: HashMap::new(),
+        }
+    }
+
+    /// Forgets all files, which may have changed since they were read.
+    pub fn forget(&mut self) {
+        self.files.clear();
+    }
+
+    /// Returns a number that identifies a test's content; 0 if a file was written during the run, since the test may
+    /// have seen other content.
+    pub fn of(&mut self, content: &TestContent) -> u64 {
+        let mut hasher = Hasher::new();
+        hasher.update(&content.digest.0);
+        for file in &content.files {
+            if self.files.len() >= REMEMBERED {
+                self.files.clear();
+            }
+            let digest = self
+                .files
+                .entry(file.clone())
+                .or_insert_with_key(|file| as_of(self.began, &self.root.join(file)));
+            let Some(digest) = digest else { return 0 };
+            hasher.update(&digest.0);
+        }
+        number(&hasher.digest())
+    }
+}
+
+/// The files of the engine: programs, and the libraries and snapshots beside them.
+#[derive(Clone, Debug, Default)]
+pub struct EngineFiles(pub Vec<PathBuf>);
+
+impl EngineFiles {
+    /// Returns a number that changes whenever the path, the size or the time of a file does; 0 if there are no files.
+    pub fn stamp(&self) -> u64 {
+        let mut hasher = Hasher::new();
+        for file in &self.0 {
+            let Ok(metadata) = file.metadata() else {
+                continue;
+            };
+            let modified = metadata
+                .modified()
+                .ok()
+                .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            let time = modified.unwrap_or_default().as_nanos();
+            hasher.update(format!("{} {} {time};", file.display(), metadata.len()).as_bytes());
+        }
+        if self.0.is_empty() {
+            0
+        } else {
+            number(&hasher.digest())
+        }
+    }
+
+    /// Returns a number that changes whenever the content of a file does, also between runs; `None` if the times of a
+    /// file cannot prove that.
+    pub fn lasting_stamp(&self) -> Option<u64> {
+        let mut hasher = Hasher::new();
+        let now = unix_nanos();
+        for file in &self.0 {
+            let metadata = file.metadata().ok()?;
+            let changed = nanoseconds(metadata.ctime(), metadata.ctime_nsec());
+            if !has_reliable_times(file, changed, now) {
+                return None;
+            }
+            hasher.update(format!("{} {} {changed};", metadata.dev(), metadata.ino()).as_bytes());
+        }
+        Some(number(&hasher.digest()))
+    }
+
+    /// Returns a number that identifies the files by their content. Reads them all.
+    ///
+    /// # Errors
+    /// A file cannot be read.
+    pub fn digest(&self) -> io::Result<u64> {
+        let mut hasher = Hasher::new();
+        for file in &self.0 {
+            hasher.update(&of_file(file)?.0);
+        }
+        Ok(number(&hasher.digest()))
+    }
+}
+
+/// Returns the first 64 bits of a digest, or 1 instead of 0: 0 means that nothing is known.
+fn number(digest: &Digest) -> u64 {
+    let (first, _) = digest.0.split_first_chunk().unwrap_or((&[0; 8], &[]));
+    u64::from_be_bytes(*first).max(1)
+}
+
+/// Returns the digest that a file has had since `began`; `None` if it was written or removed later.
+fn as_of(began: i64, path: &Path) -> Option<Digest> {
+    // A test without its file fails. The file's absence is part of its content.
+    const ABSENT: Digest = Digest([0; Digest::SIZE]);
+    let (digest, dated) = match fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => (
+            flotilla_os::open(path)
+                .and_then(digest_of)
+                .unwrap_or(ABSENT),
+            metadata,
+        ),
+        Ok(_) => return Some(ABSENT),
+        Err(_) => (
+            ABSENT,
+            path.ancestors()
+                .skip(1)
+                .find_map(|above| fs::metadata(above).ok())?,
+        ),
+    };
+    (nanoseconds(dated.ctime(), dated.ctime_nsec()) <= began).then_some(digest)
+}
+
+/// Returns the digest of a regular file. Another one, such as a pipe, might never end.
+fn of_file(path: &Path) -> io::Result<Digest> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    digest_of(flotilla_os::open(path)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs::File;
+
+    #[test]
+    fn a_tests_content_changes_only_with_its_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let content = TestContent {
+            digest: Digest::of(b"case"),
+            files: vec!["a.js".into(), "gone.js".into()],
+        };
+        let digest = || TestDigests::new(dir.path().to_owned()).of(&content);
+        fs::write(dir.path().join("a.js"), "1").unwrap();
+        let first = digest();
+        fs::write(dir.path().join("a.js"), "2").unwrap();
+        assert_ne!(digest(), first);
+        fs::write(dir.path().join("a.js"), "1").unwrap();
+        assert_eq!(digest(), first);
+    }
+
+    #[test]
+    fn the_content_is_unknown_if_a_file_was_written_or_removed_during_the_run() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("a.js"), "1").unwrap();
+        for file in ["a.js", "gone.js"] {
+            let content = TestContent {
+                digest: Digest::of(b"case"),
+                files: vec![file.into()],
+            };
+            let of = |began| {
+                TestDigests {
+                    began,
+                    ..TestDigests::new(dir.path().to_owned())
+                }
+                .of(&content)
+            };
+            assert!(of(0) == 0 && of(i64::MAX) != 0, "{file}");
+        }
+    }
+
+    #[test]
+    fn an_engine_that_was_built_again_without_a_change_is_the_same() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = EngineFiles(vec![dir.path().join("d8")]);
+        let write = |text: &str, seconds: u64| {
+            fs::write(&engine.0[0], text).unwrap();
+            let time = UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+            File::options()
+                .write(true)
+                .open(&engine.0[0])
+                .unwrap()
+                .set_modified(time)
+                .unwrap();
+            (engine.stamp(), engine.digest().unwrap())
+        };
+        let (stamp, digest) = write("engine", 1);
+        let again = write("engine", 2);
+        assert!(again.0 != stamp && again.1 == digest);
+        assert_ne!(write("Engine", 2).1, digest);
+        assert!(EngineFiles(vec![dir.path().join("gone")]).digest().is_err());
+        assert_eq!(EngineFiles::default().stamp(), 0);
+    }
+}

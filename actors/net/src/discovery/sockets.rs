@@ -1,0 +1,273 @@
+//! The sockets of one address of one interface, and this peer's own sockets.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
+
+use socket2::{Domain, Protocol, Socket, Type};
+
+use super::interfaces::{Interfaces, Nic};
+use crate::membership::Way;
+
+/// Number of attempts to find a port that is free in both families.
+const ATTEMPTS: usize = 16;
+/// Size in bytes of each socket's receive buffer, which fills while a flood is processed.
+const RECEIVE_BUFFER: usize = 256 << 10;
+
+/// The port, the groups and the interfaces through which the peers of one network find one another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    /// The UDP port that all peers share, even several peers on one host.
+    pub port: u16,
+    /// The IPv4 multicast group. Its range stays within an organization (239.0.0.0/8, RFC 2365).
+    pub group_v4: Ipv4Addr,
+    /// The IPv6 multicast group, of link-local scope.
+    pub group_v6: Ipv6Addr,
+    /// The interfaces to use.
+    pub interfaces: Interfaces,
+}
+
+impl Default for Network {
+    /// Port 9993, groups 239.255.77.77 and ff12::f107:111a, all interfaces.
+    fn default() -> Self {
+        Self {
+            port: 9993,
+            group_v4: Ipv4Addr::new(239, 255, 77, 77),
+            group_v6: Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0xf107, 0x111a),
+            interfaces: Interfaces::All,
+        }
+    }
+}
+
+/// A socket to read from, and the way in which the datagrams it receives were sent.
+pub(super) struct Receiver {
+    pub(super) socket: UdpSocket,
+    pub(super) way: Way,
+}
+
+/// A socket with the multicast or broadcast address that it sends to.
+pub(super) struct Sender {
+    socket: UdpSocket,
+    to: SocketAddr,
+}
+
+impl Sender {
+    pub(super) fn send(&self, bytes: &[u8]) -> io::Result<()> {
+        self.socket.send_to(bytes, self.to).map(drop)
+    }
+}
+
+/// All sockets of one address. Those that could not be opened are missing.
+pub(super) struct InterfaceSockets {
+    pub(super) nic: Nic,
+    pub(super) ears: Vec<Receiver>,
+    pub(super) group: Option<Sender>,
+    /// Sends to the group from this address. The system sends to a group of link-local scope from a link-local address,
+    /// so others would not learn a global one.
+    pub(super) group_from_here: Option<Sender>,
+    pub(super) broadcast: Option<Sender>,
+    /// Whether all sockets could be opened.
+    pub(super) whole: bool,
+}
+
+impl InterfaceSockets {
+    /// Opens all sockets that can be opened. Calls `warn` for each other one, with its purpose and the error.
+    pub(super) fn open(
+        nic: Nic,
+        network: &Network,
+        mut warn: impl FnMut(&str, &io::Error),
+    ) -> Self {
+        let mut station = Self {
+            nic,
+            ears: Vec::new(),
+            group: None,
+            group_from_here: None,
+            broadcast: None,
+            whole: true,
+        };
+        let mut failed = |what: &str, error: io::Error| warn(what, &error);
+        if station.nic.joins {
+            match station.open_group(network) {
+                Ok((ear, mouth)) => {
+                    station.ears.push(ear);
+                    station.group = Some(mouth);
+                }
+                Err(error) => {
+                    station.whole = false;
+                    failed("multicast", error);
+                }
+            }
+        }
+        if let Err(error) = station.open_address(network) {
+            station.whole = false;
+            failed("unicast and broadcast", error);
+        }
+        station
+    }
+
+    /// Opens the group's socket, which receives what is sent to the group on this interface only. It is bound to the
+    /// group's address, and IP_MULTICAST_ALL is off: otherwise Linux delivers the datagrams of every group that any
+    /// socket of the host has joined.
+    fn open_group(&self, network: &Network) -> io::Result<(Receiver, Sender)> {
+        let (socket, group) = match self.nic.address {
+            IpAddr::V4(address) => {
+                let group = SocketAddr::from((network.group_v4, network.port));
+                let socket = shared(group)?;
+                #[cfg(target_os = "linux")]
+                socket.set_multicast_all_v4(false)?;
+                socket.join_multicast_v4(&network.group_v4, &address)?;
+                socket.set_multicast_if_v4(&address)?;
+                socket.set_multicast_ttl_v4(1)?;
+                (socket, group)
+            }
+            IpAddr::V6(_) => {
+                let group = self.group_v6(network);
+                let socket = shared(group)?;
+                #[cfg(target_os = "linux")]
+                socket.set_multicast_all_v6(false)?;
+                socket.join_multicast_v6(&network.group_v6, self.nic.index)?;
+                socket.set_multicast_if_v6(self.nic.index)?;
+                socket.set_multicast_hops_v6(1)?;
+                (socket, group)
+            }
+        };
+        let socket: UdpSocket = socket.into();
+        Ok((
+            Receiver {
+                socket: socket.try_clone()?,
+                way: Way::Group,
+            },
+            Sender { socket, to: group },
+        ))
+    }
+
+    /// Opens one socket for datagrams to this address alone, which also sends from it, and one for broadcasts to its
+    /// network.
+    fn open_address(&mut self, network: &Network) -> io::Result<()> {
+        let socket = shared(self.at(network.port))?;
+        self.ears.push(Receiver {
+            socket: socket.try_clone()?.into(),
+            way: Way::Direct,
+        });
+        match self.nic.address {
+            IpAddr::V4(_) => {
+                let Some(broadcast) = self.nic.broadcast else {
+                    return Ok(());
+                };
+                let to = SocketAddr::from((broadcast, network.port));
+                // Without this, the system answers EACCES.
+                socket.set_broadcast(true)?;
+                self.ears.push(Receiver {
+                    socket: shared(to)?.into(),
+                    way: Way::Broadcast,
+                });
+                self.broadcast = Some(Sender {
+                    socket: socket.into(),
+                    to,
+                });
+            }
+            IpAddr::V6(address)
+                if self.nic.joins && !address.is_unicast_link_local() && !address.is_loopback() =>
+            {
+                socket.set_multicast_if_v6(self.nic.index)?;
+                socket.set_multicast_hops_v6(1)?;
+                self.group_from_here = Some(Sender {
+                    socket: socket.into(),
+                    to: self.group_v6(network),
+                });
+            }
+            IpAddr::V6(_) => {}
+        }
+        Ok(())
+    }
+
+    fn group_v6(&self, network: &Network) -> SocketAddr {
+        SocketAddrV6::new(network.group_v6, network.port, 0, self.nic.index).into()
+    }
+
+    fn at(&self, port: u16) -> SocketAddr {
+        match self.nic.address {
+            IpAddr::V4(address) => (address, port).into(),
+            IpAddr::V6(address) => {
+                let scope = if address.is_unicast_link_local() {
+                    self.nic.index
+                } else {
+                    0
+                };
+                SocketAddrV6::new(address, port, 0, scope).into()
+            }
+        }
+    }
+}
+
+/// Opens a socket whose address other processes of this host may use as well. Without SO_REUSEADDR, the second peer
+/// would get EADDRINUSE.
+fn shared(address: SocketAddr) -> io::Result<Socket> {
+    let socket = socket(address)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket)
+}
+
+fn socket(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::DGRAM,
+        Some(Protocol::UDP),
+    )?;
+    socket.set_nonblocking(true)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    // The system may grant less.
+    let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
+    Ok(socket)
+}
+
+/// The sockets that only this peer uses, on one port in both families. There is no IPv6 socket if the system has no
+/// IPv6.
+pub(super) struct Own {
+    pub(super) port: u16,
+    pub(super) v4: UdpSocket,
+    pub(super) v6: Option<UdpSocket>,
+}
+
+impl Own {
+    /// Opens the sockets.
+    ///
+    /// # Errors
+    /// The error of the system when no IPv4 socket can be opened.
+    pub(super) fn open() -> io::Result<Self> {
+        let bind = |address: SocketAddr| -> io::Result<UdpSocket> {
+            let socket = socket(address)?;
+            socket.bind(&address.into())?;
+            Ok(socket.into())
+        };
+        let mut attempt = 1;
+        loop {
+            let v4 = bind((Ipv4Addr::UNSPECIFIED, 0).into())?;
+            let port = v4.local_addr()?.port();
+            match bind((Ipv6Addr::UNSPECIFIED, port).into()) {
+                Ok(v6) => {
+                    return Ok(Self {
+                        port,
+                        v4,
+                        v6: Some(v6),
+                    });
+                }
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => {
+                    attempt += 1
+                }
+                Err(_) => return Ok(Self { port, v4, v6: None }),
+            }
+        }
+    }
+
+    pub(super) fn send(&self, bytes: &[u8], to: SocketAddr) -> io::Result<()> {
+        let socket = match to {
+            SocketAddr::V4(_) => Some(&self.v4),
+            SocketAddr::V6(_) => self.v6.as_ref(),
+        };
+        let socket = socket.ok_or(io::ErrorKind::AddrNotAvailable)?;
+        socket.send_to(bytes, to).map(drop)
+    }
+}

@@ -1,0 +1,443 @@
+//! The thread that owns the UDP sockets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use ed25519_dalek::VerifyingKey;
+use flotilla_messages::datagram::LARGEST_DATAGRAM;
+use flotilla_messages::{Datagram, DatagramError};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::interfaces::{Nic, choose};
+use super::sockets::{InterfaceSockets, Network, Own};
+use crate::membership::{Destination, Way};
+
+/// Maximum number of datagrams that may wait to be sent.
+const QUEUE: usize = 256;
+/// Maximum number of datagrams read from one socket before the others have their turn.
+const AT_A_TIME: usize = 32;
+/// How often the list of interfaces is read.
+const LOOK_AGAIN: Duration = Duration::from_secs(5);
+/// Announcements are also broadcast on an interface if no datagram of another host arrived there through the group for
+/// this long.
+const GROUP_SILENT: Duration = Duration::from_secs(900);
+
+/// A datagram with a good signature, as it was received.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Received {
+    pub(super) datagram: Datagram,
+    pub(super) from: SocketAddr,
+    pub(super) way: Way,
+}
+
+/// A datagram to be sent.
+struct OutgoingDatagram {
+    to: Destination,
+    bytes: Vec<u8>,
+}
+
+/// Counters of received datagrams, since the start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatagramCounters {
+    /// Datagrams with a good signature.
+    pub good: u64,
+    /// This peer's own datagrams that came back, recognized by the key and boot they name, without verification.
+    pub own: u64,
+    /// Datagrams of another program or version, truncated, or with impossible fields.
+    pub malformed: u64,
+    /// Datagrams with a wrong signature.
+    pub forged: u64,
+    /// Good datagrams dropped because earlier ones were not processed yet.
+    pub dropped: u64,
+}
+
+#[derive(Default)]
+struct CounterCells {
+    good: AtomicU64,
+    own: AtomicU64,
+    malformed: AtomicU64,
+    forged: AtomicU64,
+    dropped: AtomicU64,
+}
+
+/// The handle of the thread. Dropping it sends what is queued, ends the thread and waits for its end.
+pub(super) struct UdpThread {
+    /// The UDP port that only this peer uses.
+    pub(super) unicast_port: u16,
+    orders: Option<SyncSender<OutgoingDatagram>>,
+    wake: Option<PipeWriter>,
+    counters: Arc<CounterCells>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// The thread has ended.
+#[derive(Debug)]
+pub(super) struct ThreadEnded;
+
+impl UdpThread {
+    /// Opens this peer's own sockets and starts the thread, which opens the sockets of the interfaces. `deliver`
+    /// returns whether it had room, and must not block.
+    ///
+    /// # Errors
+    /// The error of the system when there are no sockets, pipes or threads left.
+    pub(super) fn start(
+        network: Network,
+        own_key: VerifyingKey,
+        own_boot: u64,
+        deliver: impl Fn(Received) -> bool + Send + 'static,
+    ) -> io::Result<Self> {
+        let own = Own::open()?;
+        let unicast_port = own.port;
+        let (waiting, waking) = io::pipe()?;
+        let (orders, queue) = sync_channel(QUEUE);
+        let counters = Arc::new(CounterCells::default());
+        let receiver = Receiving {
+            own_key,
+            own_boot,
+            counters: counters.clone(),
+            deliver,
+        };
+        let mut thread = Loop {
+            own,
+            stations: Vec::new(),
+            addresses: BTreeSet::new(),
+            group_heard: BTreeMap::new(),
+            last: None,
+            warned: BTreeMap::new(),
+            network,
+            queue,
+            waiting,
+            receiving: receiver,
+        };
+        let thread = std::thread::Builder::new()
+            .name("discovery".into())
+            .spawn(move || thread.run())?;
+        Ok(Self {
+            unicast_port,
+            orders: Some(orders),
+            wake: Some(waking),
+            counters,
+            thread: Some(thread),
+        })
+    }
+
+    /// Queues a datagram. It is dropped if the queue is full: the next announcement repeats it.
+    ///
+    /// # Errors
+    /// [`ThreadEnded`] when the thread has ended, which it never does by itself.
+    pub(super) fn send(&self, to: Destination, bytes: Vec<u8>) -> Result<(), ThreadEnded> {
+        let (Some(orders), Some(mut wake)) = (&self.orders, self.wake.as_ref()) else {
+            return Err(ThreadEnded);
+        };
+        match orders.try_send(OutgoingDatagram { to, bytes }) {
+            // The pipe has room for far more bytes than the queue has for datagrams.
+            Ok(()) => wake.write_all(&[0]).map_err(|_| ThreadEnded),
+            Err(TrySendError::Full(_)) => Ok(()),
+            Err(TrySendError::Disconnected(_)) => Err(ThreadEnded),
+        }
+    }
+
+    pub(super) fn heard(&self) -> DatagramCounters {
+        let CounterCells {
+            good,
+            own,
+            malformed,
+            forged,
+            dropped,
+        } = &*self.counters;
+        let [good, own, malformed, forged, dropped] =
+            [good, own, malformed, forged, dropped].map(|counter| counter.load(Ordering::Relaxed));
+        DatagramCounters {
+            good,
+            own,
+            malformed,
+            forged,
+            dropped,
+        }
+    }
+}
+
+impl Drop for UdpThread {
+    fn drop(&mut self) {
+        self.orders = None;
+        self.wake = None;
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            log::error!("the discovery thread panicked");
+        }
+    }
+}
+
+/// The handling of received datagrams.
+struct Receiving<F> {
+    own_key: VerifyingKey,
+    own_boot: u64,
+    counters: Arc<CounterCells>,
+    deliver: F,
+}
+
+impl<F: Fn(Received) -> bool> Receiving<F> {
+    /// Reads up to [`AT_A_TIME`] datagrams. Calls `good` with the sender of each good one.
+    fn read(&self, socket: &UdpSocket, way: Way, mut good: impl FnMut(IpAddr)) {
+        // One byte more than the largest datagram, so that a longer one is recognized.
+        let mut buffer = [0; LARGEST_DATAGRAM + 1];
+        for _ in 0..AT_A_TIME {
+            // Errors of earlier sends, for example to a closed port, are reported here and do not concern this read.
+            let Ok((length, from)) = socket.recv_from(&mut buffer) else {
+                return;
+            };
+            let bytes = &buffer[..length];
+            if Datagram::names(bytes, &self.own_key, self.own_boot) {
+                count(&self.counters.own);
+                continue;
+            }
+            match Datagram::open(bytes) {
+                Ok(datagram) => {
+                    count(&self.counters.good);
+                    good(from.ip());
+                    if !(self.deliver)(Received {
+                        datagram,
+                        from,
+                        way,
+                    }) {
+                        count(&self.counters.dropped);
+                    }
+                }
+                Err(DatagramError::Signature | DatagramError::Key(_)) => {
+                    count(&self.counters.forged)
+                }
+                Err(_) => count(&self.counters.malformed),
+            }
+        }
+    }
+}
+
+fn count(counter: &AtomicU64) {
+    counter.fetch_add(1, Ordering::Relaxed);
+}
+
+struct Loop<F> {
+    own: Own,
+    stations: Vec<InterfaceSockets>,
+    /// All addresses of this host that discovery uses. A datagram from one of them did not cross a network.
+    addresses: BTreeSet<IpAddr>,
+    /// When the last datagram of another host arrived through the group, by interface index.
+    group_heard: BTreeMap<u32, Instant>,
+    /// The last datagram sent to all, for interfaces that come up: the next announcement may be minutes away.
+    last: Option<Vec<u8>>,
+    /// The last warning about each purpose of an interface, so that it is logged only once.
+    warned: BTreeMap<String, String>,
+    network: Network,
+    queue: Receiver<OutgoingDatagram>,
+    waiting: PipeReader,
+    receiving: Receiving<F>,
+}
+
+impl<F: Fn(Received) -> bool> Loop<F> {
+    fn run(&mut self) {
+        self.refresh_interfaces();
+        let mut next_look = Instant::now() + LOOK_AGAIN;
+        loop {
+            let (on, readable) = self.wait(next_look);
+            // Sends first, so that a flood cannot keep this peer from announcing itself.
+            while let Ok(order) = self.queue.try_recv() {
+                self.send(&order);
+            }
+            if !on {
+                return;
+            }
+            self.read(&readable);
+            if Instant::now() >= next_look {
+                self.refresh_interfaces();
+                next_look = Instant::now() + LOOK_AGAIN;
+            }
+        }
+    }
+
+    /// Waits until there is something to do. Returns whether to go on, and which sockets are readable, in the order of
+    /// [`Self::read`].
+    fn wait(&mut self, until: Instant) -> (bool, Vec<bool>) {
+        let left = until.saturating_duration_since(Instant::now());
+        let timeout = Timespec::try_from(left).ok();
+        let ears = self
+            .stations
+            .iter()
+            .flat_map(|station| &station.ears)
+            .map(|ear| &ear.socket);
+        let sockets = [&self.own.v4].into_iter().chain(&self.own.v6).chain(ears);
+        let mut polled = vec![PollFd::new(&self.waiting, PollFlags::IN)];
+        polled
+            .extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
+        // An interrupted poll counts as nothing to read.
+        let _ = poll(&mut polled, timeout.as_ref());
+        let mut events = polled.iter().map(|fd| !fd.revents().is_empty());
+        let woken = events.next().unwrap_or(false);
+        let readable = events.collect();
+        let on = !woken || matches!(self.waiting.read(&mut [0; QUEUE]), Ok(1..));
+        (on, readable)
+    }
+
+    fn read(&mut self, readable: &[bool]) {
+        let mut readable = readable.iter().copied();
+        let mut ready = || readable.next().unwrap_or(false);
+        for socket in [&self.own.v4].into_iter().chain(&self.own.v6) {
+            if ready() {
+                self.receiving.read(socket, Way::Direct, |_| ());
+            }
+        }
+        for station in &self.stations {
+            for ear in &station.ears {
+                if ready() {
+                    self.receiving.read(&ear.socket, ear.way, |from| {
+                        if ear.way == Way::Group && !self.addresses.contains(&from) {
+                            self.group_heard.insert(station.nic.index, Instant::now());
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    fn send(&mut self, OutgoingDatagram { to, bytes }: &OutgoingDatagram) {
+        match *to {
+            Destination::One(to) => {
+                let sent = self.own.send(bytes, to);
+                if let Err(error) = &sent {
+                    log::debug!("cannot send to {to}: {error}");
+                }
+            }
+            Destination::Everyone {
+                ipv6_too,
+                broadcast_too,
+            } => {
+                self.send_to_all(0, bytes, ipv6_too, broadcast_too);
+                self.last = Some(bytes.clone());
+            }
+        }
+    }
+
+    /// Sends a datagram to all through the stations from index `first` on.
+    fn send_to_all(&mut self, first: usize, bytes: &[u8], ipv6_too: bool, broadcast_too: bool) {
+        let mut results = Vec::new();
+        let with_v4: BTreeSet<u32> = self
+            .stations
+            .iter()
+            .filter(|station| station.nic.address.is_ipv4() && station.group.is_some())
+            .map(|station| station.nic.index)
+            .collect();
+        for (place, station) in self.stations.iter().enumerate().skip(first) {
+            let Nic { index, address, .. } = station.nic;
+            let family_is_used = address.is_ipv4() || ipv6_too || !with_v4.contains(&index);
+            // The address that a peer hears first is the one that it dials.
+            for group in station
+                .group_from_here
+                .iter()
+                .chain(&station.group)
+                .filter(|_| family_is_used)
+            {
+                results.push((place, "multicast", group.send(bytes)));
+            }
+            let group_is_silent = self
+                .group_heard
+                .get(&index)
+                .is_none_or(|at| at.elapsed() > GROUP_SILENT);
+            if let Some(broadcast) = station
+                .broadcast
+                .as_ref()
+                .filter(|_| broadcast_too || group_is_silent)
+            {
+                results.push((place, "broadcast", broadcast.send(bytes)));
+            }
+        }
+        for (place, what, result) in results {
+            let Some(station) = self.stations.get_mut(place) else {
+                continue;
+            };
+            let about = about(&station.nic, what);
+            match result {
+                Ok(()) => drop(self.warned.remove(&about)),
+                Err(error) => {
+                    // The sockets are opened again the next time that the interfaces are listed.
+                    station.whole = false;
+                    warn(&mut self.warned, about, &error);
+                }
+            }
+        }
+    }
+
+    /// Opens sockets for addresses that are new or had missing sockets, and closes those of addresses that no longer
+    /// exist.
+    fn refresh_interfaces(&mut self) {
+        let nics = match if_addrs::get_if_addrs() {
+            Ok(all) => choose(all, &self.network.interfaces),
+            Err(error) => return warn(&mut self.warned, "the list of interfaces".into(), &error),
+        };
+        if nics.is_empty() {
+            let error = io::Error::other("none is up");
+            warn(&mut self.warned, "network interfaces".into(), &error);
+        }
+        self.stations
+            .retain(|station| station.whole && nics.contains(&station.nic));
+        // New addresses come last, so that the last announcement is repeated only on them.
+        let (known, new): (Vec<&Nic>, _) = nics
+            .iter()
+            .partition(|nic| self.addresses.contains(&nic.address));
+        let mut first_new = self.stations.len();
+        for nic in known.iter().chain(&new).copied() {
+            if self.stations.iter().any(|station| station.nic == *nic) {
+                continue;
+            }
+            let warned = &mut self.warned;
+            let station = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
+                warn(warned, about(nic, what), error);
+            });
+            if station.whole {
+                log::info!("discovery uses {} ({})", nic.name, nic.address);
+            }
+            self.stations.push(station);
+            first_new += usize::from(known.contains(&nic));
+        }
+        let indexes: BTreeSet<u32> = nics.iter().map(|nic| nic.index).collect();
+        self.group_heard.retain(|index, _| indexes.contains(index));
+        self.addresses = nics.iter().map(|nic| nic.address).collect();
+        if let Some(last) = self.last.take() {
+            self.send_to_all(first_new, &last, false, true);
+            self.last = Some(last);
+        }
+    }
+}
+
+fn about(nic: &Nic, what: &str) -> String {
+    format!("{what} on {} ({})", nic.name, nic.address)
+}
+
+/// Logs a failure once, until its error changes.
+fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error) {
+    /// More than any host needs. If a host's addresses keep changing, warnings are repeated.
+    const MAX_WARNINGS: usize = 1024;
+    // A new IPv6 address cannot be used until the system knows that no other host has it.
+    let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
+    let error = error.to_string();
+    if warned.get(&about) != Some(&error) {
+        log::log!(
+            if is_new {
+                log::Level::Info
+            } else {
+                log::Level::Warn
+            },
+            "cannot use {about}: {error}"
+        );
+        if warned.len() >= MAX_WARNINGS {
+            warned.clear();
+        }
+        warned.insert(about, error);
+    }
+}

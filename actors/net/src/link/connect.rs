@@ -1,0 +1,194 @@
+//! Turns an address or an accepted socket into a secured stream whose other end is known.
+
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use ed25519_dalek::VerifyingKey;
+use flotilla_messages::Fingerprint;
+use flotilla_messages::fingerprint::key_of_spki;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::Acceptor;
+use rustls::{AlertDescription, CertificateError, Error};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
+use tokio::net::TcpStream;
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
+
+use super::end::End;
+use super::gate::Slot;
+use super::tls::Tls;
+use super::unix;
+use crate::Endpoint;
+
+/// The label of a value that only the two ends of a connection can compute (RFC 8446, section 7.5).
+const EXPORTER: &[u8] = b"EXPORTER-flotilla-link";
+
+/// A stream of bytes, encrypted or not.
+pub trait ByteStream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> ByteStream for T {}
+
+/// A stream after its handshake.
+pub struct Secured {
+    /// The encrypted stream.
+    pub stream: Box<dyn ByteStream>,
+    /// The public key whose possession the other end proved.
+    pub key: VerifyingKey,
+    /// A value that is unique to this connection and the same at both ends: a signature over it is valid on no other
+    /// connection.
+    pub exporter: [u8; 32],
+}
+
+/// A handshake in progress.
+pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
+
+/// Secures an accepted socket, unless it loses its slot first.
+pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, slot: Rc<Slot>) -> Securing {
+    let config = tls.server.clone();
+    Box::pin(async move {
+        let handshake = async {
+            // Only to look at the first byte: larger reads bypass the buffer.
+            let mut socket = BufReader::with_capacity(1, socket);
+            if socket
+                .fill_buf()
+                .await
+                .map_err(|error| insecure(&error))?
+                .is_empty()
+            {
+                return Err(End::Checked);
+            }
+            let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
+                .await
+                .map_err(|error| insecure(&error))?;
+            slot.spoke();
+            begun
+                .into_stream(config)
+                .await
+                .map_err(|error| insecure(&error))
+        };
+        let stream = slot.until_evicted(handshake).await??;
+        let (key, exporter) = {
+            let tls = stream.get_ref().1;
+            (
+                peer(tls.peer_certificates())?,
+                tls.export_keying_material([0; 32], EXPORTER, None),
+            )
+        };
+        Ok(Secured {
+            key,
+            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
+            stream: Box::new(stream),
+        })
+    })
+}
+
+/// Connects to an address and secures the stream. With `expected`, only this key is accepted.
+pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
+    let connector = TlsConnector::from(tls.client.clone());
+    Box::pin(async move {
+        let socket = connect(&to)
+            .await
+            .map_err(|error| End::Unreachable(error.to_string()))?;
+        let name = ServerName::IpAddress(to.address().ip().into());
+        let stream = connector
+            .connect(name, socket)
+            .await
+            .map_err(|error| insecure(&error))?;
+        let (key, exporter) = {
+            let tls = stream.get_ref().1;
+            (
+                peer(tls.peer_certificates())?,
+                tls.export_keying_material([0; 32], EXPORTER, None),
+            )
+        };
+        let found = Fingerprint::of(&key);
+        if let Some(expected) = expected
+            && expected != found
+        {
+            return Err(End::OtherKey { found, expected });
+        }
+        Ok(Secured {
+            key,
+            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
+            stream: Box::new(stream),
+        })
+    })
+}
+
+async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
+    Ok(match to {
+        Endpoint::Tcp(address) => prepared(TcpStream::connect(address).await?),
+        Endpoint::Unix(path) => Box::new(unix::connect(path).await?),
+    })
+}
+
+/// Sets TCP_NODELAY, so that small frames do not wait for one another, and TCP_NOTSENT_LOWAT, so that a slow network shows
+/// in the link's own queue instead of in megabytes of the kernel's. The link also works without them.
+pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
+    if let Err(error) = socket.set_nodelay(true) {
+        log::debug!("cannot set TCP_NODELAY: {error}");
+    }
+    #[cfg(target_os = "linux")]
+    if let Err(error) = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(128 << 10) {
+        log::debug!("cannot set TCP_NOTSENT_LOWAT: {error}");
+    }
+    Box::new(socket)
+}
+
+fn peer(shown: Option<&[CertificateDer<'_>]>) -> Result<VerifyingKey, End> {
+    let shown = shown
+        .and_then(|shown| shown.first())
+        .ok_or_else(|| End::Insecure("the peer presented no key".into()))?;
+    key_of_spki(shown).map_err(|error| End::Insecure(error.to_string()))
+}
+
+/// Returns the end for a failed handshake. An error that is not a TLS error comes from the network, and may be
+/// temporary.
+fn insecure(error: &io::Error) -> End {
+    if tls_error(error).is_some() {
+        End::Insecure(first_line(error))
+    } else {
+        End::Cut(format!("in the TLS handshake: {error}"))
+    }
+}
+
+/// Describes the end of a stream on which the peer did not say Bye.
+pub const CLOSED_UNEXPECTEDLY: &str = "closed unexpectedly";
+
+/// Returns the end for a stream that failed while it was read or written.
+pub fn broke(error: &io::Error) -> End {
+    match tls_error(error) {
+        // With TLS 1.3 a client completes the handshake before the server has checked its key, and learns of a
+        // rejection only when it reads.
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => insecure(error),
+        _ => End::Cut(first_line(error)),
+    }
+}
+
+fn tls_error(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn first_line(error: &io::Error) -> String {
+    // rustls adds an explanation for developers.
+    if error.kind() == io::ErrorKind::UnexpectedEof {
+        return CLOSED_UNEXPECTEDLY.into();
+    }
+    match tls_error(error) {
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
+            "the peer does not trust our key".into()
+        }
+        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "the peer's key is not trusted".into()
+        }
+        Some(Error::InvalidCertificate(CertificateError::BadEncoding)) => {
+            "the peer's key is not an Ed25519 key".into()
+        }
+        Some(Error::InvalidMessage(_)) => format!("this is not TLS ({error})"),
+        Some(Error::PeerIncompatible(_)) => {
+            format!("this is TLS, but not with raw public keys ({error})")
+        }
+        _ => error.to_string(),
+    }
+}

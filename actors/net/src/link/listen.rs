@@ -1,0 +1,229 @@
+//! The listener, which accepts connections and starts a link for each.
+
+use std::cell::Cell;
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use actix::{Actor, Recipient};
+use flotilla_runtime::rate_limit::StrangerLog;
+use flotilla_runtime::reactor_now;
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::task::JoinHandle;
+
+use super::actor::{Link, LinkId, LinkNews, Settings};
+use super::connect::{ByteStream, Securing, accepted, prepared};
+use super::core::Allowance;
+use super::end::End;
+use super::frame::WireMessage;
+use super::gate::{Gate, Occupancy, Quotas, RefusedConnection};
+use super::half_open::Arrival;
+use super::tls::Tls;
+use super::unix::PrivateSocket;
+use crate::{Endpoint, canonical};
+
+/// The wait after the system could not accept a connection.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The length of the system's queue of connections. If a burst overflows it, a client loses a second until it tries again.
+const BACKLOG: u32 = 4096;
+
+/// A port that accepts links until it is dropped. Links that it has accepted stay up.
+pub struct Listening {
+    endpoint: Endpoint,
+    gate: Rc<Gate>,
+    task: JoinHandle<()>,
+}
+
+/// Listens at this address and starts a link for each connection. `owner` is notified of links that come up; other
+/// connections are recorded as refusals, and a few of them are logged. A unix socket replaces the file at its path,
+/// and admits only its owner and root.
+///
+/// # Errors
+/// The error of the system if the address cannot be bound.
+pub async fn listen<M: WireMessage>(
+    address: impl Into<Endpoint>,
+    tls: Tls,
+    settings: Rc<Settings>,
+    quotas: Quotas,
+    owner: Recipient<LinkNews<M>>,
+) -> io::Result<Listening> {
+    let listener = Listener::bind(address.into())?;
+    let endpoint = listener.endpoint()?;
+    let gate = Gate::new(quotas);
+    let task = actix_rt::spawn(accept(listener, Rc::clone(&gate), tls, settings, owner));
+    Ok(Listening {
+        endpoint,
+        gate,
+        task,
+    })
+}
+
+impl Listening {
+    /// Returns the address of the listener, with the actual port if the system chose it.
+    pub fn address(&self) -> SocketAddr {
+        self.endpoint.address()
+    }
+
+    /// Returns the same as [`address`](Self::address), or the path of a unix socket.
+    pub fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// Returns the latest refusals, oldest first; at most 32.
+    pub fn refusals(&self) -> Vec<RefusedConnection> {
+        self.gate.refusals()
+    }
+
+    /// Returns the numbers of current connections, and of those refused so far.
+    pub fn occupancy(&self) -> Occupancy {
+        self.gate.occupancy()
+    }
+}
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// A TCP port whose connections become secured streams instead of links. Unfinished handshakes have the same quotas.
+pub struct SecureListener {
+    listener: Listener,
+    gate: Rc<Gate>,
+    tls: Tls,
+    arrivals: Cell<u64>,
+}
+
+impl SecureListener {
+    pub(crate) fn bind(address: SocketAddr, tls: Tls) -> io::Result<Self> {
+        let listener = Listener::bind(address.into())?;
+        let gate = Gate::new(Quotas::default());
+        Ok(Self {
+            listener,
+            gate,
+            tls,
+            arrivals: Cell::new(0),
+        })
+    }
+
+    pub(crate) fn address(&self) -> io::Result<SocketAddr> {
+        Ok(self.listener.endpoint()?.address())
+    }
+
+    /// Waits for a connection. Returns where it comes from, and its handshake, which has no time limit.
+    pub async fn next(&self) -> io::Result<(Endpoint, Securing)> {
+        tokio::task::yield_now().await;
+        let (from, socket) = self.listener.next().await?;
+        self.arrivals.set(self.arrivals.get() + 1);
+        let slot = self.gate.enter(
+            Arrival {
+                from: from.address().ip(),
+                number: self.arrivals.get(),
+            },
+            false,
+        );
+        Ok((
+            from,
+            accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(slot)),
+        ))
+    }
+}
+
+enum Listener {
+    Tcp(TcpListener),
+    Unix(PrivateSocket, Endpoint),
+}
+
+impl Listener {
+    fn bind(at: Endpoint) -> io::Result<Self> {
+        match &at {
+            Endpoint::Tcp(address) => {
+                let socket = if address.is_ipv4() {
+                    TcpSocket::new_v4()
+                } else {
+                    TcpSocket::new_v6()
+                }?;
+                socket.set_reuseaddr(true)?;
+                socket.bind(*address)?;
+                socket.listen(BACKLOG).map(Self::Tcp)
+            }
+            Endpoint::Unix(path) => Ok(Self::Unix(PrivateSocket::bind(path)?, at)),
+        }
+    }
+
+    fn endpoint(&self) -> io::Result<Endpoint> {
+        match self {
+            Self::Tcp(listener) => listener.local_addr().map(Endpoint::Tcp),
+            Self::Unix(_, at) => Ok(at.clone()),
+        }
+    }
+
+    /// Waits for a connection. Returns where it comes from, and its socket unless it is refused.
+    async fn next(&self) -> io::Result<(Endpoint, Result<Box<dyn ByteStream>, End>)> {
+        match self {
+            Self::Tcp(listener) => {
+                let (socket, address) = listener.accept().await?;
+                // A peer that connects over IPv4 to a dual-stack port is shown, and counted, with its IPv4 address.
+                Ok((canonical(address).into(), Ok(prepared(socket))))
+            }
+            Self::Unix(listener, at) => Ok((
+                at.clone(),
+                listener.accept().await?.map(|socket| Box::new(socket) as _),
+            )),
+        }
+    }
+}
+
+async fn accept<M: WireMessage>(
+    listener: Listener,
+    gate: Rc<Gate>,
+    tls: Tls,
+    settings: Rc<Settings>,
+    owner: Recipient<LinkNews<M>>,
+) {
+    let mut limit = StrangerLog::default();
+    loop {
+        // One connection per turn: handshakes advance during a flood, and evicted connections release their descriptors.
+        tokio::task::yield_now().await;
+        let (address, socket) = match listener.next().await {
+            Ok((address, Ok(socket))) => (address, socket),
+            Ok((address, Err(end))) => {
+                gate.refused(reactor_now(), address, None, end);
+                continue;
+            }
+            // The client has already closed the connection.
+            Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
+            Err(error) => {
+                if let Some(left_out) = limit.pass(reactor_now(), ()) {
+                    log::warn!("cannot accept connections: {error}{left_out}");
+                }
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
+            }
+        };
+        let arrival = Arrival {
+            from: address.address().ip(),
+            number: settings.records.next_number(),
+        };
+        let is_trusted = |key| tls.admission.allowance(key) == Some(Allowance::Full);
+        let slot = Rc::new(gate.enter(
+            arrival,
+            settings.records.is_familiar(arrival.from, is_trusted),
+        ));
+        let id = LinkId::Accepted(arrival.number);
+        let securing = accepted(socket, &tls, Rc::clone(&slot));
+        let settings = Rc::clone(&settings);
+        let admission = tls.admission.clone();
+        Link::new(
+            id,
+            address,
+            securing,
+            admission,
+            settings,
+            Some(slot),
+            owner.clone(),
+        )
+        .start();
+    }
+}

@@ -1,0 +1,367 @@
+//! The daemon that runs in a home directory: `data/peerd.pid` is locked while it runs, and `data/peerd.ports` contains
+//! the addresses at which it listens.
+//!
+//! A daemon takes `data/lock`, then locks its pid file, then releases `data/lock`. A command that changes the directory
+//! itself takes `data/lock` and then checks whether a daemon runs. So neither can miss the other, and after
+//! [`Home::claim`] no other process changes what the daemon reads.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Read, Seek, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::OFlags;
+use serde::{Deserialize, Serialize};
+
+use super::error::HomeError;
+use super::files;
+use super::home::{Home, Lock};
+use crate::Endpoint;
+
+/// The mode of files that others may read.
+const PUBLIC: u32 = 0o644;
+/// Maximum size of the ports file in bytes; four addresses take less.
+const MAX_BYTES: usize = 4096;
+
+/// The addresses at which a daemon listens, which may differ from its configuration (port 0, no IPv6).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ports {
+    /// The TCP address of the Local port, if one was requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local: Option<SocketAddr>,
+    /// The address of the Work port.
+    pub work: SocketAddr,
+    /// The address of the Status port.
+    pub status: SocketAddr,
+    /// The daemon's own UDP port; `None` if discovery is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discovery: Option<u16>,
+    /// The address of the page; `None` if it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub web: Option<SocketAddr>,
+}
+
+/// Why a daemon cannot run in this home directory.
+#[derive(Debug, thiserror::Error)]
+pub enum ClaimError {
+    /// The home directory cannot be used.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// A daemon with this pid runs already.
+    #[error("peerd is already running (pid {0})")]
+    Running(u32),
+}
+
+/// The daemon's claim to its home directory, held while the daemon runs. Removes its files when dropped.
+#[derive(Debug)]
+pub struct Claim {
+    /// The pid file, locked for the life of the claim.
+    _file: File,
+    pid_file: PathBuf,
+    ports_file: PathBuf,
+    socket: PathBuf,
+    stale: Option<u32>,
+}
+
+impl Home {
+    fn pid_file(&self) -> PathBuf {
+        self.path().join("data/peerd.pid")
+    }
+
+    fn ports_file(&self) -> PathBuf {
+        self.path().join("data/peerd.ports")
+    }
+
+    /// Returns the path of the Local port's unix socket.
+    pub fn socket(&self) -> PathBuf {
+        self.path().join("data/peerd.sock")
+    }
+
+    /// Returns where to ask a daemon with these ports: at its socket, which other users cannot crowd. TCP is for a daemon
+    /// that has no socket.
+    pub fn local_port(&self, ports: Option<Ports>) -> Endpoint {
+        let socket = self.socket();
+        let has_socket = fs::metadata(&socket).is_ok_and(|meta| meta.file_type().is_socket());
+        match ports.and_then(|ports| ports.local) {
+            Some(address) if !has_socket => Endpoint::Tcp(address),
+            _ => Endpoint::Unix(socket),
+        }
+    }
+
+    /// Makes this process the daemon of the home directory.
+    ///
+    /// # Errors
+    /// [`ClaimError`] when a daemon runs already, or when the directory cannot be used.
+    pub fn claim(&self) -> Result<Claim, ClaimError> {
+        let _lock = self.lock()?;
+        let pid_file = self.pid_file();
+        let mut file = loop {
+            let flags = OFlags::NOFOLLOW.bits().cast_signed();
+            let mut options = OpenOptions::new();
+            options
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .mode(PUBLIC)
+                .custom_flags(flags);
+            let file = options
+                .open(&pid_file)
+                .map_err(HomeError::io("write", &pid_file))?;
+            match file.try_lock() {
+                Ok(()) => {}
+                Err(TryLockError::WouldBlock) => {
+                    return Err(ClaimError::Running(read_pid(&file).unwrap_or(0)));
+                }
+                Err(TryLockError::Error(error)) => {
+                    return Err(HomeError::io("lock", &pid_file)(error).into());
+                }
+            }
+            // A daemon that ended in the meantime has removed the opened file. A lock on that file excludes nobody.
+            if same_file(&file, &pid_file) {
+                break file;
+            }
+        };
+        let stale = read_pid(&file);
+        let written = file
+            .set_len(0)
+            .and_then(|()| file.rewind())
+            .and_then(|()| file.write_all(format!("{}\n", std::process::id()).as_bytes()));
+        written.map_err(HomeError::io("write", &pid_file))?;
+        let claim = Claim {
+            _file: file,
+            pid_file,
+            ports_file: self.ports_file(),
+            socket: self.socket(),
+            stale,
+        };
+        files::remove(&claim.ports_file)?;
+        Ok(claim)
+    }
+
+    /// Returns the pid of the daemon that runs in this home directory. Requires the [`lock`](Self::lock), so that no
+    /// daemon starts in the meantime.
+    ///
+    /// # Errors
+    /// [`HomeError`] when the pid file cannot be opened or locked.
+    pub fn running(&self, _lock: &Lock) -> Result<Option<u32>, HomeError> {
+        let pid_file = self.pid_file();
+        let file = match files::open(&pid_file, false) {
+            Ok(file) => file,
+            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        match file.try_lock_shared() {
+            Ok(()) => Ok(None),
+            Err(TryLockError::WouldBlock) => Ok(Some(read_pid(&file).unwrap_or(0))),
+            Err(TryLockError::Error(error)) => Err(HomeError::io("lock", &pid_file)(error)),
+        }
+    }
+
+    /// Returns the pid of the daemon that runs in this home directory now.
+    ///
+    /// # Errors
+    /// [`HomeError`] when the directory cannot be used.
+    pub fn daemon(&self) -> Result<Option<u32>, HomeError> {
+        self.running(&self.lock()?)
+    }
+
+    /// Whether the process `pid` has this home's pid file open. Several machines may share the disk of a home
+    /// directory: the pid may then be of another machine, and a process here with the same number must not be
+    /// signalled.
+    pub fn held_by(&self, pid: u32) -> bool {
+        let Ok(named) = fs::metadata(self.pid_file()) else {
+            return false;
+        };
+        let descriptors = fs::read_dir(format!("/proc/{pid}/fd"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        descriptors
+            .filter_map(|entry| fs::metadata(entry.path()).ok())
+            .any(|open| identity(&open) == identity(&named))
+    }
+
+    /// Returns where this home's daemon listens; `None` if no daemon has published its ports. After a daemon was
+    /// killed, these are its former addresses, so a client must check whose key answers.
+    ///
+    /// # Errors
+    /// [`HomeError`] when the file cannot be read, or has a content that no daemon writes.
+    pub fn ports(&self) -> Result<Option<Ports>, HomeError> {
+        let path = self.ports_file();
+        let file = match files::open(&path, false) {
+            Ok(file) => file,
+            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        let bytes = files::read(&file, &path, MAX_BYTES)?;
+        match toml::from_slice(&bytes) {
+            Ok(ports) => Ok(Some(ports)),
+            Err(error) => Err(HomeError::NoPorts {
+                path,
+                why: error.message().to_owned(),
+            }),
+        }
+    }
+}
+
+impl Claim {
+    /// Returns the pid of an earlier daemon that did not end in order, if its pid file still existed.
+    pub fn stale(&self) -> Option<u32> {
+        self.stale
+    }
+
+    /// Writes where the daemon listens.
+    ///
+    /// # Errors
+    /// [`HomeError`] when the file cannot be written.
+    pub fn publish(&self, ports: &Ports) -> Result<(), HomeError> {
+        let text = toml::to_string(ports).map_err(|error| {
+            HomeError::io("write", &self.ports_file)(io::Error::new(
+                io::ErrorKind::InvalidData,
+                error,
+            ))
+        })?;
+        files::replace(&self.ports_file, text.as_bytes(), PUBLIC)
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        // The next daemon notices files that cannot be removed as stale.
+        let _ = fs::remove_file(&self.ports_file);
+        let _ = fs::remove_file(&self.socket);
+        let _ = fs::remove_file(&self.pid_file);
+    }
+}
+
+/// Reads the pid in an open pid file.
+fn read_pid(mut file: &File) -> Option<u32> {
+    let mut text = String::new();
+    file.rewind().ok()?;
+    file.take(32).read_to_string(&mut text).ok()?;
+    text.trim().parse().ok()
+}
+
+/// Whether the path still leads to this open file.
+fn same_file(file: &File, path: &Path) -> bool {
+    match (file.metadata(), fs::symlink_metadata(path)) {
+        (Ok(open), Ok(named)) => identity(&open) == identity(&named),
+        _ => false,
+    }
+}
+
+/// Returns the device and inode numbers, which identify a file whatever its name.
+fn identity(meta: &fs::Metadata) -> (u64, u64) {
+    (meta.dev(), meta.ino())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn home() -> (tempfile::TempDir, Home) {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::at(dir.path().join("home"));
+        home.setup().unwrap();
+        (dir, home)
+    }
+
+    fn ports() -> Ports {
+        let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        Ports {
+            local: Some(address(1)),
+            work: address(2),
+            status: address(3),
+            discovery: Some(4),
+            web: None,
+        }
+    }
+
+    #[test]
+    fn one_daemon_claims_a_home_and_leaves_nothing_behind() {
+        let (_dir, home) = home();
+        assert_eq!(home.daemon().unwrap(), None);
+        assert_eq!(home.ports().unwrap(), None);
+        let claim = home.claim().unwrap();
+        assert_eq!(claim.stale(), None);
+        assert_eq!(home.daemon().unwrap(), Some(std::process::id()));
+        assert!(matches!(home.claim(), Err(ClaimError::Running(pid)) if pid == std::process::id()));
+        assert!(home.held_by(std::process::id()));
+        assert!(!home.held_by(1) && !home.held_by(u32::MAX));
+        claim.publish(&ports()).unwrap();
+        assert_eq!(home.ports().unwrap(), Some(ports()));
+        drop(claim);
+        assert_eq!(home.daemon().unwrap(), None);
+        assert_eq!(home.ports().unwrap(), None);
+        assert!(!home.pid_file().exists());
+    }
+
+    #[test]
+    fn a_lock_on_a_removed_file_does_not_count_for_its_successor() {
+        let (_dir, home) = home();
+        let file = File::create(home.pid_file()).unwrap();
+        assert!(same_file(&file, &home.pid_file()));
+        fs::remove_file(home.pid_file()).unwrap();
+        assert!(!same_file(&file, &home.pid_file()));
+        fs::write(home.pid_file(), "").unwrap();
+        assert!(!same_file(&file, &home.pid_file()));
+    }
+
+    #[test]
+    fn a_stale_pid_file_is_detected_and_its_ports_are_removed() {
+        let (_dir, home) = home();
+        fs::write(home.pid_file(), "4711\n").unwrap();
+        fs::write(home.ports_file(), "local = \"127.0.0.1:9\"\n").unwrap();
+        assert_eq!(home.daemon().unwrap(), None, "nobody has it locked");
+        let claim = home.claim().unwrap();
+        assert_eq!(claim.stale(), Some(4711));
+        assert_eq!(home.ports().unwrap(), None);
+        assert_eq!(
+            fs::read_to_string(home.pid_file()).unwrap(),
+            format!("{}\n", std::process::id())
+        );
+    }
+
+    #[test]
+    fn a_daemon_waits_for_the_command_that_changes_the_home() {
+        let (_dir, home) = home();
+        let lock = home.lock().unwrap();
+        std::thread::scope(|scope| {
+            let claimed = scope.spawn(|| home.claim().unwrap());
+            assert_eq!(
+                home.running(&lock).unwrap(),
+                None,
+                "it has no claim before the command is done"
+            );
+            drop(lock);
+            claimed.join().unwrap();
+        });
+    }
+
+    #[test]
+    fn a_ports_file_that_no_daemon_wrote_is_refused() {
+        let (_dir, home) = home();
+        fs::write(home.ports_file(), "local = 9991\n").unwrap();
+        let error = home.ports().unwrap_err().to_string();
+        assert!(error.contains("peerd.ports"), "{error}");
+    }
+
+    #[test]
+    fn setup_leaves_a_running_daemons_temporary_files_alone() {
+        let (_dir, home) = home();
+        let temporary = home.path().join("trusted/.x.0000000000000000.draft");
+        fs::write(&temporary, "").unwrap();
+        let claim = home.claim().unwrap();
+        home.setup().unwrap();
+        assert!(temporary.exists());
+        drop(claim);
+        home.setup().unwrap();
+        assert!(!temporary.exists());
+    }
+}

@@ -1,0 +1,107 @@
+//! Files that only this program writes and reads, and that it can regenerate: a file that is incomplete or damaged is
+//! ignored. The numbers are sizes in bytes.
+//!
+//! ```text
+//! magic 8 | body | BLAKE3 digest of everything before it 32
+//! ```
+
+use std::io;
+use std::path::Path;
+
+use flotilla_messages::inputs::Digest;
+
+use crate::ReadRoot;
+
+/// The first bytes of such a file. Each version of a format has a different magic.
+pub type Magic = [u8; 8];
+
+/// The maximum size of such a file in bytes: a million files with paths of 200 bytes fit.
+const LARGEST: u64 = 512 << 20;
+
+/// Returns the body of the file. Returns `None` if there is no file, or if it cannot be used, which is logged as a
+/// warning.
+pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
+    let damaged = |why: &str| {
+        log::warn!(
+            "ignoring {}, which will be rewritten: {why}",
+            path.display()
+        );
+        None
+    };
+    let mut bytes = match ReadRoot::default().with_limit(LARGEST >> 20).read(path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+        Err(error) => return damaged(&error.to_string()),
+    };
+    if !bytes.starts_with(magic) {
+        return damaged("it was written by another version or program");
+    }
+    let Some((sealed, seal)) = bytes.split_last_chunk::<{ Digest::SIZE }>() else {
+        return damaged("it is truncated");
+    };
+    if sealed.len() < magic.len() || Digest::of(sealed).0 != *seal {
+        return damaged("it is damaged");
+    }
+    bytes.truncate(sealed.len());
+    bytes.drain(..magic.len());
+    Some(bytes)
+}
+
+/// Writes the whole file, replacing an existing one atomically.
+///
+/// The file is not synced: after a power failure it may be damaged, which [`read`] detects.
+///
+/// # Errors
+/// It cannot be written, for example because its directory is missing.
+pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<()> {
+    let mut bytes = [magic, body].concat();
+    bytes.extend(Digest::of(&bytes).0);
+    crate::replace(path, &bytes)
+}
+
+/// Takes the next `count` bytes off the front of a body; `None` if there are fewer.
+pub fn take<'a>(body: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
+    let (taken, left) = body.split_at_checked(count)?;
+    *body = left;
+    Some(taken)
+}
+
+/// Takes the next `N` bytes off the front of a body; `None` if there are fewer.
+pub fn array<const N: usize>(body: &mut &[u8]) -> Option<[u8; N]> {
+    let (taken, left) = body.split_first_chunk::<N>()?;
+    *body = left;
+    Some(*taken)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    const MAGIC: Magic = *b"FLTEST\0\x01";
+
+    #[test]
+    fn a_body_comes_back_and_no_damage_does() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
+        assert_eq!(read(&path, &MAGIC), None);
+        write(&path, &MAGIC, b"body").unwrap();
+        assert_eq!(read(&path, &MAGIC).as_deref(), Some(&b"body"[..]));
+        assert_eq!(read(&path, b"FLTEST\0\x02"), None);
+        let whole = fs::read(&path).unwrap();
+        for at in 0..whole.len() {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 0x10;
+            fs::write(&path, flipped).unwrap();
+            assert_eq!(read(&path, &MAGIC), None, "flipped at {at}");
+            fs::write(&path, &whole[..at]).unwrap();
+            assert_eq!(read(&path, &MAGIC), None, "cut at {at}");
+        }
+        assert_eq!(
+            fs::read_dir(dir.path()).unwrap().count(),
+            1,
+            "nothing else is left"
+        );
+    }
+}

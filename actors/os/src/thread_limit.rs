@@ -1,0 +1,40 @@
+//! The limit on processes and threads. actix, tokio and rayon panic when they run into it.
+
+use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use rustix::io::Errno;
+
+/// What the error `EAGAIN` means when a thread or a process is started. It reads well after that error.
+pub const THREAD_LIMIT: &str =
+    " (the limit on processes and threads is reached: see ulimit -u, and pids.max of the cgroup)";
+
+/// Whether a message tells that the system had no thread or process left.
+pub fn is_about_thread_limit(message: &str) -> bool {
+    message.contains(&io::Error::from(Errno::AGAIN).to_string())
+        || message.contains("code: 11, kind: WouldBlock")
+}
+
+/// Makes this process print one plain line instead of a panic about the limit. Other panics stay as they are.
+pub fn explain_thread_panics() {
+    let others = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if is_about_thread_limit(&panic.to_string()) {
+            // The processes of job hosts have no logger.
+            let _ = writeln!(io::stderr(), "runner: cannot start a thread{THREAD_LIMIT}");
+        } else {
+            others(panic);
+        }
+    }));
+}
+
+/// Calls a function of a library that starts threads.
+///
+/// # Errors
+/// It has panicked, which is how it reports that the system has no thread left.
+pub fn starting_threads<T>(start: impl FnOnce() -> T) -> io::Result<T> {
+    catch_unwind(AssertUnwindSafe(start)).map_err(|panic| match panic.downcast::<String>() {
+        Ok(text) if !is_about_thread_limit(&text) => io::Error::other(*text),
+        _ => Errno::AGAIN.into(),
+    })
+}

@@ -1,0 +1,176 @@
+//! The frames between a job host and its owner. Both are the same program, so the frames have no version.
+
+use std::ffi::OsString;
+use std::io::{self, Read};
+use std::num::NonZeroUsize;
+use std::path::Path;
+use std::time::SystemTime;
+
+use bytes::BytesMut;
+use flotilla_execution::marker::RunId;
+use flotilla_execution::pool::ClientPaths;
+use flotilla_execution::process::Launcher;
+use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
+use flotilla_messages::wire::{Codec, Limits};
+use flotilla_messages::{CaseId, PrintedTo, TestName, Trial};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+use crate::confine::Confinement;
+use crate::limits::{Cgroup, JobLimits};
+
+/// The capacity of a pipe in bytes.
+pub(super) const PIPE: usize = 64 << 10;
+/// The size limits of frames that no other machine has a say in.
+pub(super) const LARGE: Limits = Limits {
+    wire: 1 << 30,
+    body: 1 << 30,
+};
+
+/// The supervisor's exit code if the job cannot go on whichever tests run. After any other end, a new job may succeed.
+pub(super) const UNFIT: u8 = 3;
+
+/// Everything that a job host needs before its first lease. Paths are absolute, and need not be UTF-8.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HostSetup {
+    /// The job's identity.
+    pub run: RunId,
+    /// What tests may access.
+    pub confinement: Confinement,
+    /// How much they may use; `None` for this machine's own tests.
+    pub limits: Option<JobLimits>,
+    /// The number of tests that run at a time.
+    pub jobs: NonZeroUsize,
+    /// The directory that commands run in.
+    pub root: OsString,
+    /// The directory of files that are put together for tests.
+    pub scratch: OsString,
+    /// The whole environment of the tests.
+    pub env: Vec<(OsString, OsString)>,
+    /// The built-in shell's command.
+    pub builtin: Vec<OsString>,
+    /// The number of bytes to keep of each stream.
+    pub output_cap: usize,
+    /// Whether to record the memory use of tests.
+    pub memory: bool,
+    /// Whether a missing expected file counts as an empty one.
+    pub writes_expected: bool,
+    /// Whether to pass on what tests print at once.
+    pub viewed: bool,
+    /// The paths of the client, if the tests are those of another machine.
+    pub client: Option<ClientPaths>,
+    /// Commands that must run before the job is ready. Each program is relative to the root.
+    pub probes: Vec<Vec<String>>,
+    /// The trials of the engines.
+    pub trials: Vec<Trial>,
+}
+
+impl HostSetup {
+    /// Returns the setup of a job with one slot and nothing else.
+    pub fn bare(confinement: Confinement) -> Self {
+        Self {
+            run: RunId::random(),
+            confinement,
+            limits: None,
+            jobs: NonZeroUsize::MIN,
+            root: "/".into(),
+            scratch: OsString::new(),
+            env: Vec::new(),
+            builtin: Vec::new(),
+            output_cap: 0,
+            memory: false,
+            writes_expected: false,
+            viewed: false,
+            client: None,
+            probes: Vec::new(),
+            trials: Vec::new(),
+        }
+    }
+
+    /// Returns the setup of a job host for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
+    pub fn of_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
+        confinement.write.push(tmp.into());
+        let mut env = launcher.env().to_vec();
+        env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.into())));
+        Self {
+            root: launcher.root().as_os_str().into(),
+            scratch: tmp.into(),
+            env,
+            ..Self::bare(confinement)
+        }
+    }
+
+    /// Returns the job's cgroup, if it gets one.
+    pub(super) fn cgroup(&self) -> Option<Cgroup> {
+        Some(self.limits.as_ref()?.cgroups.as_ref()?.of_job(&self.run))
+    }
+
+    /// Returns the codec for events. A result for a client has to fit into a frame of its link anyway.
+    pub(super) fn event_codec(&self) -> Codec {
+        Codec::new(if self.client.is_some() {
+            Limits::ESTABLISHED
+        } else {
+            LARGE
+        })
+    }
+}
+
+/// A frame to the job host, after its setup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum HostOrder {
+    /// Run a test; if it is urgent, before those that wait.
+    Run {
+        lease: Box<RemoteLease>,
+        urgent: bool,
+    },
+    Withdraw(Vec<u64>),
+    /// Give back the leases that wait for a thread.
+    Recall,
+    /// End all tests, and start no more.
+    Stop {
+        kill: bool,
+    },
+    /// Stop the tests and their clocks.
+    Pause,
+    Resume,
+    /// Send what the running tests have printed.
+    ShowOutputs,
+}
+
+/// A frame from the job host. Numbers are those of leases.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum HostEvent {
+    /// The job host is confined, and the probes have succeeded.
+    Ready,
+    Started(u64),
+    /// `started` is the field of the output that is not serialized with it.
+    Finished {
+        lease: u64,
+        ending: Box<RemoteEnding>,
+        started: Option<SystemTime>,
+    },
+    /// The answer to `Recall`. These leases get no result.
+    Recalled(Vec<u64>),
+    /// This and the next two are calls of the owner's viewer.
+    OutputStarts(TestName),
+    Printed(PrintedTo, ByteBuf),
+    OutputEnds,
+    /// An engine cannot run any test, for this reason.
+    TrialFailed(String),
+    /// The answer to `ShowOutputs`, and without outputs to `Pause`.
+    Answer(Vec<(CaseId, Vec<u8>)>),
+}
+
+/// Reads one frame of the owner, and not a byte more: two processes read from the pipe, one after the other.
+pub(super) fn read_frame<T: DeserializeOwned>(mut pipe: impl Read) -> io::Result<T> {
+    let mut length = [0; 4];
+    pipe.read_exact(&mut length)?;
+    let mut frame = length.to_vec();
+    pipe.take(u32::from_be_bytes(length).into())
+        .read_to_end(&mut frame)?;
+    let decoded = Codec::new(LARGE)
+        .decode(&mut BytesMut::from(&frame[..]))
+        .map_err(io::Error::other)?;
+    decoded.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+}

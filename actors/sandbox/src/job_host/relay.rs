@@ -1,0 +1,282 @@
+//! The job host at work: passes orders to the pool, and the pool's events to the owner.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, BufReader, Write};
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use flotilla_execution::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
+};
+use flotilla_execution::orphans::Orphans;
+use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
+use flotilla_execution::process::Launcher;
+use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
+use flotilla_messages::wire::{Codec, EncodeError};
+use flotilla_messages::{OutputViewer, PrintedTo, TestName};
+use flotilla_os::{DiskSpace, ReadRoot};
+use tokio::sync::Notify;
+
+use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
+use crate::limits::Excess;
+
+/// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.
+const MAX_CLIENT_FILE_MIB: u64 = 16;
+/// How long an event may wait for others. Waking the owner for each one would slow short tests down.
+const BATCH_TIME: Duration = Duration::from_millis(10);
+/// The maximum time for killed tests to end.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Runs the pool until the owner closes `orders`.
+pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
+    let state = Mutex::new(OutboxState {
+        pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
+        codec: setup.event_codec(),
+        frames: BytesMut::new(),
+        results: 0,
+        open: BTreeMap::new(),
+    });
+    let outbox = Arc::new(Outbox {
+        state,
+        jobs: setup.jobs.get(),
+        unsent: Notify::new(),
+    });
+    let for_trials = Arc::clone(&outbox);
+    let disk = setup
+        .confinement
+        .write
+        .first()
+        .cloned()
+        .zip(setup.limits.map(|limits| limits.free_disk));
+    let root = match setup.client {
+        Some(_) => ReadRoot::confined(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
+        // The sandbox hides what a link may not lead to.
+        None => setup.root.into(),
+    };
+    let pool_setup = Setup {
+        // Without it, processes that leave their test's group live until the job ends.
+        orphans: Orphans::adopt(&setup.run).ok(),
+        run: setup.run,
+        launcher: Launcher::new(root, setup.env).enter_root()?,
+        builtin: setup.builtin,
+        output_cap: setup.output_cap,
+        memory: setup.memory,
+        writes_expected: setup.writes_expected,
+        scratch: setup.scratch.into(),
+        client: setup.client,
+        permits: None,
+        isolates_serial: false,
+        review: None,
+        trials: Trials::new(setup.trials, move |reason| {
+            for_trials.send(&HostEvent::TrialFailed(reason))
+        }),
+        viewer: setup
+            .viewed
+            .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
+    };
+    actix_rt::System::new().block_on(async {
+        actix_rt::spawn(Arc::clone(&outbox).flush_in_time());
+        let for_pool = Arc::clone(&outbox);
+        let pool = PoolThreads::start(
+            ExecutorId(0),
+            setup.jobs,
+            pool_setup,
+            Arc::new(move |mut event| {
+                if let (ExecutorEventKind::Finished { ending, .. }, Some((dir, keep_free))) =
+                    (&mut event.kind, &disk)
+                {
+                    blame_full_disk(ending, dir, *keep_free);
+                }
+                for_pool.report(event);
+            }),
+        )?;
+        actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
+            .await
+            .map_err(io::Error::other)
+    })
+}
+
+/// Takes back an unexpected outcome if the disk is full. The supervisor ends such a job too, but not at once.
+fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
+    if result.as_expected() == Some(false)
+        && let Some(disk) = DiskSpace::of(dir, keep_free)
+        && disk.free < disk.floor.max(1)
+    {
+        *result = LeaseResult::Unable {
+            reason: Excess::FreeDisk(disk.floor.max(1)).to_string(),
+        };
+    }
+}
+
+/// Carries out orders until there are no more. Blocks.
+fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
+    outbox.send(&HostEvent::Ready);
+    let control = pool.control();
+    let mut orders = BufReader::with_capacity(PIPE, orders);
+    let mut paused = Vec::new();
+    let mut batch = Vec::new();
+    while let Ok(order) = read_frame(&mut orders) {
+        if !matches!(order, HostOrder::Run { .. }) {
+            pool.run(std::mem::take(&mut batch));
+        }
+        match order {
+            HostOrder::Run { lease, urgent } => {
+                let RemoteLease {
+                    lease,
+                    case,
+                    keep_output,
+                } = *lease;
+                outbox.state().open.insert(lease, keep_output);
+                let test = LeasedTest::Case(Box::new(case));
+                batch.push(QueuedTest {
+                    lease: LeaseId(lease),
+                    test,
+                    urgent,
+                    alone: false,
+                });
+                // Leases that came together wake the pool once.
+                if orders.buffer().is_empty() {
+                    pool.run(std::mem::take(&mut batch));
+                }
+            }
+            HostOrder::Withdraw(leases) => {
+                control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)))
+            }
+            HostOrder::Recall => {
+                let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
+                for lease in &leases {
+                    outbox.state().open.remove(lease);
+                }
+                outbox.send(&HostEvent::Recalled(leases));
+            }
+            HostOrder::Stop { kill } => control.stop(kill),
+            HostOrder::Pause => {
+                paused.clear();
+                paused = control.pause();
+                outbox.send(&HostEvent::Answer(Vec::new()));
+            }
+            HostOrder::Resume => paused.clear(),
+            HostOrder::ShowOutputs => outbox.send(&HostEvent::Answer(control.outputs())),
+        }
+    }
+    drop(paused);
+    control.stop(true);
+    control.await_idle(KILL_TIMEOUT);
+    control.end_residents();
+}
+
+/// The pipe to the owner, for all threads.
+#[derive(Debug)]
+struct Outbox {
+    state: Mutex<OutboxState>,
+    /// The number of the pool's threads.
+    jobs: usize,
+    /// Notified when a batch begins.
+    unsent: Notify,
+}
+
+#[derive(Debug)]
+struct OutboxState {
+    pipe: File,
+    codec: Codec,
+    /// The events that are not written yet, and how many of them are results.
+    frames: BytesMut,
+    results: usize,
+    /// The leases without a result, and whether their output is wanted even if the outcome is as expected.
+    open: BTreeMap<u64, bool>,
+}
+
+impl Outbox {
+    fn state(&self) -> MutexGuard<'_, OutboxState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds an event of the pool to the batch.
+    fn report(&self, event: ExecutorEvent) {
+        let mut state = self.state();
+        let is_first = state.frames.is_empty();
+        match event.kind {
+            ExecutorEventKind::Started { lease, .. } => {
+                drop(state.push(&HostEvent::Started(lease.0)))
+            }
+            ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
+            _ => return,
+        }
+        // The owner sends a lease for each result: that must happen before the pool's queue is empty.
+        if state.results >= state.open.len().saturating_sub(self.jobs) {
+            state.flush();
+        } else if is_first {
+            self.unsent.notify_one();
+        }
+    }
+
+    async fn flush_in_time(self: Arc<Self>) {
+        loop {
+            self.unsent.notified().await;
+            actix_rt::time::sleep(BATCH_TIME).await;
+            self.state().flush();
+        }
+    }
+
+    /// Sends a small event at once.
+    fn send(&self, event: &HostEvent) {
+        let mut state = self.state();
+        let _ = state.push(event);
+        state.flush();
+    }
+}
+
+impl OutboxState {
+    fn push(&mut self, event: &HostEvent) -> Result<(), EncodeError> {
+        self.codec.encode(event, &mut self.frames)
+    }
+
+    fn push_result(&mut self, lease: u64, result: LeaseResult) {
+        let ending = result.into_ending(self.open.remove(&lease).unwrap_or(true));
+        let started = if let RemoteEnding::Judged(run) = &ending {
+            run.output.started
+        } else {
+            None
+        };
+        if let Err(error) = self.push(&HostEvent::Finished {
+            lease,
+            ending: Box::new(ending),
+            started,
+        }) {
+            let ending = Box::new(RemoteEnding::Unable {
+                reason: format!("cannot send the result: {error}"),
+            });
+            let _ = self.push(&HostEvent::Finished {
+                lease,
+                ending,
+                started,
+            });
+        }
+        self.results += 1;
+    }
+
+    fn flush(&mut self) {
+        // If the owner is gone, the orders end too.
+        let _ = self.pipe.write_all(&self.frames);
+        self.frames.clear();
+        self.results = 0;
+    }
+}
+
+impl OutputViewer for Outbox {
+    fn starts(&self, test: &TestName) {
+        self.send(&HostEvent::OutputStarts(test.clone()));
+    }
+
+    fn prints(&self, to: PrintedTo, bytes: &[u8]) {
+        self.send(&HostEvent::Printed(to, bytes.to_vec().into()));
+    }
+
+    fn ends(&self) {
+        self.send(&HostEvent::OutputEnds);
+    }
+}

@@ -1,0 +1,7 @@
+//! Runs tests in a confined process of their own. Linux only.
+
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
+pub mod confine;
+pub mod job_host;
+pub mod limits;

@@ -1,0 +1,693 @@
+//! Turns attempts into counts and events.
+
+use std::time::Instant;
+
+use flotilla_execution::executor::LeaseResult;
+use flotilla_messages::{
+    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Moment, Omission, Progress,
+    RunEnd, RunStatus, StopReason, Summary, TestReport,
+};
+
+use super::message::{AggregatorMsg, Attempt};
+
+/// What a run does with verdicts.
+#[derive(Clone, Debug, Default)]
+pub struct VerdictPolicy {
+    /// Whether to keep the output texts of tests that ended as expected.
+    pub keep_passing_output: bool,
+    /// Whether a flaky test makes the run fail.
+    pub flaky_fails: bool,
+    /// Whether the run fails if the total timeout cuts tests off.
+    pub timeout_fails: bool,
+    /// What the run leaves out of the selected tests.
+    pub omissions: Vec<Omission>,
+}
+
+/// The state machine of the aggregator.
+pub struct AggregatorCore {
+    policy: VerdictPolicy,
+    last_verdict: Instant,
+    progress: Progress,
+    stopped: Option<StopReason>,
+    cause: Option<String>,
+    skipped: u64,
+    infra_errors: Vec<InfraError>,
+    done: bool,
+}
+
+impl AggregatorCore {
+    /// Creates the core of a run that began at `begun`.
+    pub fn new(policy: VerdictPolicy, begun: Instant) -> Self {
+        let progress = Progress::new(begun);
+        Self {
+            policy,
+            last_verdict: begun,
+            progress,
+            stopped: None,
+            cause: None,
+            skipped: 0,
+            infra_errors: Vec::new(),
+            done: false,
+        }
+    }
+
+    /// Sets the number of skipped tests for the summary. Call it before the last message.
+    pub fn set_skipped(&mut self, skipped: u64) {
+        self.skipped = skipped;
+    }
+
+    /// Handles one message and appends the resulting events to `events`, in order. The last event of a run is
+    /// [`EventKind::RunFinished`].
+    pub fn handle(&mut self, now: Moment, message: AggregatorMsg, events: &mut Vec<Event>) {
+        if self.done {
+            return;
+        }
+        match message {
+            AggregatorMsg::Event(kind) => {
+                if let EventKind::Stopping(reason) = &kind {
+                    self.stopped = Some(*reason);
+                }
+                events.push(self.progress.event(now, kind));
+            }
+            AggregatorMsg::Rerun { test, attempt } => {
+                if let Some(report) = report(test, attempt) {
+                    events.push(self.progress.event(now, EventKind::Rerun(Box::new(report))));
+                }
+            }
+            AggregatorMsg::Verdict {
+                test,
+                attempt,
+                earlier,
+                refuted,
+            } => {
+                if let Some(mut report) = report(test, attempt) {
+                    report.earlier = earlier
+                        .into_iter()
+                        .filter_map(|attempt| self::report(test, attempt))
+                        .collect();
+                    report.refuted = refuted
+                        .and_then(|attempt| self::report(test, *attempt))
+                        .map(Box::new);
+                    self.verdict(now, report, events);
+                }
+            }
+            AggregatorMsg::ShowRunning(outputs) => {
+                let running = self.progress.outputs(outputs);
+                events.push(
+                    self.progress
+                        .event(now, EventKind::Asked(Asked::Running(running))),
+                );
+            }
+            AggregatorMsg::Broken(cause) => self.cause = self.cause.take().or(Some(cause)),
+            AggregatorMsg::GivenUp(error) => {
+                self.progress.left(error.test, None);
+                self.stopped.get_or_insert(StopReason::Infrastructure);
+                self.infra_errors.push(error);
+            }
+            AggregatorMsg::Left { test, runs_on } => self.progress.left(test, runs_on),
+            AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
+            AggregatorMsg::Over { not_run, all_found } => {
+                self.done = true;
+                let counts = Counts {
+                    infra_errors: self.infra_errors.len() as u64,
+                    ..self.progress.stats().counts
+                };
+                let is_whole = self.stopped.is_none() && counts.finished() > 0;
+                let summary = Summary {
+                    counts,
+                    skipped: self.skipped + counts.skipped,
+                    not_run: not_run.len() as u64,
+                    listing_complete: all_found,
+                    stopped: self.stopped,
+                    elapsed: self.progress.elapsed(if is_whole {
+                        self.last_verdict
+                    } else {
+                        now.instant
+                    }),
+                    flaky_fails: self.policy.flaky_fails,
+                    timeout_fails: self.policy.timeout_fails,
+                };
+                let infra_errors = std::mem::take(&mut self.infra_errors);
+                let omissions = std::mem::take(&mut self.policy.omissions);
+                let end = RunEnd {
+                    infra_errors,
+                    omissions,
+                    cause: self.cause.take(),
+                    ..self.progress.end(summary, not_run)
+                };
+                events.push(
+                    self.progress
+                        .event(now, EventKind::RunFinished(Box::new(end))),
+                );
+            }
+        }
+    }
+
+    /// Appends an event for each running test that has become slow. Call it regularly.
+    pub fn tick(&mut self, now: Moment, events: &mut Vec<Event>) {
+        if self.done {
+            return;
+        }
+        for test in self.progress.slow(now.instant) {
+            events.push(self.progress.event(now, EventKind::Slow(Box::new(test))));
+        }
+    }
+
+    /// Returns the state of the run at `now`.
+    pub fn status(&self, now: Moment) -> RunStatus {
+        self.progress.status(now)
+    }
+
+    fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
+        self.last_verdict = now.instant;
+        if report.as_expected
+            && !report.flaky()
+            && !report
+                .case
+                .as_ref()
+                .is_some_and(|case| case.excuses(report.outcome))
+            && !self.policy.keep_passing_output
+            && let Some(output) = &mut report.output
+        {
+            output.stdout = Captured::default();
+            output.stderr = Captured::default();
+        }
+        if let Some(there) = &report.refuted {
+            let peer = there.place.peer().unwrap_or_default();
+            let what = there
+                .skip_reason()
+                .map_or("failed".into(), |reason| format!("was skipped ({reason})"));
+            let text = format!(
+                "{} {what} on {peer}, but not when it was rerun here",
+                report.name
+            );
+            events.push(self.progress.event(now, EventKind::Notice(text)));
+        }
+        events.push(
+            self.progress
+                .event(now, EventKind::Finished(Box::new(report))),
+        );
+    }
+}
+
+/// Builds the report of one attempt. `None` if the attempt gave no verdict.
+fn report(
+    test: CaseId,
+    Attempt {
+        ending,
+        place,
+        number: attempt,
+        times,
+    }: Attempt,
+) -> Option<TestReport> {
+    let refuted = None;
+    let earlier = Vec::new();
+    let as_expected = ending.as_expected()?;
+    match ending {
+        LeaseResult::Judged(judged) => Some(TestReport {
+            test,
+            name: judged.case.name.clone(),
+            id: judged.case.id.clone(),
+            outcome: judged.run.judgement.outcome,
+            as_expected,
+            why: judged.run.judgement.why,
+            difference: judged.run.difference,
+            changed: judged.changed,
+            case: Some(judged.case),
+            output: Some(judged.run.output),
+            place,
+            attempt,
+            times,
+            refuted,
+            earlier,
+        }),
+        LeaseResult::Failed(failed) => Some(TestReport {
+            test,
+            name: failed.name,
+            id: failed.id,
+            outcome: failed.outcome,
+            as_expected,
+            why: Some(failed.reason),
+            difference: None,
+            changed: failed.changed,
+            case: failed.case,
+            output: None,
+            place,
+            attempt,
+            times,
+            refuted,
+            earlier,
+        }),
+        LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use flotilla_messages::{Counts, Expectation, Judgement, Outcome, Output, Place, Times};
+
+    use super::super::actor::now;
+    use super::*;
+
+    fn after(moment: Moment, seconds: u64) -> Moment {
+        let since = Duration::from_secs(seconds);
+        Moment {
+            instant: moment.instant + since,
+            at: moment.at + since,
+        }
+    }
+    use crate::fake;
+    use flotilla_execution::executor::{Failed, Judged};
+
+    fn judged(outcome: Outcome, expected: Outcome) -> LeaseResult {
+        let mut case = fake::case(CaseId(1), &["true"]);
+        case.expectation = Expectation {
+            outcomes: vec![expected],
+            reason: None,
+            doubt: None,
+        };
+        let output = Output {
+            stdout: Captured::whole("text"),
+            ..Output::default()
+        };
+        LeaseResult::Judged(Box::new(Judged::of(
+            case,
+            output,
+            Judgement { outcome, why: None },
+        )))
+    }
+
+    fn handled(core: &mut AggregatorCore, message: AggregatorMsg) -> Vec<Event> {
+        let mut events = Vec::new();
+        core.handle(now(), message, &mut events);
+        events
+    }
+
+    fn verdict(core: &mut AggregatorCore, test: u64, ending: LeaseResult) -> Vec<Event> {
+        let test = CaseId(test);
+        let earlier = Vec::new();
+        handled(
+            core,
+            AggregatorMsg::Verdict {
+                test,
+                attempt: attempt(1, ending),
+                earlier,
+                refuted: None,
+            },
+        )
+    }
+
+    fn attempt(number: u32, ending: LeaseResult) -> Attempt {
+        Attempt {
+            ending,
+            place: Place::Local,
+            number,
+            times: Times::default(),
+        }
+    }
+
+    fn report(effects: &[Event]) -> &TestReport {
+        match effects.first() {
+            Some(Event {
+                kind: EventKind::Finished(report),
+                ..
+            }) => report,
+            other => panic!("no report: {other:?}"),
+        }
+    }
+
+    fn summary(core: &mut AggregatorCore) -> Summary {
+        match handled(
+            core,
+            AggregatorMsg::Over {
+                not_run: Vec::new(),
+                all_found: true,
+            },
+        )
+        .pop()
+        {
+            Some(Event {
+                kind: EventKind::RunFinished(end),
+                ..
+            }) => end.summary,
+            other => panic!("no summary: {other:?}"),
+        }
+    }
+
+    /// Starts a test on this machine and one on a peer, each with a deadline of 30 s, two seconds apart.
+    fn started(core: &mut AggregatorCore, begun: Moment) {
+        for (test, place) in [(1, Place::Local), (2, Place::Peer("bob".into()))] {
+            let id = CaseId(test);
+            let timeout = Duration::from_secs(30);
+            let kind = EventKind::Started {
+                test: id,
+                name: fake::name(id),
+                place,
+                timeout,
+            };
+            core.handle(
+                after(begun, 2 * (test - 1)),
+                AggregatorMsg::Event(kind),
+                &mut Vec::new(),
+            );
+        }
+    }
+
+    fn slow(core: &mut AggregatorCore, now: Moment) -> Vec<String> {
+        let mut events = Vec::new();
+        core.tick(now, &mut events);
+        let name = |event: Event| match event.kind {
+            EventKind::Slow(test) => test.name.name,
+            other => panic!("{other:?}"),
+        };
+        events.into_iter().map(name).collect()
+    }
+
+    #[test]
+    fn a_test_is_reported_once_after_a_third_of_its_deadline() {
+        let begun = now();
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
+        started(&mut core, begun);
+        assert_eq!(slow(&mut core, after(begun, 9)), [""; 0]);
+        assert_eq!(slow(&mut core, after(begun, 10)), ["1"]);
+        assert_eq!(slow(&mut core, after(begun, 20)), ["2"]);
+        assert_eq!(slow(&mut core, after(begun, 30)), [""; 0]);
+    }
+
+    /// Regression: a test was reported as slow on a peer that had shut down.
+    #[test]
+    fn a_test_that_has_left_its_peer_is_not_slow_there() {
+        let begun = now();
+        for (runs_on, slow_on) in [(None, None), (Some(Place::Local), Some(Place::Local))] {
+            let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
+            started(&mut core, begun);
+            handled(
+                &mut core,
+                AggregatorMsg::Left {
+                    test: CaseId(2),
+                    runs_on,
+                },
+            );
+            assert_eq!(slow(&mut core, after(begun, 10)), ["1"]);
+            let mut events = Vec::new();
+            core.tick(after(begun, 20), &mut events);
+            let mut place = events.into_iter().map(|event| match event.kind {
+                EventKind::Slow(test) => test.place,
+                other => panic!("{other:?}"),
+            });
+            assert_eq!(place.next_back(), slow_on);
+        }
+    }
+
+    #[test]
+    fn the_time_of_a_pause_does_not_count_on_this_machine() {
+        let begun = now();
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
+        started(&mut core, begun);
+        core.handle(
+            after(begun, 8),
+            AggregatorMsg::Resumed(Duration::from_secs(5)),
+            &mut Vec::new(),
+        );
+        assert_eq!(slow(&mut core, after(begun, 14)), ["2"]);
+        assert_eq!(slow(&mut core, after(begun, 15)), ["1"]);
+    }
+
+    #[test]
+    fn the_output_so_far_is_shown_of_tests_on_this_machine() {
+        let begun = now();
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun.instant);
+        started(&mut core, begun);
+        // Number 7 has ended meanwhile.
+        let outputs = vec![(CaseId(7), b"old".to_vec()), (CaseId(1), b"text".to_vec())];
+        let events = handled(&mut core, AggregatorMsg::ShowRunning(outputs));
+        let Some(EventKind::Asked(Asked::Running(running))) =
+            events.first().map(|event| &event.kind)
+        else {
+            panic!("{events:?}");
+        };
+        let shown: Vec<_> = running
+            .iter()
+            .map(|(test, output)| (&*test.name.name, output.as_deref()))
+            .collect();
+        assert_eq!(shown, [("1", Some(&b"text"[..])), ("2", None)]);
+    }
+
+    #[test]
+    fn nothing_follows_the_end() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        assert_eq!(
+            verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass)).len(),
+            1
+        );
+        assert_eq!(
+            summary(&mut core).counts,
+            Counts {
+                expected: 1,
+                ..Counts::default()
+            }
+        );
+        assert_eq!(
+            verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Pass)),
+            []
+        );
+    }
+
+    #[test]
+    fn a_test_that_could_not_run_is_never_as_expected() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        let mut case = fake::case(CaseId(1), &["true"]);
+        case.expectation = Expectation {
+            outcomes: vec![Outcome::Fail],
+            reason: None,
+            doubt: None,
+        };
+        let failed = LeaseResult::Failed(Box::new(Failed::of(case, "no file".into())));
+        let effects = verdict(&mut core, 1, failed);
+        assert!(!report(&effects).as_expected);
+        assert_eq!(report(&effects).why.as_deref(), Some("no file"));
+        assert_eq!(summary(&mut core).counts.unexpected, 1);
+    }
+
+    #[test]
+    fn expected_outcomes_lose_their_text_and_unexpected_ones_keep_it() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        let text = |effects: &[Event]| report(effects).output.as_ref().unwrap().stdout.bytes.len();
+        assert_eq!(
+            text(&verdict(&mut core, 1, judged(Outcome::Fail, Outcome::Fail))),
+            0
+        );
+        assert_eq!(
+            text(&verdict(&mut core, 2, judged(Outcome::Pass, Outcome::Fail))),
+            4
+        );
+        let keep = VerdictPolicy {
+            keep_passing_output: true,
+            ..VerdictPolicy::default()
+        };
+        let mut core = AggregatorCore::new(keep, Instant::now());
+        assert_eq!(
+            text(&verdict(&mut core, 1, judged(Outcome::Pass, Outcome::Pass))),
+            4
+        );
+    }
+
+    #[test]
+    fn a_peer_that_differs_is_named_before_the_result() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        let attempt = attempt(2, judged(Outcome::Pass, Outcome::Pass));
+        let test = CaseId(1);
+        let refuted = Some(Box::new(Attempt {
+            place: Place::Peer("bob".into()),
+            ..attempt.clone()
+        }));
+        let effects = handled(
+            &mut core,
+            AggregatorMsg::Verdict {
+                test,
+                attempt,
+                earlier: Vec::new(),
+                refuted,
+            },
+        );
+        let notice = "fake/1 (default) failed on bob, but not when it was rerun here";
+        assert_eq!(
+            effects.first().map(|event| &event.kind),
+            Some(&EventKind::Notice(notice.into()))
+        );
+        assert!(
+            matches!(effects.last().map(|event| &event.kind), Some(EventKind::Finished(report))
+            if report.as_expected && report.differs_on() == Some("bob"))
+        );
+    }
+
+    #[test]
+    fn a_test_that_passes_when_run_again_is_flaky_and_keeps_all_it_printed() {
+        let fail = |number| attempt(number, judged(Outcome::Fail, Outcome::Pass));
+        for (flaky_fails, code) in [(false, 0), (true, 1)] {
+            let mut core = AggregatorCore::new(
+                VerdictPolicy {
+                    flaky_fails,
+                    ..VerdictPolicy::default()
+                },
+                Instant::now(),
+            );
+            let test = CaseId(1);
+            let effects = handled(
+                &mut core,
+                AggregatorMsg::Rerun {
+                    test,
+                    attempt: fail(1),
+                },
+            );
+            assert!(
+                matches!(&effects[..], [Event { kind: EventKind::Rerun(report), .. }] if !report.as_expected)
+            );
+            let good = attempt(3, judged(Outcome::Pass, Outcome::Pass));
+            let earlier = vec![fail(1), fail(2)];
+            let effects = handled(
+                &mut core,
+                AggregatorMsg::Verdict {
+                    test,
+                    attempt: good,
+                    earlier,
+                    refuted: None,
+                },
+            );
+            let attempts: Vec<_> = report(&effects).attempts().map(|one| one.attempt).collect();
+            assert!(report(&effects).flaky() && attempts == [1, 2, 3]);
+            assert!(
+                report(&effects)
+                    .attempts()
+                    .all(|one| one.output.as_ref().unwrap().stdout.total == 4)
+            );
+            assert!(
+                report(&effects).attempts().all(|one| !one
+                    .output
+                    .as_ref()
+                    .unwrap()
+                    .stdout
+                    .bytes
+                    .is_empty())
+            );
+            let summary = summary(&mut core);
+            assert_eq!(
+                summary.counts,
+                Counts {
+                    expected: 1,
+                    flaky: 1,
+                    ..Counts::default()
+                }
+            );
+            assert_eq!(RunEnd::of(summary).conclusion().exit_code, code);
+        }
+    }
+
+    #[test]
+    fn expected_failures_and_unexpected_passes_are_counted_apart() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        core.set_skipped(9);
+        for (test, outcome, expected) in [
+            (1, Outcome::Pass, Outcome::Pass),
+            (2, Outcome::Fail, Outcome::Fail),
+            (3, Outcome::Crash, Outcome::Crash),
+            (4, Outcome::Pass, Outcome::Fail),
+            (5, Outcome::Fail, Outcome::Pass),
+        ] {
+            verdict(&mut core, test, judged(outcome, expected));
+        }
+        let Summary {
+            counts, skipped, ..
+        } = summary(&mut core);
+        assert_eq!(
+            (counts.passed(), counts.failed_as_expected, counts.failed()),
+            (1, 2, 1)
+        );
+        assert_eq!(
+            (counts.passed_unexpectedly, counts.finished(), skipped),
+            (1, 5, 9)
+        );
+    }
+
+    #[test]
+    fn a_run_without_a_verdict_lasts_until_its_end() {
+        let begun = Instant::now();
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), begun);
+        let now = Moment {
+            instant: begun + Duration::from_secs(2),
+            at: std::time::SystemTime::UNIX_EPOCH,
+        };
+        let mut events = Vec::new();
+        core.handle(
+            now,
+            AggregatorMsg::Over {
+                not_run: vec![CaseId(1)],
+                all_found: true,
+            },
+            &mut events,
+        );
+        let Some(Event {
+            kind: EventKind::RunFinished(end),
+            ..
+        }) = events.pop()
+        else {
+            panic!()
+        };
+        assert_eq!(
+            (end.summary.elapsed, end.summary.not_run),
+            (Duration::from_secs(2), 1)
+        );
+        assert_eq!(end.not_run, [CaseId(1)]);
+    }
+
+    #[test]
+    fn a_machine_that_was_unable_gives_no_verdict() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        assert_eq!(
+            verdict(
+                &mut core,
+                1,
+                LeaseResult::Unable {
+                    reason: "disk full".into()
+                }
+            ),
+            []
+        );
+        assert_eq!(summary(&mut core).counts, Counts::default());
+    }
+
+    #[test]
+    fn the_summary_of_a_run_that_stops_has_the_reason_and_what_ended_after_it() {
+        let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
+        verdict(&mut core, 1, judged(Outcome::Timeout, Outcome::Pass));
+        verdict(&mut core, 2, judged(Outcome::Crash, Outcome::Pass));
+        let stopping = EventKind::Stopping(StopReason::TooManyFailures(2));
+        let events = handled(&mut core, AggregatorMsg::Event(stopping.clone()));
+        assert_eq!(
+            events
+                .into_iter()
+                .map(|event| event.kind)
+                .collect::<Vec<_>>(),
+            [stopping]
+        );
+        assert_eq!(
+            verdict(&mut core, 3, judged(Outcome::Fail, Outcome::Pass)).len(),
+            1
+        );
+        let summary = summary(&mut core);
+        assert_eq!(
+            summary.counts,
+            Counts {
+                unexpected: 3,
+                crashed: 1,
+                timed_out: 1,
+                ..Counts::default()
+            }
+        );
+        assert_eq!(summary.counts.failed(), 3);
+        assert_eq!(summary.stopped, Some(StopReason::TooManyFailures(2)));
+        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
+    }
+}

@@ -1,0 +1,117 @@
+//! The scanned files, and which of them a test uses.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use flotilla_messages::case::normalize;
+use flotilla_store::inputs::{ScannedFile, WatchedFile};
+
+/// The number of bytes at the start of a file in which the paths of other files are looked for.
+const SEARCHED: u64 = 64 << 10;
+
+/// The inputs of a run, without its engines.
+pub struct WatchedInputs {
+    /// The root, without links, as in the paths of a scan.
+    pub(super) root: PathBuf,
+    /// Each file, and the numbers of those that its text mentions.
+    files: Vec<(WatchedFile, OnceLock<Vec<usize>>)>,
+    /// The first number of each path. Made when it is needed: no peer should wait for it.
+    numbers: OnceLock<HashMap<PathBuf, usize>>,
+}
+
+impl WatchedInputs {
+    pub fn new(root: &Path, scanned: Vec<ScannedFile>) -> Self {
+        let files = scanned
+            .into_iter()
+            .map(|file| (file.into(), OnceLock::new()))
+            .collect();
+        Self {
+            root: root.canonicalize().unwrap_or_else(|_| root.to_owned()),
+            files,
+            numbers: OnceLock::new(),
+        }
+    }
+
+    /// Returns the number of each path.
+    pub fn numbers(&self) -> &HashMap<PathBuf, usize> {
+        let numbered = || self.files.iter().enumerate().rev();
+        self.numbers.get_or_init(|| {
+            numbered()
+                .map(|(number, (file, _))| (file.path().to_owned(), number))
+                .collect()
+        })
+    }
+
+    /// Returns at most `size` files. Successive turns go through all files, again and again.
+    pub fn part(&self, turn: usize, size: usize) -> impl Iterator<Item = &WatchedFile> {
+        let parts = self.files.len().div_ceil(size).max(1);
+        let part = self
+            .files
+            .iter()
+            .map(|(file, _)| file)
+            .enumerate()
+            .skip(turn % parts * size)
+            .take(size);
+        // A file with two places in the tree was scanned twice.
+        part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number))
+            .map(|(_, file)| file)
+    }
+
+    /// Returns the paths of the files that a later scan lacks, or has with other content.
+    pub fn other_than(&self, later: &[ScannedFile]) -> Vec<PathBuf> {
+        let later: HashMap<&Path, _> = later
+            .iter()
+            .map(|file| (&*file.path, file.digest))
+            .collect();
+        let files = self.files.iter().map(|(file, _)| file);
+        let other = files.filter(|file| later.get(file.path()).copied() != file.original());
+        other.map(|file| file.path().to_owned()).collect()
+    }
+
+    /// Returns the file at this place, if it was scanned.
+    pub fn get(&self, place: &Path) -> Option<&WatchedFile> {
+        Some(&self.files[self.number(place)?].0)
+    }
+
+    /// Returns the files at these places, those that they mention, and so on. What a test loads or imports is in no
+    /// command.
+    pub fn used<'a>(&self, places: impl Iterator<Item = &'a Path>) -> Vec<&WatchedFile> {
+        let mut open: Vec<usize> = places.filter_map(|place| self.number(place)).collect();
+        let mut used = BTreeSet::new();
+        while let Some(number) = open.pop() {
+            if used.insert(number) {
+                let (file, mentioned) = &self.files[number];
+                open.extend(mentioned.get_or_init(|| self.mentioned_by(file)));
+            }
+        }
+        used.into_iter()
+            .map(|number| &self.files[number].0)
+            .collect()
+    }
+
+    fn number(&self, place: &Path) -> Option<usize> {
+        let path = self.root.join(place);
+        let past_links = || {
+            self.numbers()
+                .get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+        };
+        self.numbers().get(&path).or_else(past_links).copied()
+    }
+
+    /// Returns the files whose paths are words of this one, relative to it or to the root.
+    fn mentioned_by(&self, file: &WatchedFile) -> Vec<usize> {
+        let head = file.head(SEARCHED).unwrap_or_default();
+        let text = String::from_utf8_lossy(&head);
+        let words = text.split(|char: char| !char.is_alphanumeric() && !"./_-".contains(char));
+        let paths: BTreeSet<&str> = words.filter(|word| word.contains(['.', '/'])).collect();
+        let bases = [&self.root, file.path().parent().unwrap_or(&self.root)];
+        // A leading slash follows a variable, as in `dir + "/a.js"`.
+        let paths = paths
+            .iter()
+            .flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));
+        paths
+            .filter_map(|path| self.numbers().get(&normalize(&path)).copied())
+            .collect()
+    }
+}

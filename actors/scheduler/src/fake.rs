@@ -1,0 +1,84 @@
+//! Fake tests that run shell commands.
+
+#![allow(
+    missing_docs,
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "this is test code"
+)]
+
+use std::time::Duration;
+
+use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
+use flotilla_messages::{Arg, CaseId, Cases, Entry, Program, TestCase, TestName, Unrunnable};
+
+/// Returns a case that runs `words`. The first word is the program: an absolute path, or a name to be found in PATH.
+pub fn case(id: CaseId, words: &[&str]) -> TestCase {
+    let (program, args) = words.split_first().unwrap();
+    TestCase {
+        name: name(id),
+        id: format!("fake/{}", id.0),
+        program: Program::Shell(Arg::Text((*program).to_owned())),
+        args: args
+            .iter()
+            .map(|arg| Arg::Text((*arg).to_owned()))
+            .collect(),
+        ..TestCase::for_tests("")
+    }
+}
+
+pub fn name(id: CaseId) -> TestName {
+    TestName {
+        suite: "fake".into(),
+        name: id.0.to_string(),
+        variant: "default".into(),
+        detail: None,
+    }
+}
+
+/// Returns an executor's report that the test of this lease has started, with a deadline of a minute.
+pub fn started(lease: LeaseId, name: TestName) -> ExecutorEventKind {
+    ExecutorEventKind::Started {
+        lease,
+        name,
+        timeout: Duration::from_secs(60),
+    }
+}
+
+/// The function that makes one test of [`Fake`].
+type Make = Box<dyn Fn(CaseId) -> Result<TestCase, Box<Unrunnable>> + Send + Sync>;
+
+/// `count` tests, all made by the same function.
+pub struct Fake {
+    pub count: u64,
+    pub make: Make,
+}
+
+impl Fake {
+    /// Returns `count` tests that run `/bin/sh -c script`, with the test's number as `$0`.
+    pub fn scripts(count: u64, script: &'static str) -> Self {
+        let make = move |id: CaseId| Ok(case(id, &["/bin/sh", "-c", script, &id.0.to_string()]));
+        Self {
+            count,
+            make: Box::new(make),
+        }
+    }
+}
+
+impl Cases for Fake {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        let entry = |id| Entry {
+            id: CaseId(id),
+            slow: false,
+            heavy: false,
+            serial: false,
+            group: None,
+            history_key: id,
+        };
+        Box::new((0..self.count).map(entry))
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        (self.make)(id)
+    }
+}

@@ -1,0 +1,84 @@
+//! The thread that finds tests: listing reads files, and no actor waits for files.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use actix::{Message, Recipient};
+use flotilla_execution::pool::panic_text;
+use flotilla_messages::{Cases, Entry};
+
+/// Maximum number of tests in one message.
+const BATCH: usize = 1024;
+/// The longest time that a found test waits for others, if no executor is idle.
+const WAIT: Duration = Duration::from_millis(10);
+
+/// A message from the lister to the scheduler.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub enum Listing {
+    /// Further tests were found.
+    Found(Vec<Entry>),
+    /// All tests were found.
+    Ended,
+    /// Listing panicked with this message.
+    Failed(String),
+}
+
+/// Flags by which the scheduler controls the lister without messages.
+#[derive(Default)]
+pub(super) struct ListingDemand {
+    /// True if an executor waits for the next test.
+    pub(super) wants_more: AtomicBool,
+    /// True if no further tests are needed.
+    pub(super) stop: AtomicBool,
+}
+
+/// Starts listing on a new thread.
+///
+/// # Errors
+/// The system cannot start another thread.
+pub(super) fn start(
+    cases: Arc<dyn Cases>,
+    demand: Arc<ListingDemand>,
+    scheduler: Recipient<Listing>,
+) -> io::Result<()> {
+    let thread_body = move || {
+        // An entry has 24 bytes, and the scheduler takes entries faster than they are found: they cannot pile up.
+        let send = |listing| scheduler.do_send(listing);
+        let listed = catch_unwind(AssertUnwindSafe(|| list(&*cases, &demand, &send)));
+        match listed {
+            Ok(true) => send(Listing::Ended),
+            Ok(false) => {}
+            Err(panic) => send(Listing::Failed(panic_text(&*panic).to_owned())),
+        }
+    };
+    thread::Builder::new()
+        .name("lister".into())
+        .spawn(thread_body)
+        .map(drop)
+}
+
+/// Sends all tests to the scheduler. Returns false if it stopped early because no further tests were needed.
+fn list(cases: &dyn Cases, demand: &ListingDemand, send: &dyn Fn(Listing)) -> bool {
+    let mut batch = Vec::new();
+    let mut flushed = Instant::now();
+    for entry in cases.entries() {
+        if demand.stop.load(Ordering::Relaxed) {
+            return false;
+        }
+        batch.push(entry);
+        // The flag requests one batch. The scheduler sets it again if that was not enough.
+        let wants_more = demand.wants_more.swap(false, Ordering::Relaxed);
+        if wants_more || batch.len() >= BATCH || flushed.elapsed() >= WAIT {
+            send(Listing::Found(std::mem::take(&mut batch)));
+            flushed = Instant::now();
+        }
+    }
+    if !batch.is_empty() {
+        send(Listing::Found(batch));
+    }
+    true
+}

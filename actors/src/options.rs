@@ -1,0 +1,117 @@
+//! The options of a run, and its errors.
+
+use std::ffi::OsString;
+use std::io;
+use std::num::NonZeroU64;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_execution::pool::Permits;
+use flotilla_messages::{Omission, OutputViewer, PeerNews, RunHeader, Trial};
+use flotilla_os::ReadRoot;
+use flotilla_scheduler::changes::WatchOptions;
+use flotilla_scheduler::history::DurationEstimates;
+use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
+
+use crate::sandbox::SandboxOptions;
+use crate::terminal::TypedKeys;
+
+/// The options of a run on this machine.
+#[derive(Clone, Debug)]
+pub struct RunOptions {
+    /// The tree's root, an absolute path. Commands run in it.
+    pub root: ReadRoot,
+    /// Number of tests that run at a time on this machine. 0: all tests run on peers.
+    pub jobs: usize,
+    /// The command of the built-in shell. The test's arguments are appended to it; its program is an absolute path.
+    pub builtin: Vec<OsString>,
+    /// The environment of the tests. Nothing else is passed on.
+    pub env: Vec<(OsString, OsString)>,
+    /// Number of bytes of each output stream that are kept: of a longer one, the first and the last half.
+    pub output_cap: usize,
+    /// Whether to record how much memory tests use ([`Output::memory`](flotilla_messages::Output::memory)).
+    pub memory: bool,
+    /// Whether a reporter writes the files with which outputs are compared: a test may then run without its file.
+    pub writes_expected: bool,
+    /// Number of HEAVY tests that run at a time; 0 counts as 1.
+    pub max_heavy: usize,
+    /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
+    pub permits: Option<Arc<Permits>>,
+    /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
+    /// [`check_isolation`](flotilla_execution::preparation::check_isolation).
+    pub isolates_serial: bool,
+    /// Where the run creates its temporary directory; `None`: in that of the system.
+    pub temp_dir: Option<PathBuf>,
+    /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run fail.
+    pub exit_after_failures: Option<NonZeroU64>,
+    /// Whether to keep the output of tests that ended as expected.
+    pub keep_passing_output: bool,
+    /// Which unexpected results of peers are confirmed on this machine before they count.
+    pub confirm_failures: ConfirmFailures,
+    /// Which tests with unexpected outcomes are run again.
+    pub reruns: Reruns,
+    /// Whether a flaky test makes the run fail.
+    pub flaky_fails: bool,
+    /// Whether the run fails if `total_timeout` cuts tests off.
+    pub timeout_fails: bool,
+    /// What the run leaves out of the selected tests.
+    pub omissions: Vec<Omission>,
+    /// The run ends after this time; tests still running then get no verdict.
+    pub total_timeout: Option<Duration>,
+    /// True if tests start in the order in which they are found, rather than the longest first.
+    pub unsorted: bool,
+    /// The known durations of the tests.
+    pub history: Option<DurationEstimates>,
+    /// The command that starts the [reaper](flotilla_execution::reaper); the run's id is appended. Without one, the tests
+    /// outlive this process if it gets SIGKILL.
+    pub reaper: Option<Vec<OsString>>,
+    /// The trials of engines that may be unable to run any test. Each runs on this machine before a verdict of its
+    /// engine counts.
+    pub trials: Vec<Trial>,
+    /// What happens with keys that are typed during the run.
+    pub keys: TypedKeys,
+    /// Shows what tests on this machine print at once.
+    pub viewer: Option<Arc<dyn OutputViewer>>,
+    /// How the tests on this machine are confined, if they are.
+    pub sandbox: Option<SandboxOptions>,
+    /// The engines that must not change under the run.
+    pub watch: WatchOptions,
+    /// The peers that may run tests as well.
+    pub peers: Option<PeersOptions>,
+    /// Known peers that cannot be used, with the reasons. Only for the reports.
+    pub unusable_peers: Vec<PeerNews>,
+    /// The header of the reports.
+    pub header: RunHeader,
+}
+
+impl RunOptions {
+    /// The default of `output_cap`: 1 MiB.
+    pub const OUTPUT_CAP: usize = 1 << 20;
+}
+
+/// Why a run has no summary.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// The system does not provide something that the run needs.
+    #[error("cannot {what}: {source}")]
+    Prepare {
+        /// What was attempted; reads well after "cannot".
+        what: &'static str,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// There are neither jobs on this machine nor peers.
+    #[error("no tests may run on this machine, and there are no peers")]
+    Nowhere,
+    /// An actor that lives as long as the run has died; its name.
+    #[error("internal error: the {0} stopped unexpectedly")]
+    Died(&'static str),
+    /// An engine cannot run any test; its trial's [`Trial::failure`], with the engine's own message.
+    #[error("{0}")]
+    Trial(String),
+    /// A part of the run cannot continue; the reason.
+    #[error("the run was aborted: {0}")]
+    Broken(String),
+}

@@ -1,0 +1,255 @@
+//! What is removed from the store and the workspaces: by age, by size, and when the disk is short of space.
+//!
+//! Any number of jobs may be running: open workspaces and pinned blobs stay. Failures are only logged, since a job that
+//! lacks room says so itself.
+
+use std::path::Path;
+use std::time::Duration;
+
+use flotilla_os::DiskSpace;
+
+use super::blobs::BlobStore;
+use super::workspace::{FoundWorkspace, remove_tree};
+
+/// The maximum number of workspaces kept, however small they are.
+const MAX_WORKSPACES: usize = 32;
+
+/// What a peer keeps of the inputs that no job uses. The store has its own limit of size.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    /// Blobs that were not used for this long are removed.
+    pub blob_age: Duration,
+    /// Workspaces that were not used for this long are removed.
+    pub workspace_age: Duration,
+    /// The maximum size of all workspaces in bytes. The latest one stays even if it is larger.
+    pub workspace_limit: u64,
+    /// The bytes that must stay free on the disk; at most a twentieth of it.
+    pub free_disk: u64,
+}
+
+impl Retention {
+    /// Applies all limits to the workspaces in `work` and to the store, if it is open, and compacts packs.
+    pub fn clean(&self, work: &Path, store: Option<&mut BlobStore>) {
+        let mut count = 0;
+        let mut bytes = 0_u64;
+        for found in FoundWorkspace::all(work) {
+            let with_it = bytes.saturating_add(found.size());
+            let why = if found
+                .used
+                .elapsed()
+                .is_ok_and(|age| age > self.workspace_age)
+            {
+                Some("it has not been used for a long time (work.workspace-days)")
+            } else if count > 0 && with_it > self.workspace_limit {
+                Some("workspaces take too much space (work.workspace-limit)")
+            } else {
+                (count >= MAX_WORKSPACES).then_some("there are too many workspaces")
+            };
+            if !why.is_some_and(|why| remove(&found, why)) {
+                count = count + 1;
+                bytes = with_it;
+            }
+        }
+        let Some(store) = store else { return };
+        let expired = store.expire(self.blob_age);
+        self.keep_free(work, store);
+        if let Err(error) = expired.and_then(|()| store.compact()) {
+            log::warn!(target: "work", "{error}");
+        }
+    }
+
+    /// Frees the space without which no job may run.
+    pub fn keep_free(&self, work: &Path, store: &mut BlobStore) {
+        self.free_until(work, store, |floor| floor);
+    }
+
+    /// Whether a workspace could grow by this many bytes if all other inputs were removed.
+    pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
+        let lacking = DiskSpace::of(work, self.free_disk)
+            .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
+        let workspaces = || {
+            FoundWorkspace::all(work)
+                .iter()
+                .map(FoundWorkspace::size)
+                .sum::<u64>()
+        };
+        lacking == 0 || lacking <= store.usage().used + workspaces()
+    }
+
+    /// Frees the bytes that the inputs of all jobs still need, and space for what tests write, which is taken to be as much
+    /// as must stay free.
+    pub fn make_room(&self, work: &Path, store: &mut BlobStore, needed: u64) {
+        self.free_until(work, store, |floor| needed + 2 * floor);
+    }
+
+    fn free_until(&self, work: &Path, store: &mut BlobStore, wanted: impl Fn(u64) -> u64) {
+        let lacking = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
+        free(work, store, |path| {
+            DiskSpace::of(path, self.free_disk).map_or(0, lacking)
+        });
+    }
+}
+
+/// Removes what was used least recently while the disk of a path is `lacking` bytes. Workspaces go first: they can be
+/// restored without the network.
+fn free(work: &Path, store: &mut BlobStore, lacking: impl Fn(&Path) -> u64) {
+    const WHY: &str = "the disk is short of space (work.min-free-disk)";
+    if lacking(work) > 0 {
+        for found in FoundWorkspace::all(work)
+            .iter()
+            .rev()
+            .take_while(|_| lacking(work) > 0)
+        {
+            remove(found, WHY);
+        }
+    }
+    let before = store.usage().blobs;
+    match store
+        .free(lacking(store.dir()))
+        .map(|()| before - store.usage().blobs)
+    {
+        Ok(0) => {}
+        Ok(count) => log::info!(target: "work", "removed {count} blobs: {WHY}"),
+        Err(error) => log::warn!(target: "work", "{error}"),
+    }
+}
+
+/// Removes a workspace unless it is open. Returns whether it is gone.
+fn remove(found: &FoundWorkspace, why: &str) -> bool {
+    if found.is_open() {
+        return false;
+    }
+    let dir = found.dir.display();
+    log::info!(target: "work", "removing {dir}: {why}");
+    remove_tree(&found.dir)
+        .inspect_err(|error| log::warn!(target: "work", "cannot remove {dir}: {error}"))
+        .is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+    use std::path::PathBuf;
+    use std::time::SystemTime;
+
+    use flotilla_messages::Fingerprint;
+    use flotilla_messages::inputs::{Digest, PackPart, Packer, Survey};
+
+    use super::*;
+    use crate::blobs::Owner;
+    use crate::workspace::Workspace;
+
+    const HOUR: Duration = Duration::from_secs(3600);
+    const ALL: Retention = Retention {
+        blob_age: Duration::MAX,
+        workspace_age: Duration::MAX,
+        workspace_limit: u64::MAX,
+        free_disk: 0,
+    };
+
+    /// Opens a workspace of 100 bytes that was last used this many hours ago.
+    fn open(work: &Path, hours: u8) -> (PathBuf, Workspace) {
+        let dir = work.join(Fingerprint([hours; 32]).to_string());
+        let mut workspace = Workspace::open(&dir).unwrap();
+        workspace
+            .begin(Survey {
+                bytes: 100,
+                ..Survey::default()
+            })
+            .unwrap();
+        File::open(dir.join("lock"))
+            .unwrap()
+            .set_modified(SystemTime::now() - HOUR * hours.into())
+            .unwrap();
+        (dir, workspace)
+    }
+
+    /// Regression: such a tree evicted the inputs of all other clients, and then filled the disk.
+    #[test]
+    fn a_tree_larger_than_the_disk_is_known_not_to_fit() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BlobStore::open(dir.path().join("blobs"), 1 << 20).unwrap();
+        assert_eq!(
+            [1, 1 << 62].map(|bytes| ALL.could_hold(dir.path(), &store, bytes)),
+            [true, false]
+        );
+    }
+
+    #[test]
+    fn workspaces_go_by_number_age_and_size_unless_they_are_open() {
+        let dir = tempfile::tempdir().unwrap();
+        let work = dir.path();
+        fs::create_dir(work.join("notes")).unwrap();
+        let closed: Vec<_> = (0..34).map(|hours| open(work, hours).0).collect();
+        let (in_use, _workspace) = open(work, 99);
+        let left = |retention: Retention| {
+            retention.clean(work, None);
+            closed
+                .iter()
+                .filter(|dir| dir.exists())
+                .cloned()
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(left(ALL), closed[..MAX_WORKSPACES]);
+        assert_eq!(
+            left(Retention {
+                workspace_age: 19 * HOUR / 2,
+                ..ALL
+            }),
+            closed[..10]
+        );
+        assert_eq!(
+            left(Retention {
+                workspace_limit: 399,
+                ..ALL
+            }),
+            closed[..3]
+        );
+        assert_eq!(
+            left(Retention {
+                workspace_limit: 1,
+                ..ALL
+            }),
+            closed[..1]
+        );
+        assert!(in_use.exists() && work.join("notes").exists());
+    }
+
+    #[test]
+    fn a_full_disk_costs_workspaces_first_and_nothing_that_is_in_use() {
+        let dir = tempfile::tempdir().unwrap();
+        let work = dir.path();
+        let mut store = BlobStore::open(work.join("blobs"), u64::MAX).unwrap();
+        let digests = [b"1", b"2", b"3"].map(|bytes| {
+            let mut packer = Packer::new().unwrap();
+            let digest = Digest::of(bytes);
+            packer
+                .add(PackPart {
+                    digest,
+                    total: 1,
+                    offset: 0,
+                    bytes,
+                })
+                .unwrap();
+            let pack = packer.finish().unwrap();
+            store.put(Owner(0), &pack, &pack.unpack().unwrap()).unwrap();
+            digest
+        });
+        store.pin([digests[0]]);
+        let [young, old] = [1, 2].map(|hours| open(work, hours).0);
+        let (in_use, _workspace) = open(work, 3);
+        free(work, &mut store, |_| old.exists().into());
+        assert_eq!(
+            (young.exists(), old.exists(), store.usage().blobs),
+            (true, false, 3)
+        );
+        free(work, &mut store, |_| 1);
+        assert_eq!(
+            (young.exists(), store.missing(digests)),
+            (false, vec![digests[1]])
+        );
+        free(work, &mut store, |_| u64::MAX);
+        assert_eq!(store.missing(digests), digests[1..]);
+        assert!(in_use.exists());
+    }
+}

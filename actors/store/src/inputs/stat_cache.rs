@@ -1,0 +1,275 @@
+//! Digests of large files that have not changed since they were read, kept in a file from run to run.
+//!
+//! An entry is valid while device, inode, size, both times and mode are the same. Nobody can set ctime, so a changed file
+//! with its old mtime is detected. Only files that [are worth the risk](may_keep) have entries.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::inputs::Digest;
+use flotilla_os::sealed::{self, Magic};
+use flotilla_os::{has_reliable_times, unix_nanos};
+
+use super::file::Stat;
+
+const MAGIC: Magic = *b"FLSTAT\0\x01";
+/// The size in bytes from which a file gets an entry. Ten thousand tests are read in a tenth of a second.
+const LARGE: u64 = 1 << 20;
+/// The number of days after which unused entries are dropped.
+const KEPT_DAYS: u32 = 30;
+const RECORD: usize = 5 * 8 + 4 + 4 + Digest::SIZE;
+
+/// A cache of the digests of files.
+#[derive(Debug)]
+pub struct StatCache {
+    path: PathBuf,
+    /// Sorted by device and inode, with one record per file.
+    records: Vec<StatRecord>,
+    changed: bool,
+}
+
+/// Why the cache cannot be saved. The only consequence is that the next run reads all files again.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot write {}: {source}", path.display())]
+pub struct SaveError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+/// The digest of a file, with the metadata for which it is valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct StatRecord {
+    pub stat: Stat,
+    pub digest: Digest,
+    /// The day when the entry was last used, in days since the epoch.
+    pub day: u32,
+}
+
+impl StatCache {
+    /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is logged as a warning.
+    pub fn load(path: impl Into<PathBuf>) -> Self {
+        let path = path.into();
+        let records = match sealed::read(&path, &MAGIC) {
+            Some(body) => body
+                .as_chunks::<RECORD>()
+                .0
+                .iter()
+                .filter_map(|bytes| read(bytes))
+                .collect(),
+            None => Vec::new(),
+        };
+        Self {
+            path,
+            records,
+            changed: false,
+        }
+    }
+
+    /// Writes the file if the entries have changed. If two runners do so at the same time, the last one wins.
+    ///
+    /// # Errors
+    /// [`SaveError`] if the file cannot be written.
+    pub fn save(&mut self) -> Result<(), SaveError> {
+        if !self.changed {
+            return Ok(());
+        }
+        let body: Vec<_> = self.records.iter().map(write).collect();
+        sealed::write(&self.path, &MAGIC, body.as_flattened()).map_err(|source| SaveError {
+            path: self.path.clone(),
+            source,
+        })?;
+        self.changed = false;
+        Ok(())
+    }
+
+    /// Returns the path of the file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the number of files in the cache.
+    pub fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    /// Whether the cache is empty.
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    /// Returns the digest of a file, if the file has not changed since.
+    pub(super) fn get(&self, stat: &Stat) -> Option<Digest> {
+        let at = self
+            .records
+            .binary_search_by_key(&(stat.dev, stat.ino), StatRecord::key)
+            .ok()?;
+        let record = self.records.get(at)?;
+        (record.stat == *stat).then_some(record.digest)
+    }
+
+    /// Adds the entries of a scan: files that were read, and files for which [`get`](Self::get) returned a digest.
+    pub(super) fn absorb(&mut self, found: Vec<StatRecord>) {
+        let today = today();
+        // A stable sort: of two entries of one file, the new one comes first.
+        let mut all = found;
+        all.extend_from_slice(&self.records);
+        all.sort_by_cached_key(StatRecord::key);
+        all.dedup_by_key(|record| record.key());
+        all.retain(|record| record.day.saturating_add(KEPT_DAYS) >= today);
+        self.changed |= all != self.records;
+        self.records = all;
+    }
+}
+
+impl StatRecord {
+    fn key(&self) -> (u64, u64) {
+        (self.stat.dev, self.stat.ino)
+    }
+}
+
+/// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
+/// reading it began.
+pub(super) fn may_keep(path: &Path, stat: &Stat, began: i64) -> bool {
+    stat.size >= LARGE && has_reliable_times(path, stat.ctime, began)
+}
+
+/// Returns the number of days since the epoch.
+pub(super) fn today() -> u32 {
+    (unix_nanos() / 86_400_000_000_000) as u32
+}
+
+fn write(record: &StatRecord) -> [u8; RECORD] {
+    let Stat {
+        dev,
+        ino,
+        size,
+        mtime,
+        ctime,
+        mode,
+    } = record.stat;
+    let mut bytes = [0; RECORD];
+    let numbers = [dev, ino, size, mtime.cast_unsigned(), ctime.cast_unsigned()];
+    let numbers = numbers.map(u64::to_be_bytes);
+    let mut rest = &mut bytes[..];
+    for part in [
+        numbers.as_flattened(),
+        &mode.to_be_bytes(),
+        &record.day.to_be_bytes(),
+        &record.digest.0,
+    ] {
+        let (start, after) = rest.split_at_mut(part.len());
+        start.copy_from_slice(part);
+        rest = after;
+    }
+    bytes
+}
+
+fn read(mut bytes: &[u8]) -> Option<StatRecord> {
+    let body = &mut bytes;
+    let mut number = || sealed::array(body).map(u64::from_be_bytes);
+    let [dev, ino, size] = [number()?, number()?, number()?];
+    let [mtime, ctime] = [number()?.cast_signed(), number()?.cast_signed()];
+    let mode = u32::from_be_bytes(sealed::array(body)?);
+    let day = u32::from_be_bytes(sealed::array(body)?);
+    let digest = Digest(sealed::array(body)?);
+    Some(StatRecord {
+        stat: Stat {
+            dev,
+            ino,
+            size,
+            mtime,
+            ctime,
+            mode,
+        },
+        digest,
+        day,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: i64 = 1_000_000_000;
+
+    fn stat(ino: u64) -> Stat {
+        Stat {
+            dev: 1,
+            ino,
+            size: 3,
+            mtime: 10 * SECOND,
+            ctime: 10 * SECOND,
+            mode: 0o100_644,
+        }
+    }
+
+    fn record(ino: u64, day: u32) -> StatRecord {
+        StatRecord {
+            stat: stat(ino),
+            digest: Digest([ino as u8; 32]),
+            day,
+        }
+    }
+
+    #[test]
+    fn any_difference_makes_an_entry_void() {
+        let mut cache = StatCache::load("/nowhere/cache");
+        cache.absorb(vec![record(1, today()), record(2, today())]);
+        assert_eq!(cache.get(&stat(1)), Some(Digest([1; 32])));
+        for other in [
+            Stat { dev: 2, ..stat(1) },
+            Stat { size: 4, ..stat(1) },
+            Stat {
+                mtime: 1,
+                ..stat(1)
+            },
+            Stat {
+                ctime: 1,
+                ..stat(1)
+            },
+            Stat {
+                mode: 0o100_755,
+                ..stat(1)
+            },
+            stat(3),
+        ] {
+            assert_eq!(cache.get(&other), None, "{other:?}");
+        }
+    }
+
+    #[test]
+    fn what_is_saved_is_loaded_and_what_is_old_is_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("stat-cache");
+        let mut cache = StatCache::load(&path);
+        cache.absorb(vec![
+            record(7, today()),
+            record(3, today()),
+            record(5, today() - KEPT_DAYS - 1),
+        ]);
+        cache.save().unwrap();
+        let mut loaded = StatCache::load(&path);
+        assert_eq!(loaded.records, [record(3, today()), record(7, today())]);
+        // A newer entry of a file replaces an older one.
+        let newer = StatRecord {
+            digest: Digest([9; 32]),
+            ..record(3, today())
+        };
+        loaded.absorb(vec![newer]);
+        assert!(loaded.changed);
+        assert_eq!(loaded.get(&stat(3)), Some(Digest([9; 32])));
+        assert_eq!(loaded.len(), 2);
+    }
+
+    #[test]
+    fn nothing_new_is_not_written() {
+        let mut cache = StatCache::load("/nowhere/cache");
+        cache.save().unwrap();
+        cache.absorb(vec![record(1, today())]);
+        let error = cache.save().unwrap_err().to_string();
+        assert!(
+            error.starts_with("cannot write /nowhere/cache: "),
+            "{error}"
+        );
+    }
+}

@@ -1,0 +1,207 @@
+//! The Merkle tree of a selection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
+
+use bytes::Bytes;
+use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
+use flotilla_messages::port::work::LARGE_BLOB;
+use flotilla_os::ReadRoot;
+
+use super::error::ScanError;
+use super::unsent::UnsentInputs;
+use super::watched::ScannedFile;
+
+/// The files of a run as a Merkle tree.
+#[derive(Clone, Debug)]
+pub struct Tree {
+    /// The digest of the root directory, which names the whole tree.
+    pub root: Digest,
+    /// The directory that was scanned.
+    pub on_disk: ReadRoot,
+    /// The encoded directories, by digest.
+    pub directories: BTreeMap<Digest, Vec<u8>>,
+    /// The files from which blobs can be read, by digest. For equal files, there is only one.
+    pub files: BTreeMap<Digest, Source>,
+    /// The results of the scan.
+    pub counts: Counts,
+    /// What was selected, but cannot be sent.
+    pub unsent: UnsentInputs,
+    /// All files, including equal ones, and the links to them.
+    pub scanned: Vec<ScannedFile>,
+}
+
+impl Tree {
+    /// Returns the answer to `WantAll`: the directories of each level, and then the small files.
+    pub fn all_small(&self) -> Vec<Vec<Digest>> {
+        let mut batches = Vec::new();
+        let mut level = vec![self.root];
+        let mut seen = BTreeSet::from([self.root]);
+        while !level.is_empty() {
+            let mut below = Vec::new();
+            for directory in level
+                .iter()
+                .filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok())
+            {
+                below.extend(
+                    directory
+                        .entries()
+                        .iter()
+                        .filter_map(|entry| match entry.node {
+                            EntryKind::Directory { digest } => {
+                                seen.insert(digest).then_some(digest)
+                            }
+                            _ => None,
+                        }),
+                );
+            }
+            batches.push(std::mem::replace(&mut level, below));
+        }
+        let small = self
+            .files
+            .iter()
+            .filter(|(digest, source)| source.size < LARGE_BLOB && !seen.contains(digest));
+        batches.push(small.map(|(digest, _)| *digest).collect());
+        batches
+    }
+
+    /// Returns the size of a blob in bytes; 0 if the tree does not contain it.
+    pub fn size(&self, digest: &Digest) -> u64 {
+        let directory = || self.directories.get(digest).map(|blob| blob.len() as u64);
+        self.files
+            .get(digest)
+            .map(|source| source.size)
+            .or_else(directory)
+            .unwrap_or(0)
+    }
+}
+
+/// The file from which a blob can be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Source {
+    /// The path of the file.
+    pub path: PathBuf,
+    /// The size of the file in bytes when it was scanned.
+    pub size: u64,
+    /// The position among all files by directory and name, from 1.
+    pub order: u32,
+    /// The content, if the file is small and had to be read: it need not be read again to be sent.
+    pub content: Option<Bytes>,
+}
+
+/// The results of a scan, for display.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// The number of files, including equal ones.
+    pub files: u64,
+    /// The size of all files in bytes.
+    pub bytes: u64,
+    /// The number of files that were read because the cache did not know them.
+    pub read: u64,
+}
+
+/// A tree under construction.
+#[derive(Default)]
+pub(super) struct Builder(BTreeMap<Name, Growing>);
+
+enum Growing {
+    Directory(Builder),
+    Leaf(EntryKind),
+}
+
+impl Builder {
+    /// Adds a directory, with these files and links in it. The same entry may be added twice.
+    pub(super) fn insert(
+        &mut self,
+        place: &Path,
+        leaves: Vec<(Name, EntryKind)>,
+    ) -> Result<(), ScanError> {
+        let mut at = self;
+        for name in names(place)? {
+            match at
+                .0
+                .entry(name)
+                .or_insert_with(|| Growing::Directory(Self::default()))
+            {
+                Growing::Directory(inner) => at = inner,
+                Growing::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
+            }
+        }
+        if at.0.is_empty() {
+            at.0 = leaves
+                .into_iter()
+                .map(|(name, leaf)| (name, Growing::Leaf(leaf)))
+                .collect();
+            return Ok(());
+        }
+        for (name, leaf) in leaves {
+            match at
+                .0
+                .entry(name.clone())
+                .or_insert_with(|| Growing::Leaf(leaf.clone()))
+            {
+                Growing::Leaf(there) if *there == leaf => {}
+                _ => {
+                    return Err(ScanError::Conflict(
+                        place.join(OsStr::from_bytes(name.as_bytes())),
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the digest of the root, and the blobs of all directories.
+    pub(super) fn finish(self) -> Result<(Digest, BTreeMap<Digest, Vec<u8>>), ScanError> {
+        let mut blobs = BTreeMap::new();
+        let root = self.fold(Path::new(""), &mut blobs)?;
+        Ok((root, blobs))
+    }
+
+    fn fold(
+        self,
+        place: &Path,
+        blobs: &mut BTreeMap<Digest, Vec<u8>>,
+    ) -> Result<Digest, ScanError> {
+        let mut entries = Vec::with_capacity(self.0.len());
+        for (name, growing) in self.0 {
+            let node = match growing {
+                Growing::Leaf(node) => node,
+                Growing::Directory(inner) => {
+                    let place = place.join(OsStr::from_bytes(name.as_bytes()));
+                    EntryKind::Directory {
+                        digest: inner.fold(&place, blobs)?,
+                    }
+                }
+            };
+            entries.push(DirectoryEntry { name, node });
+        }
+        let directory = Directory::new(entries).map_err(|source| ScanError::Directory {
+            path: place.to_owned(),
+            source,
+        })?;
+        let blob = directory.encode();
+        let digest = Digest::of(&blob);
+        blobs.insert(digest, blob);
+        Ok(digest)
+    }
+}
+
+/// Returns the names on the path from the root to a place.
+fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
+    let name = |component| match component {
+        Component::Normal(name) => {
+            Some(
+                Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
+                    path: place.to_owned(),
+                    source,
+                }),
+            )
+        }
+        Component::CurDir => None,
+        _ => Some(Err(ScanError::Outside(place.to_owned()))),
+    };
+    place.components().filter_map(name).collect()
+}

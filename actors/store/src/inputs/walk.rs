@@ -1,0 +1,393 @@
+//! Lists directories and reads their files, both at the same time and on all cores.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, FileType};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, PoisonError};
+
+use bytes::{Bytes, BytesMut};
+use flotilla_messages::file_times::is_settled;
+use flotilla_messages::inputs::{EntryKind, FileMode, Name};
+use flotilla_os::{ReadRoot, unix_nanos};
+use rayon::Scope;
+
+use super::batches::Batcher;
+use super::error::ScanError;
+use super::file::{self, BUFFER, Content, Location, Stat};
+use super::link;
+use super::stat_cache::{StatCache, may_keep};
+use super::watched::ScannedFile;
+
+/// Names of directories that no test reads and that change all the time. They are not sent.
+pub const LEFT_OUT: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
+
+/// The maximum number of bytes of new files to keep in memory, so that they are read only once: enough for all files of
+/// a suite that a peer sees for the first time.
+const MAX_KEPT_BYTES: u64 = 96 << 20;
+/// The number of entries of one directory that a thread reads at a time.
+const AT_A_TIME: usize = 256;
+/// The size in bytes of the blocks of memory that files are read into, and that kept ones stay in.
+const BLOCK: usize = 4 << 20;
+
+/// A file or directory where a walk begins. A link is not followed.
+pub(super) struct Start {
+    pub path: PathBuf,
+    /// The place in the tree.
+    pub place: PathBuf,
+    pub base: Base,
+}
+
+/// A directory that links must not leave, and its place in the tree. The path to the directory contains no links.
+#[derive(Clone)]
+pub(super) struct Base {
+    pub root: PathBuf,
+    pub place: PathBuf,
+    /// Whether it is [`Placed`](super::Placed). Nothing of it may stay unsent then: every test needs the engine.
+    pub is_placed: bool,
+}
+
+/// Some or all of a directory's entries, without the directories among them.
+#[derive(Default)]
+pub(super) struct FoundDirectory {
+    /// The place in the tree.
+    pub place: PathBuf,
+    /// The files and links, as the tree has them.
+    pub leaves: Vec<(Name, EntryKind)>,
+    pub files: Vec<FoundFile>,
+    /// The paths of the links on disk.
+    pub links: Vec<PathBuf>,
+    /// The places that cannot be sent, each with the reason.
+    pub unsent: Vec<(PathBuf, String)>,
+}
+
+/// A regular file.
+pub(super) struct FoundFile {
+    pub file: ScannedFile,
+    /// The content, if it is kept.
+    pub content: Option<Bytes>,
+    /// Whether it was read because the cache did not know it.
+    pub read: bool,
+    /// Whether the cache may keep its digest.
+    pub is_cacheable: bool,
+}
+
+/// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
+/// What has the inode of one of `withheld` is left out. Other files go to `batcher` too, if their content is kept.
+///
+/// # Errors
+/// The first [`ScanError`] in that order.
+pub(super) fn walk(
+    root: &ReadRoot,
+    starts: &[Start],
+    cache: &StatCache,
+    withheld: Vec<Stat>,
+    batcher: &Batcher<'_>,
+) -> Result<Vec<FoundDirectory>, ScanError> {
+    let walk = Walk {
+        root,
+        cache,
+        withheld,
+        batcher,
+        room: AtomicU64::new(MAX_KEPT_BYTES),
+        blocks: Mutex::default(),
+        found: Mutex::default(),
+    };
+    rayon::scope(|scope| {
+        for start in starts {
+            let walk = &walk;
+            scope.spawn(move |scope| walk.start(start, scope));
+        }
+    });
+    let mut found = walk
+        .found
+        .into_inner()
+        .unwrap_or_else(PoisonError::into_inner);
+    found.sort_by(|(one, _), (other, _)| one.cmp(other));
+    found.into_iter().map(|(_, found)| found).collect()
+}
+
+/// The order of results: the place of a directory, and the name of its first entry in the result.
+type Position = (PathBuf, PathBuf);
+
+/// What the threads of a walk share.
+struct Walk<'a> {
+    root: &'a ReadRoot,
+    cache: &'a StatCache,
+    withheld: Vec<Stat>,
+    batcher: &'a Batcher<'a>,
+    /// The bytes of content that may still be kept.
+    room: AtomicU64,
+    /// The unused rest of blocks that no thread is reading into.
+    blocks: Mutex<Vec<BytesMut>>,
+    found: Mutex<Vec<(Position, Result<FoundDirectory, ScanError>)>>,
+}
+
+impl Walk<'_> {
+    fn start<'s>(&'s self, Start { path, place, base }: &'s Start, scope: &Scope<'s>) {
+        let found = match (
+            fs::symlink_metadata(path),
+            place.parent().zip(place.file_name()),
+        ) {
+            (Ok(meta), _) if meta.is_dir() => return self.directory(path, place, base, scope),
+            (Ok(meta), Some((parent, name))) => {
+                let mut found = FoundDirectory {
+                    place: parent.into(),
+                    ..FoundDirectory::default()
+                };
+                self.add_alone(&mut found, name, path, meta.file_type(), base)
+                    .map(|()| found)
+            }
+            (Ok(_), None) => Err(ScanError::Outside(place.clone())),
+            (Err(error), _) => Err(ScanError::io(path)(error)),
+        };
+        self.keep((place.clone(), PathBuf::new()), found);
+    }
+
+    /// Lists a directory. What is in it becomes tasks, so that no stack grows with the depth of the tree.
+    fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
+        if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&Stat::of(&meta))) {
+            return;
+        }
+        let empty = || FoundDirectory {
+            place: place.into(),
+            ..FoundDirectory::default()
+        };
+        let (directories, mut others): (Vec<_>, Vec<_>) = match list(self.root, path) {
+            Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
+            Err(error) => {
+                return self.keep(
+                    (place.into(), PathBuf::new()),
+                    Err(ScanError::io(path)(error)),
+                );
+            }
+        };
+        if others.is_empty() {
+            self.keep((place.into(), PathBuf::new()), Ok(empty()));
+        }
+        while !others.is_empty() {
+            let some = others.split_off(others.len().saturating_sub(AT_A_TIME));
+            let position = (
+                place.to_owned(),
+                some.first()
+                    .map(|(name, _)| name.into())
+                    .unwrap_or_default(),
+            );
+            let path = path.to_owned();
+            let found = empty();
+            scope.spawn(move |_| self.keep(position, self.add_all(found, &path, &some, base)));
+        }
+        for (name, _) in directories {
+            let path = path.join(&name);
+            let place = place.join(&name);
+            scope.spawn(move |scope| self.directory(&path, &place, base, scope));
+        }
+    }
+
+    fn is_withheld(&self, stat: &Stat) -> bool {
+        self.withheld
+            .iter()
+            .any(|other| (other.dev, other.ino) == (stat.dev, stat.ino))
+    }
+
+    fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
+        self.found
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push((position, found));
+    }
+
+    /// Adds these entries of the directory at `path`.
+    fn add_all(
+        &self,
+        mut to: FoundDirectory,
+        path: &Path,
+        entries: &[(OsString, FileType)],
+        base: &Base,
+    ) -> Result<FoundDirectory, ScanError> {
+        let directory = self.root.open_any(path).map_err(ScanError::io(path))?;
+        to.leaves.reserve(entries.len());
+        to.files.reserve(entries.len());
+        for (name, kind) in entries {
+            let location = Location {
+                directory: directory.as_fd(),
+                name: name.as_ref(),
+                path: &path.join(name),
+            };
+            self.add(&mut to, name, location, *kind, base)?;
+        }
+        self.batcher.add(
+            to.files
+                .iter()
+                .filter_map(|found| Some((found.file.digest, found.content.as_ref()?))),
+        );
+        Ok(to)
+    }
+
+    /// Adds a start that is no directory.
+    fn add_alone(
+        &self,
+        to: &mut FoundDirectory,
+        name: &OsStr,
+        path: &Path,
+        kind: FileType,
+        base: &Base,
+    ) -> Result<(), ScanError> {
+        let parent =
+            fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
+        let own_name = Path::new(path.file_name().unwrap_or_default());
+        if parent.starts_with(self.root) {
+            let directory = self.root.open_any(&parent).map_err(ScanError::io(path))?;
+            return self.add(
+                to,
+                name,
+                Location {
+                    directory: directory.as_fd(),
+                    name: own_name,
+                    path,
+                },
+                kind,
+                base,
+            );
+        }
+        // A file outside may be allowed without its directory. No confined test can change the path to it.
+        let real = parent.join(own_name);
+        self.root.check(&real).map_err(ScanError::io(path))?;
+        self.add(
+            to,
+            name,
+            Location {
+                path,
+                ..Location::of(&real)
+            },
+            kind,
+            base,
+        )
+    }
+
+    /// Adds an entry that is no directory. `name` is its name in the tree.
+    fn add(
+        &self,
+        to: &mut FoundDirectory,
+        name: &OsStr,
+        location: Location<'_>,
+        kind: FileType,
+        base: &Base,
+    ) -> Result<(), ScanError> {
+        let path = location.path;
+        let place = || to.place.join(name);
+        let leaf = if kind.is_file() {
+            let found = self.file(location)?;
+            let ScannedFile { digest, stat, .. } = found.file;
+            if self.is_withheld(&stat) {
+                return Ok(());
+            }
+            to.files.push(found);
+            Ok(EntryKind::File {
+                digest,
+                size: stat.size,
+                mode: FileMode::of(stat.mode),
+            })
+        } else if kind.is_symlink() {
+            let place = place();
+            let target = link::target(
+                &base.root,
+                place.strip_prefix(&base.place).unwrap_or(&place),
+                path,
+            );
+            target
+                .map(|target| EntryKind::Symlink { target })
+                .inspect(|_| to.links.push(path.into()))
+        } else {
+            Err(ScanError::Special(path.into()))
+        };
+        match leaf {
+            Ok(leaf) => {
+                let name = Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
+                    path: place(),
+                    source,
+                })?;
+                to.leaves.push((name, leaf));
+            }
+            Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if !base.is_placed => {
+                to.unsent.push((place(), error.to_string()));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Finds the digest of a file: in the cache, or by reading it.
+    fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
+        let began = unix_nanos();
+        let path = location.path.to_owned();
+        let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
+        let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
+        let buffer = &mut block[..BUFFER];
+
+        let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat.ctime, began));
+        let known = if quick.is_none() {
+            self.known(location, began)
+        } else {
+            None
+        };
+        let read = known.is_none();
+        let Content {
+            digest,
+            stat,
+            is_in_buffer,
+        } = quick
+            .or(known)
+            .map_or_else(|| file::digest(location, buffer), Ok)?;
+
+        let take = |left: u64| left.checked_sub(stat.size);
+        let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();
+        let content = is_kept.then(|| block.split_to(stat.size as usize).freeze());
+        blocks().push(block);
+        let is_cacheable = may_keep(&path, &stat, began);
+        let file = ScannedFile {
+            path,
+            digest,
+            stat,
+            settled: is_settled(stat.ctime, began),
+        };
+        Ok(FoundFile {
+            file,
+            content,
+            read,
+            is_cacheable,
+        })
+    }
+
+    /// Returns what the cache knows of a file.
+    fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
+        let stat = location
+            .stat()
+            .ok()?
+            .filter(|stat| may_keep(location.path, stat, began))?;
+        Some(Content {
+            digest: self.cache.get(&stat)?,
+            stat,
+            is_in_buffer: false,
+        })
+    }
+}
+
+/// Returns the entries of a directory, sorted by name, without [`LEFT_OUT`].
+fn list(root: &ReadRoot, path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
+    let mut entries = Vec::new();
+    for entry in root.list(path)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        if !LEFT_OUT.iter().any(|left_out| name == *left_out) {
+            entries.push((name, entry.file_type()?));
+        }
+    }
+    entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(entries)
+}

@@ -1,0 +1,290 @@
+//! Whether a file still has the content that a run began with.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these files are the kernel's, in /proc, /sys and /dev"
+)]
+
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use flotilla_messages::inputs::Digest;
+use flotilla_os::unix_nanos;
+
+use super::error::ScanError;
+use super::file::{self, BUFFER, Content, Location, SMALL, Stat};
+use super::stat_cache::{StatCache, StatRecord, may_keep, today};
+use crate::damage::digest_of;
+
+/// Twice the longest step of the kernel's clock for files, in nanoseconds. Within one step, a file can change again and
+/// keep its metadata.
+const STEP: u64 = 20_000_000;
+
+/// A file as a scan found it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScannedFile {
+    /// The path on disk.
+    pub path: PathBuf,
+    /// The digest of its content.
+    pub digest: Digest,
+    pub(super) stat: Stat,
+    /// Whether any later change shows in the metadata.
+    pub(super) settled: bool,
+}
+
+/// A file whose content is compared with its original one. While its metadata stay the same, that costs one `stat`.
+/// Links are followed.
+#[derive(Debug)]
+pub struct WatchedFile {
+    path: PathBuf,
+    first: Stat,
+    /// `None` if the file was written before its original content could be read.
+    original: OnceLock<Option<Digest>>,
+    last: Mutex<LastLook>,
+}
+
+#[derive(Debug, Default)]
+struct LastLook {
+    /// The metadata for which `differs` holds.
+    stat: Option<Stat>,
+    differs: bool,
+    /// When the file last got its original content back, in nanoseconds since 1970.
+    restored: Option<i64>,
+}
+
+impl From<ScannedFile> for WatchedFile {
+    fn from(
+        ScannedFile {
+            path,
+            digest,
+            stat,
+            settled,
+        }: ScannedFile,
+    ) -> Self {
+        let last = Mutex::new(LastLook {
+            stat: settled.then_some(stat),
+            ..LastLook::default()
+        });
+        Self {
+            path,
+            first: stat,
+            original: Some(digest).into(),
+            last,
+        }
+    }
+}
+
+impl WatchedFile {
+    /// Watches a file from now on; `None` if it is no regular file. Only a small one is read at once: call
+    /// [`Self::read_original`] soon.
+    pub fn from_now(path: PathBuf) -> Option<Self> {
+        let first = Stat::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+        let last = Mutex::new(LastLook {
+            stat: Some(first),
+            ..LastLook::default()
+        });
+        let file = Self {
+            path,
+            first,
+            original: OnceLock::new(),
+            last,
+        };
+        if first.size <= SMALL {
+            file.original();
+        }
+        Some(file)
+    }
+
+    /// Returns the path of the file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Finds the digest of the original content: in the cache, or by reading the file, which is then added to it. The
+    /// program of this process is read only when that is needed, since it stays as it is even if its file is replaced.
+    pub fn read_original(&self, cache: &mut StatCache) {
+        if self.own_program().is_some() {
+            return;
+        }
+        self.original.get_or_init(|| {
+            if !may_keep(&self.path, &self.first, unix_nanos()) {
+                return self.read_if_unwritten();
+            }
+            let digest = cache
+                .get(&self.first)
+                .or_else(|| self.read_if_unwritten())?;
+            cache.absorb(vec![StatRecord {
+                stat: self.first,
+                digest,
+                day: today(),
+            }]);
+            Some(digest)
+        });
+    }
+
+    /// Returns the digest of the original content; `None` if the file was written before it could be read.
+    pub fn original(&self) -> Option<Digest> {
+        *self.original.get_or_init(|| self.read_if_unwritten())
+    }
+
+    /// Whether the file has other content or is gone, or was found so and restored only after `since`, in nanoseconds
+    /// since 1970. The first time, it calls `tell` with what happened, and other callers wait for that.
+    pub fn has_changed(&self, since: i64, tell: impl FnOnce(&str)) -> bool {
+        let found = fs::metadata(&self.path);
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let was_told = last.differs || last.restored.is_some();
+        match &found {
+            Ok(meta) if last.stat == Some(Stat::of(meta)) => {}
+            Ok(meta) => self.compare(Stat::of(meta), &mut last),
+            Err(error) if is_gone(error) => (last.stat, last.differs) = (None, true),
+            Err(_) => {}
+        }
+        if last.differs && !was_told {
+            tell(if found.is_ok() {
+                "has changed"
+            } else {
+                "was deleted"
+            });
+        }
+        last.differs || last.restored.is_some_and(|restored| restored > since)
+    }
+
+    /// Whether the file is gone, or was written after `since`, in nanoseconds since 1970.
+    pub fn was_written(&self, since: i64) -> bool {
+        fs::metadata(&self.path).map_or(true, |meta| Stat::of(&meta).ctime > since)
+    }
+
+    /// Returns at most `most` bytes of what the file has now.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
+        let file =
+            file::open(&self.path).or_else(|_| file::open(&fs::canonicalize(&self.path)?))?;
+        file.take(most).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn compare(&self, stat: Stat, last: &mut LastLook) {
+        let settled = unix_nanos().abs_diff(stat.ctime) > STEP;
+        let differs = match (stat.size == self.first.size).then(|| self.read()) {
+            Some(Ok(content)) => Some(content.digest) != self.original(),
+            // A lack of descriptors, for example, says nothing about the content.
+            Some(Err(ScanError::Io { source, .. })) if !is_gone(&source) => return,
+            Some(Err(_)) | None => true,
+        };
+        let restored = if last.differs && !differs {
+            Some(stat.ctime)
+        } else {
+            last.restored
+        };
+        *last = LastLook {
+            stat: settled.then_some(stat),
+            differs,
+            restored,
+        };
+    }
+
+    fn read(&self) -> Result<Content, ScanError> {
+        file::digest(
+            Location::of(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?),
+            &mut vec![0; BUFFER],
+        )
+    }
+
+    /// Opens the original content if it is the program of this process. That may have lost its name since.
+    fn own_program(&self) -> Option<fs::File> {
+        let program = fs::File::open("/proc/self/exe").ok()?;
+        self.is_unwritten(Stat::of(&program.metadata().ok()?))
+            .then_some(program)
+    }
+
+    fn is_unwritten(&self, stat: Stat) -> bool {
+        // A new hard link changes the ctime alone, and so does the removal of one.
+        Stat {
+            ctime: self.first.ctime,
+            ..stat
+        } == self.first
+    }
+
+    fn read_if_unwritten(&self) -> Option<Digest> {
+        if let Some(program) = self.own_program() {
+            return digest_of(program).ok();
+        }
+        let Content { digest, stat, .. } = self.read().ok()?;
+        self.is_unwritten(stat).then_some(digest)
+    }
+}
+
+fn is_gone(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_other_content_is_a_change_and_it_is_told_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("d8");
+        let new = dir.path().join("new");
+        let content = |byte| vec![byte; 2 * SMALL as usize];
+        fs::write(&path, content(1)).unwrap();
+        let file = WatchedFile::from_now(path.clone()).unwrap();
+        file.read_original(&mut StatCache::load(dir.path().join("cache")));
+        let mut told = Vec::new();
+        let mut changed = |since| file.has_changed(since, |what| told.push(what.to_owned()));
+
+        fs::write(&new, content(1)).unwrap();
+        fs::rename(&new, &path).unwrap();
+        assert!(!changed(0), "replaced by the same");
+        fs::write(&path, content(2)).unwrap();
+        assert!(changed(i64::MAX), "of the same size");
+        fs::write(&path, content(1)).unwrap();
+        assert!(
+            changed(0) && !changed(i64::MAX),
+            "only for tests that began before it was restored"
+        );
+        fs::remove_file(&path).unwrap();
+        assert!(changed(i64::MAX));
+        assert_eq!(told, ["has changed"]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_running_program_is_not_read_until_its_file_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("runner");
+        let new = dir.path().join("new");
+        let program = std::env::current_exe().unwrap();
+        std::os::unix::fs::symlink(&program, &path).unwrap();
+        let file = WatchedFile::from_now(path.clone()).unwrap();
+        file.read_original(&mut StatCache::load(dir.path().join("cache")));
+        assert!(!file.has_changed(0, |_| {}) && file.original.get().is_none());
+
+        fs::copy(&program, &new).unwrap();
+        fs::rename(&new, &path).unwrap();
+        assert!(!file.has_changed(0, |_| {}), "replaced by the same");
+        fs::write(&path, "other").unwrap();
+        assert!(file.has_changed(0, |_| {}));
+    }
+
+    #[test]
+    fn a_file_that_is_replaced_before_it_was_read_has_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("d8");
+        let new = dir.path().join("new");
+        fs::write(&path, vec![1; 2 * SMALL as usize]).unwrap();
+        fs::write(&new, vec![2; 2 * SMALL as usize]).unwrap();
+        let file = WatchedFile::from_now(path.clone()).unwrap();
+        fs::rename(&new, &path).unwrap();
+        assert!(file.has_changed(i64::MAX, |_| {}));
+    }
+}
