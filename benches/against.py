@@ -1,98 +1,73 @@
-#!/usr/bin/env python3
-"""Times one build against another: did a change cost anything?
+"""This build beside another one (--against): are the listings the same bytes, and has anything become slower?"""
 
-usage: benches/against.py OLD NEW TREE... [--peer] [--runs N]
+from local import RUN_ALL, SOME_FAIL, on_tree, stub_build, test262_sample, v8_name
+from measuring import Row, need, ratio, run, seconds
 
-OLD and NEW are directories with runner and peerd of two builds. TREE is a V8 tree of 9.2 or later with out/build, or a
-classic one with out/x64.release; its d8 should exit at once, so that only the runner is timed. --peer adds 20,000 tests
-that all run on one peer of the same build. Runs both builds in turn (A B, B A, ...) and shows the medians, and the median,
-least and greatest of the ratios NEW/OLD pair by pair. The machine should be idle.
-"""
-
-import argparse
-import os
-import pathlib
-import statistics
-import tempfile
-
-import measuring
-import network
-import trees
-
-CLASSIC = ["mjsunit", "message", "preparser", "webkit"]
-HEADING = "| what | old | new | new/old wall (least to greatest) | new/old cpu |\n|---|---|---|---|---|"
+MAX_SLOWDOWN = 1.05
 
 
-def commands(tree):
-    """What is measured in a tree: names, words, and how many runs count as one."""
-    common = ["--root", tree, "--no-config", "--random-seed=7"]
-    run = [*common, "-j2", "--no-history", "--no-network", "--exit-after-n-failures=0"]
-    major, minor = trees.version(tree)
-    name = f"V8 {major}.{minor}"
-    if (pathlib.Path(tree) / "out" / "x64.release").is_dir():
-        return [(f"{name}: {', '.join(CLASSIC)}, two jobs", [*run, "--arch=x64", "--mode=release", *CLASSIC], 1)]
-    return [
-        (f"{name}: mjsunit, two jobs", [*run, "mjsunit"], 1),
-        (f"{name}: listing mjsunit, exhaustive", [*common, "--list", "--variants=exhaustive", "mjsunit"], 4),
-        (f"{name}: the same as JSON", [*common, "--list-format=json", "--variants=exhaustive", "mjsunit"], 2),
-        (f"{name}: empty run", [*run, "--slow-tests=run", "intl"], 4),
-    ]
+def side_by_side(options, what, runs, command, good=(0,), target=None):
+    """Times command(runner) with both runners."""
+    new = command(options.runner)
+    old = command(options.against)
+    if not options.quick:
+        # These runs fill the caches.
+        run(new, good)
+        run(old, good)
+    return ratio(f"{what}: new against old", options.runs(runs), lambda: seconds(new, good), lambda: seconds(old, good), target)
 
 
-def row(name, old, new, runs):
-    """Prints a row; `old` and `new` measure one run and return its wall and CPU seconds."""
-    results = ([], [])
-    old(), new()
-    for run in range(runs):
-        for which in (0, 1) if run % 2 == 0 else (1, 0):
-            results[which].append((old, new)[which]())
-    wall, cpu = ([b[i] / a[i] for a, b in zip(*results)] for i in (0, 1))
-    medians = [statistics.median(seconds for seconds, _ in measured) for measured in results]
-    print(
-        f"| {name} | {medians[0]:.3f} s | {medians[1]:.3f} s | {statistics.median(wall):.3f} "
-        f"({min(wall):.2f} to {max(wall):.2f}) | {statistics.median(cpu):.3f} |",
-        flush=True,
-    )
+def listings(options, what, root, selections):
+    """Compares the listings of each selection of tests, as text and as JSON, and times the first of them."""
+    all_words = [[form, *selection] for selection in selections for form in ("--list", "--list-format=json")]
+    different = []
+    lines = 0
+    for words in all_words:
+        new = run(on_tree(options.runner, root, *words))
+        lines += new.count(b"\n")
+        if new != run(on_tree(options.against, root, *words)):
+            different.append("`" + " ".join(map(str, words)) + "`")
+    detail = ", ".join(different) or f"all {len(all_words)} are the same bytes: {lines:,} lines"
+    yield Row(f"{what}: listings that differ", len(different), target=0, detail=detail)
+    yield side_by_side(options, f"{what}: listing", 9, lambda runner: on_tree(runner, root, *all_words[0]))
 
 
-def on_a_peer(builds, runs, tests=20_000):
-    """The row for tests that all run on a peer; the CPU time is the runner's alone."""
-    with tempfile.TemporaryDirectory() as dir:
-        benches = []
-        try:
-            for name, build in zip(("old", "new"), builds):
-                os.mkdir(os.path.join(dir, name))
-                benches.append(network.Bench(os.path.abspath(build), os.path.join(dir, name)))
-            measured = []
-            for bench in benches:
-                root = bench.tree("stubs", [f"d{number // 1000}/t{number:05}" for number in range(tests)])
-                bench.start_peers(1, 2)
-                bench.warm(root, "mjsunit/d0/t00000")
-                command = bench.over_peers(root, "--variants=default", "--no-history")
-                measured.append(lambda bench=bench, command=command: bench.run(command)[:2])
-            row(f"{tests} tests on a peer, two jobs", *measured, runs)
-        finally:
-            for bench in benches:
-                bench.stop_peers()
+def list_v8(options, work):
+    """the listings of each V8 tree"""
+    for number, tree in enumerate(need(options.v8, "--v8")):
+        out = stub_build(tree, work / f"out{number}")
+        selections = [["--outdir", out, "--variants=exhaustive", "mjsunit"], ["--outdir", out, "d8_default", "inspector"]]
+        yield from listings(options, v8_name(tree), tree, selections)
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("old")
-    parser.add_argument("new")
-    parser.add_argument("trees", nargs="+", metavar="TREE")
-    parser.add_argument("--peer", action="store_true")
-    parser.add_argument("--runs", type=int, default=9)
-    options = parser.parse_args()
-    builds = [options.old, options.new]
-    print(HEADING)
-    for tree in options.trees:
-        for name, words, times in commands(tree):
-            measured = [lambda build=build: measuring.run([os.path.join(build, "runner"), *words]) for build in builds]
-            row(name, *measured, options.runs * times)
-    if options.peer:
-        on_a_peer(builds, options.runs)
+def list_test262(options, _work):
+    """the listings of test262"""
+    yield from listings(options, "test262", need(options.test262, "--test262"), [[]])
 
 
-if __name__ == "__main__":
-    main()
+def list_node(options, _work):
+    """the listings of Node's tests"""
+    yield from listings(options, "Node", need(options.node, "--node"), [[]])
+
+
+def mjsunit(options, work):
+    """mjsunit with an engine that exits at once, and an empty run"""
+    tree = need(options.v8, "--v8")[-1]
+    # The history and the records are in the build's directory, and two versions must not share them.
+    outs = {options.runner: stub_build(tree, work / "new"), options.against: stub_build(tree, work / "old")}
+
+    def command(*words):
+        return lambda runner: on_tree(runner, tree, "--outdir", outs[runner], *RUN_ALL, *words)
+
+    suite = "mjsunit/es7/*" if options.quick else "mjsunit"
+    yield side_by_side(options, f"{v8_name(tree)}: {suite}", 13, command(suite), SOME_FAIL, MAX_SLOWDOWN)
+    yield side_by_side(options, "an empty run", 51, command("--slow-tests=run", "intl"), good=(2,))
+
+
+def test262(options, _work):
+    """a sample of test262 on the built-in shell"""
+    what, _ = test262_sample(options, options.runner)
+    yield side_by_side(options, what, 4, lambda runner: test262_sample(options, runner)[1], SOME_FAIL, MAX_SLOWDOWN)
+
+
+BENCHMARKS = [list_v8, list_test262, list_node, mjsunit, test262]

@@ -1,57 +1,93 @@
-"""Timing of pairs of commands, for the benches."""
+"""What all benchmarks share: timing commands in turns, and the rows of the table."""
 
-import os
-import re
+import dataclasses
+import shlex
 import statistics
 import subprocess
-import sys
 import time
 
-# An engine that exits at once.
-STUB = "int main(void) { return 0; }\n"
+
+class Lacking(Exception):
+    """A benchmark needs something that this machine does not have, or that was not given."""
 
 
-def compile_c(source, out):
-    subprocess.run(["cc", "-O2", "-static", "-x", "c", "-", "-o", out], input=source.encode(), check=True)
+class Failed(Exception):
+    """A command did not do the work that was to be measured."""
 
 
-def run(command, cwd=None, good=None, env=None):
-    """Runs a command to its end; returns wall seconds and CPU seconds (children included). Fails on an exit code not in `good`."""
+def need(thing, name):
+    if not thing:
+        raise Lacking(name)
+    return thing
+
+
+@dataclasses.dataclass
+class Row:
+    """One figure. Lower is better, and `target` is the most that it may be."""
+
+    what: str
+    value: float
+    unit: str = ""
+    target: float | None = None
+    detail: str = ""
+
+    @property
+    def missed(self):
+        return self.target is not None and self.value > self.target
+
+    def __str__(self):
+        figure = f"{rounded(self.value)} {self.unit}".strip()
+        if self.missed:
+            figure = f"**{figure}** (missed)"
+        target = "" if self.target is None else f"{self.target:g} {self.unit}".strip()
+        return f"| {self.what} | {figure} | {target} | {self.detail} |"
+
+
+def rounded(value):
+    return f"{value:.0f}" if value >= 100 else f"{value:.3g}"
+
+
+def compile_c(source, program):
+    subprocess.run(["cc", "-O2", "-static", "-s", "-x", "c", "-", "-o", program], input=source.encode(), check=True)
+    return program
+
+
+def run(command, good=(0,), cwd=None, stdout=subprocess.PIPE):
+    """Runs a command, which must end with one of the exit codes `good`. Returns its output."""
+    done = subprocess.run(command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE)
+    if done.returncode not in good:
+        words = shlex.join(map(str, command))
+        raise Failed(f"exit code {done.returncode}: {words}\n{done.stderr.decode(errors='replace')[-2000:]}")
+    return done.stdout
+
+
+def seconds(command, good=(0,), cwd=None):
+    """Returns the wall time of a command whose output nobody reads."""
     start = time.perf_counter()
-    process = subprocess.Popen(command, cwd=cwd, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                               stdin=subprocess.DEVNULL, env=env)
-    _, status, usage = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    if good is not None and process.returncode not in good:
-        sys.exit(f"exit {process.returncode}: {' '.join(map(str, command))}")
-    return time.perf_counter() - start, usage.ru_utime + usage.ru_stime
+    run(command, good, cwd, stdout=subprocess.DEVNULL)
+    return time.perf_counter() - start
 
 
-def check_ran(command, cwd, expected):
-    """Aborts the bench unless V8's runner or ours has run the right number of tests, by the last lines of its output."""
-    done = subprocess.run(command, cwd=cwd, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace")
-    # Older builds of ours say "N tests ran", as V8 does.
-    found = re.findall(r"^(?:>>> )?(\d+) tests(?: ran|: )", done.stdout + done.stderr, re.MULTILINE)
-    if not found or int(found[-1]) != expected:
-        sys.exit(f"{found[-1] if found else 0} of {expected} tests ran (exit {done.returncode}): "
-                 f"{' '.join(map(str, command))}\n{done.stderr[-500:]}")
+def median(runs, measure):
+    """Returns the median of `runs` measurements. One more comes first, to fill the caches."""
+    measure()
+    return statistics.median(measure() for _ in range(runs))
 
 
-def table():
-    print("| what (A against B) | A | B | A/B wall | A/B cpu | target |")
-    print("|---|---|---|---|---|---|")
-
-
-def pairs(name, ours, theirs, runs, target):
-    """One row of the table, from alternating runs (A B A B ...): both medians, and the median of the ratios of the pairs."""
-    a, b = [], []
-    for i in range(runs + 1):
-        x, y = ours(), theirs()
-        if i:  # the first pair warms the caches
-            a.append(x)
-            b.append(y)
-    ratio = statistics.median(x[0] / y[0] for x, y in zip(a, b))
-    cpu = statistics.median(x[1] / y[1] for x, y in zip(a, b))
-    print(f"| {name} | {statistics.median(x[0] for x in a):.3f} s | {statistics.median(y[0] for y in b):.3f} s "
-          f"| {ratio:.2f} | {cpu:.2f} | {target} |", flush=True)
-    return ratio
+def ratio(what, runs, ours, theirs, target=None):
+    """Times `ours` and `theirs` in turns (A B, B A, ...), so that a machine whose speed drifts is fair to both."""
+    pairs = []
+    for number in range(runs):
+        if number % 2 == 0:
+            our_time = ours()
+            their_time = theirs()
+        else:
+            their_time = theirs()
+            our_time = ours()
+        pairs.append((our_time, their_time))
+    ratios = [our_time / their_time for our_time, their_time in pairs]
+    our_median, their_median = map(statistics.median, zip(*pairs))
+    detail = f"{rounded(our_median)} s against {rounded(their_median)} s"
+    if runs > 1:
+        detail += f"; {runs} pairs, {min(ratios):.2f} to {max(ratios):.2f}"
+    return Row(what, statistics.median(ratios), target=target, detail=detail)

@@ -1,4 +1,4 @@
-//! Whole tests against whole outputs. Each passes or fails as in filecheck 1.0.1 (benches/compare_filecheck.py).
+//! Whole tests against whole outputs. Each passes or fails as in filecheck 1.0.1 (tests/conformance/compare_filecheck.py).
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-"""What the benches know about V8 trees: their version and the Python that their own runner needs."""
+"""What the comparisons know about V8 trees: their version and the Python that their own runner needs."""
 
 import functools
 import os
@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
-RUNNER = pathlib.Path(os.environ.get("RUNNER", HERE.parent / "target" / "release" / "runner"))
+RUNNER = pathlib.Path(os.environ.get("RUNNER", HERE.parents[1] / "target" / "release" / "runner"))
 
 # V8's runner reads webkit's tests under Python 3 from this version on, and does not work under 2.7 from 10.2 on. Where
 # both work, listings are equal except for the order of a test's variants.
@@ -57,11 +57,3 @@ def python_of(tree):
     if not found:
         sys.exit(f"V8 {'.'.join(map(str, version(tree)))} needs {names[1][0]} (or {names[0]})")
     return found
-
-
-def own_listing(tree, outdir, variants, suite, file):
-    """The command, for the tree's root, with which V8's own runner lists tests. Up to V8 9.7 it writes them to `file`."""
-    if version(tree) < PYTHON3_FROM:
-        return [python_of(tree), HERE / "list_modern.py", tree, outdir, file, variants, suite]
-    script = HERE.parent / "suites" / "src" / "v8" / "own_listing.py"
-    return [python_of(tree), "-B", script, "", f"--outdir={outdir}", f"--variants={variants}", suite]

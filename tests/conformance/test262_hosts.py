@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs a sample of test262 on an engine and groups the failures by reason, to find those that its host file causes.
 
-    benches/test262_hosts.py CHECKOUT SHELL [--seed N] [--names K] [--runner PATH]
+    tests/conformance/test262_hosts.py CHECKOUT SHELL [--seed N] [--names K] [--runner PATH]
 
 The sample has 400 files, and is weighted towards what a host must provide: see STRATA. It depends only on the checkout and
 the seed. Whether a reason is the engine's or the host's is for the reader to judge: --names K shows K tests of each.

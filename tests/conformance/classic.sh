@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Compares runner's listing of a classic tree (V8 3.14 to 6.3) with that of its own run-tests.py.
-# usage: benches/classic.sh TREE [SUITE...]
+# usage: tests/conformance/classic.sh TREE [SUITE...]
 # TREE: a checkout with out/x64.release and in it the suites' programs (any programs will do).
 # Needs python2.7 and: cargo build --release --bin runner
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-tree=$(cd "${1:?usage: benches/classic.sh TREE [SUITE...]}" && pwd)
+tree=$(cd "${1:?usage: tests/conformance/classic.sh TREE [SUITE...]}" && pwd)
 shift
-runner=${RUNNER:-$here/../target/release/runner}
+runner=${RUNNER:-$here/../../target/release/runner}
 suites=("$@")
 if [ ${#suites[@]} -eq 0 ]; then
   for suite in mjsunit message preparser webkit intl debugger inspector benchmarks fuzzer; do

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares test262 on qjs with QuickJS's own run-test262.
 
-    benches/test262_quickjs.py CHECKOUT --quickjs DIR [--bin DIR] [AREA ...]
+    tests/conformance/test262_quickjs.py CHECKOUT --quickjs DIR [--bin DIR] [AREA ...]
 
 DIR is a checkout of QuickJS or quickjs-ng with qjs and run-test262 built in it (or in --bin). AREA is a directory below
 CHECKOUT/test; default: all but intl402, staging/intl402 and the tests of Temporal, which neither engine has. run-test262
@@ -81,7 +81,7 @@ def main():
     parser.add_argument("--quickjs", required=True, type=os.path.abspath)
     parser.add_argument("--bin", type=os.path.abspath)
     parser.add_argument("--show", type=int, default=2, help="how many tests of each kind of difference are named")
-    parser.add_argument("--runner", default=os.path.join(os.path.dirname(__file__), "../target/release/runner"))
+    parser.add_argument("--runner", default=os.path.join(os.path.dirname(__file__), "../../target/release/runner"))
     args = parser.parse_intermixed_args()
     areas = args.areas
     top = os.path.join(args.checkout, "test")

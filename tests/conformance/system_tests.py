@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs V8's system tests of its test runner with `runner` as well.
 
-usage: benches/system_tests.py TREE [--keep DIR] [SCENARIO...]
+usage: tests/conformance/system_tests.py TREE [--keep DIR] [SCENARIO...]
 
 TREE is V8 12.0 to 13.8 with tools/testrunner/testdata; scenarios whose testdata it lacks are skipped.
 Each scenario below restates one of tools/testrunner/standard_runner_test.py: a small tree of its testdata, a

@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
-"""Compares test262 on node with npm's test262-harness, and measures running and listing it.
+"""Compares the verdict of every half of test262 on node with that of npm's test262-harness.
 
-    benches/test262.py CHECKOUT verdicts [--every N] [AREA ...]     compare the verdict of every half
-    benches/test262.py CHECKOUT speed [--every N] [--runs K] [AREA ...]   wall time: the harness, xargs -P2 node and ours alternate
-    benches/test262.py CHECKOUT listing [--runs K]                   the time of `runner --list`
+usage: tests/conformance/test262.py CHECKOUT --harness DIR [--every N] [AREA ...]
 
 AREA is a directory below CHECKOUT/test (default: built-ins/Array language/expressions language/module-code). --every N
-takes every Nth file of them. Needs target/release/runner (--runner), node in PATH, and for the first two the harness:
+takes every Nth file of them. Needs target/release/runner (--runner), node in PATH, and the harness:
 `npm install test262-harness@10` somewhere, named with --harness DIR (which holds node_modules). --results FILE takes the
 harness's verdicts from FILE, or writes them there.
 """
@@ -16,10 +14,8 @@ import json
 import os
 import re
 import shutil
-import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 AREAS = ["built-ins/Array", "language/expressions", "language/module-code"]
@@ -51,14 +47,14 @@ def ours(args, tests, more=()):
     return time.monotonic() - begun, "\n".join(outputs)
 
 
-def harness(args, tests, keys="file,scenario,result"):
+def harness(args, tests):
     tool = os.path.join(args.harness, "node_modules/.bin/test262-harness")
     results = []
     begun = time.monotonic()
     for at in range(0, len(tests), 2000):
         ran = subprocess.run(
             [tool, "--host-type", "node", "--host-path", shutil.which("node"), "--test262-dir", args.checkout,
-             "-t", str(JOBS), "--reporter", "json", "--reporter-keys", keys, *tests[at:at + 2000]],
+             "-t", str(JOBS), "--reporter", "json", "--reporter-keys", "file,scenario,result", *tests[at:at + 2000]],
             cwd=args.checkout, capture_output=True, text=True, errors="replace")
         try:
             results += json.loads(ran.stdout)
@@ -123,63 +119,19 @@ def verdicts(args, tests):
             print(f"         {name} {half}")
 
 
-def speed(args, tests):
-    with tempfile.TemporaryDirectory() as kept:
-        ours(args, tests, ["--keep-compiled", kept])
-        compiled = sorted(os.path.join(where, name) for where, _, names in os.walk(kept)
-                          for name in names if re.search(r"\.(default|strict|module)\.js$", name))
-        lists = os.path.join(kept, "list")
-        flags = "--no-warnings --experimental-vm-modules"
-        with open(lists, "w") as out:
-            out.writelines(path + "\n" for path in compiled)
-        print(f"{len(tests)} files, {len(compiled)} compiled files, {JOBS} jobs; rounds in turn")
-        ratios = {"xargs": [], "harness": []}
-        for _ in range(args.runs):
-            begun = time.monotonic()
-            subprocess.run(f"xargs -P{JOBS} -n1 node {flags} <{lists} >/dev/null 2>&1", shell=True, cwd=args.checkout)
-            floor = time.monotonic() - begun
-            here, _ = ours(args, tests)
-            line = f"xargs {floor:7.2f} s   runner {here:7.2f} s  ({here / floor:.3f})"
-            ratios["xargs"].append(here / floor)
-            if args.harness:
-                there, _ = harness(args, tests, "file")
-                ratios["harness"].append(here / there)
-                line += f"   harness {there:7.2f} s  ({here / there:.3f})"
-            print(line, flush=True)
-        for against, values in ratios.items():
-            if values:
-                print(f"median runner/{against}: {statistics.median(values):.3f}")
-
-
-def listing(args, _):
-    times = []
-    for _ in range(args.runs + 1):
-        begun = time.monotonic()
-        ran = subprocess.run([args.runner, "--root", args.checkout, "--no-config", "--list"], stdout=subprocess.PIPE)
-        times.append(time.monotonic() - begun)
-    lines = ran.stdout.count(b"\n")
-    print(f"{lines} tests listed; first {times[0]:.2f} s, then median "
-          f"{statistics.median(times[1:]):.2f} s, worst {max(times[1:]):.2f} s")
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("checkout")
-    parser.add_argument("what", choices=["verdicts", "speed", "listing"])
     parser.add_argument("areas", nargs="*")
     parser.add_argument("--every", type=int, default=1)
-    parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--show", type=int, default=5, help="how many tests of each kind of difference are named")
     parser.add_argument("--results", metavar="FILE")
-    parser.add_argument("--harness", help="the directory with node_modules")
-    parser.add_argument("--runner", default=os.path.join(os.path.dirname(__file__), "../target/release/runner"))
+    parser.add_argument("--harness", required=True, help="the directory with node_modules")
+    parser.add_argument("--runner", default=os.path.join(os.path.dirname(__file__), "../../target/release/runner"))
     args = parser.parse_intermixed_args()
     args.checkout = os.path.realpath(args.checkout)
     args.runner = os.path.abspath(args.runner)
-    if args.what == "verdicts" and not args.harness:
-        parser.error("verdicts are compared with the harness's: --harness DIR")
-    tests = [] if args.what == "listing" else files(args.checkout, args.areas or AREAS, args.every)
-    {"verdicts": verdicts, "speed": speed, "listing": listing}[args.what](args, tests)
+    verdicts(args, files(args.checkout, args.areas or AREAS, args.every))
 
 
 if __name__ == "__main__":

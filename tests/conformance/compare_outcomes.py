@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares runner's verdicts with those of V8's own runner on real runs.
 
-usage: benches/compare_outcomes.py TREE OUTDIR [--v8 DIR] [--only-v8] [--sample N] [--classic] [--variants LIST] [SUITE...]
+usage: tests/conformance/compare_outcomes.py TREE OUTDIR [--v8 DIR] [--only-v8] [--sample N] [--classic] [--variants LIST] [SUITE...]
 
 Runs tools/run-tests.py of the tree, under the Python that it needs (trees.py), and runner, both with --json-test-results,
 on the suites (default: message webkit mjsunit), and lists each test whose unexpected outcome differs. It compares the
@@ -11,7 +11,7 @@ SUITE may be a test or a prefix with a star, as in `mjsunit/a*`. --sample N take
 spread over V8's own listing. --v8 DIR caches V8's results there (use one DIR for one tree, one build and one set of
 variants); --only-v8 makes them and stops. If the tests write into the tree, TREE should be a copy.
 
-OUTDIR has v8_build_config.json and a stub shell (benches/builds.py TREE OUTDIR release). Replace the shell by a real
+OUTDIR has v8_build_config.json and a stub shell (tests/conformance/builds.py TREE OUTDIR release). Replace the shell by a real
 one; a small program that passes V8's flags on to a node of the right version is enough for webkit, message and most of
 mjsunit.
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the judge of V8's suite `filecheck` with the PyPI package that V8 runs.
 
-    PYTHON benches/compare_filecheck.py [TREE] [--cases N] [--seed N] [--judge PATH] [--jobs N] [--show N]
+    PYTHON tests/conformance/compare_filecheck.py [TREE] [--cases N] [--seed N] [--judge PATH] [--jobs N] [--show N]
 
 PYTHON is a Python 3.11 with `pip install filecheck==1.0.1`; TREE is a tree of V8 13.7 or later: its tests, with invented
 outputs, are compared before N cases of random CHECK lines and outputs. Needs the example `filecheck` of

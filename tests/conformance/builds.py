@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Makes a build directory with the configuration that the tree's own BUILD.gn dumps, and with programs that exit at once.
 
-usage: benches/builds.py TREE OUT KIND     writes OUT/v8_build_config.json, d8 and the programs of the other suites
-       benches/builds.py --kinds
+usage: tests/conformance/builds.py TREE OUT KIND     writes OUT/v8_build_config.json, d8 and the programs of the other suites
+       tests/conformance/builds.py --kinds
 
 TREE is V8 6.7 or later. Which keys the file has, and which GN variable each shows, is read from the action
 v8_dump_build_config; the values of the variables are those below, for x64 on Linux. Programs that list their own tests

@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 """Runs a Node.js tree with `runner` and with its own tools/test.py, and compares verdicts and wall times.
 
-    benches/node.py TREE verdicts [SUITE...]   both runners; default: the tree's default suites
-    benches/node.py TREE xargs                 parallel: runner against `xargs -P2`
-    benches/node.py TREE isolate               sequential: ten runs with --isolate-network against one without
-    benches/node.py TREE twice [SUITE...]      two runs of the tree at once, against one alone
-    benches/node.py TREE peers [SUITE...]      on three peers, each in a network namespace, against this machine
+    tests/conformance/node.py TREE verdicts [SUITE...]   both runners; default: the tree's default suites
+    tests/conformance/node.py TREE isolate               sequential: ten runs with --isolate-network against one without
+    tests/conformance/node.py TREE twice [SUITE...]      two runs of the tree at once, against one alone
+    tests/conformance/node.py TREE peers [SUITE...]      on three peers, each in a network namespace, against this machine
 
 The binary is TREE/out/Release/node. Everything runs with -j2 in a new network namespace that has only a loopback interface,
 which needs root; with --user, the runners and daemons then run as that user, who must own the tree. `runner` starts without a history.
@@ -13,10 +12,8 @@ which needs root; with --user, the runners and daemons then run as that user, wh
 
 import argparse
 import contextlib
-import json
 import os
 import re
-import shlex
 import statistics
 import subprocess
 import sys
@@ -24,24 +21,20 @@ import tempfile
 import time
 from pathlib import Path
 
-# For xargs, which stops at a command that a signal has ended, and at exit code 255.
-WRAPPER = 'eval "$1" >"$NODE_TEST_DIR/$$" 2>&1 </dev/null; echo $? >>"$NODE_TEST_DIR/codes"; rm "$NODE_TEST_DIR/$$"'
-
 
 class Run:
     """A command in the tree that writes TAP to `self.tap`."""
 
-    def __init__(self, words, stdin=subprocess.DEVNULL):
+    def __init__(self, words):
         self.dir = Path(tempfile.mkdtemp(prefix="node-"))
         self.tap = self.dir / "tap"
         if args.user:
             os.chown(self.dir, args.user, args.user)
         env = {"PATH": "/usr/bin:/bin", "HOME": str(self.dir), "LANG": "C.UTF-8", "BENCH": str(self.dir)}
-        env |= {"NODE_TEST_DIR": str(self.dir)} if words[0] == "xargs" else {}
         user = {"user": args.user, "group": args.user, "extra_groups": []} if args.user else {}
         words = [word.replace("%TAP", str(self.tap)) for word in map(str, words)]
         self.begun, out = time.monotonic(), open(self.dir / "out", "w")
-        self.process = subprocess.Popen(words, cwd=args.tree, env=env, stdin=stdin, stdout=out, stderr=out, **user)
+        self.process = subprocess.Popen(words, cwd=args.tree, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out, **user)
 
     def wait(self):
         self.process.wait()
@@ -91,39 +84,6 @@ def verdicts():
     different = differences(ours, theirs)
     print(f"{different} different; wall time {ours.seconds / theirs.seconds:.3f} of test.py's")
     sys.exit(1 if different or ours.left else 0)
-
-
-def xargs():
-    listed = subprocess.check_output([args.runner, "--no-config", "--list-format=json", "parallel"], cwd=args.tree)
-    tests = [test for test in map(json.loads, listed.splitlines()) if not test["skipped"]]
-    names = sorted({test["name"] for test in tests})
-    size = -(-len(names) // args.slices)
-    totals = {by_xargs: 0, by_runner: 0}
-    for number, at in enumerate(range(0, len(names), size)):
-        chosen = set(names[at:at + size])
-        for way in list(totals)[::-1 if number % 2 else 1]:
-            totals[way] += way([test for test in tests if test["name"] in chosen])
-    print(f"wall time {totals[by_runner]:.1f} s against {totals[by_xargs]:.1f} s: {totals[by_runner] / totals[by_xargs]:.3f} of that of xargs")
-
-
-def by_xargs(tests):
-    with tempfile.TemporaryFile("w+") as lines:
-        for number, test in enumerate(tests):
-            env = [f"{name}={value}" for name, value in (test["env"] | {"TEST_SERIAL_ID": number}).items()]
-            argv = [str(args.tree / word) if word.startswith(("out/", "test/")) else word for word in test["argv"]]
-            lines.write(" ".join([*env, shlex.join(argv)]) + "\0")
-        lines.seek(0)
-        plain = Run(["xargs", "-0", "-n1", "-P2", "sh", "-c", WRAPPER, "sh"], stdin=lines).wait()
-    codes = (plain.dir / "codes").read_text().split()
-    print(f"xargs: {len(codes)} of {len(tests)} lines ran, {len(codes) - codes.count('0')} failed, {plain.seconds:.1f} s")
-    assert len(codes) == len(tests)
-    return plain.seconds
-
-
-def by_runner(tests):
-    ours = runner(*sorted({test["argv"][-1] for test in tests})).wait().describe("runner")
-    assert sum(map(len, ours.verdicts().values())) == len(tests)
-    return ours.seconds
 
 
 def isolate():
@@ -178,12 +138,11 @@ def peers():
 
 parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
 parser.add_argument("tree", type=lambda path: Path(path).resolve())
-parser.add_argument("what", choices=["verdicts", "xargs", "isolate", "twice", "peers"])
+parser.add_argument("what", choices=["verdicts", "isolate", "twice", "peers"])
 parser.add_argument("suites", nargs="*")
-parser.add_argument("--slices", type=int, default=10, help="for xargs: the two take turns this often, because a machine's speed drifts")
 parser.add_argument("--local-jobs", type=int, default=0, help="for peers: with 1, this machine takes part and confirms their failures")
 parser.add_argument("--user", type=int, metavar="UID")
-parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parent.parent / "target/release/runner")
+parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parents[2] / "target/release/runner")
 args = parser.parse_args()
 if "IN_NAMESPACE" not in os.environ:
     os.execvp("unshare", ["unshare", "-n", "sh", "-c", 'ip link set lo up && IN_NAMESPACE=1 exec "$@"', "sh", sys.executable, *sys.argv])

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Compares the tests that runner would run with those of V8's own runner, in many builds and variants, as one table.
 
-usage: benches/listings.sh [-j N] [--suites "a b"] [--variants "default exhaustive"] [--builds "release debug"]
-                           TREE... [-- run-tests.py options]
+usage: tests/conformance/listings.py [-j N] [--suites "a b"] [--variants "default exhaustive"] [--builds "release debug"]
+                                     TREE... [-- run-tests.py options]
 
 TREE is V8 6.7 or later. From 9.8 on, each row is one `runner verify`. Older runners need Python 2.7, and are asked by
 list_modern.py. The release build is out/build (v8_build_config.json, d8 and inspector-test; any programs will do) if it
-exists. Otherwise it is generated, as all other builds are: benches/builds.py --kinds. The default suites are those of
+exists. Otherwise it is generated, as all other builds are: tests/conformance/builds.py --kinds. The default suites are those of
 SUITES below that the tree has; unittests, cctest, bigint, wasm-api-tests, fuzzer and mkgrokdump, with generated programs,
 only run if named. `--variants each` stands for all variants of the tree. Options after `--` are passed to both sides.
 
@@ -67,7 +67,8 @@ def verified(job, work):
 def compared(job, work):
     """As `verified`, for a tree whose runner needs Python 2."""
     listing = work / "v8.jsonl"
-    theirs = output([*trees.own_listing(job.tree, job.outdir, job.variants, job.suite, listing), "--", *job.options])
+    lister = [trees.python_of(job.tree), trees.HERE / "list_modern.py"]
+    theirs = output([*lister, job.tree, job.outdir, listing, job.variants, job.suite, "--", *job.options])
     ours = output([trees.runner(), "--list-format=json", *job.arguments()])
     for done in theirs, ours:
         # Both exit with 2 if no test would run.
@@ -144,7 +145,7 @@ def main():
     if "--" in words:
         at = words.index("--")
         words, given = words[:at], words[at + 1:]
-    parser = argparse.ArgumentParser(prog="benches/listings.sh", description=__doc__,
+    parser = argparse.ArgumentParser(prog="tests/conformance/listings.py", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("-j", type=int, default=1, dest="jobs", help="listings at once (default 1)")
     parser.add_argument("--suites")

@@ -1,0 +1,197 @@
+"""Benchmarks on one machine. Each takes the options and an empty directory, and yields rows."""
+
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from measuring import Failed, Row, compile_c, median, need, ratio, run, seconds
+
+sys.path.append(str(Path(__file__).resolve().parent.parent / "tests" / "conformance"))
+import builds  # noqa: E402
+import trees  # noqa: E402
+
+# With an engine that exits at once, all tests that are expected to fail end unexpectedly: more than a run tolerates.
+RUN_ALL = ["-j2", "--exit-after-n-failures=0"]
+SOME_FAIL = (0, 1)
+
+# A process inherits the peak memory of the one that forked it, and Python is larger than runner.
+PEAK_MEMORY = r"""
+#include <stdio.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+int main(int argc, char **argv) {
+  if (fork() == 0) {
+    if (freopen("/dev/null", "w", stdout)) execv(argv[1], argv + 1);
+    return 127;
+  }
+  int status;
+  struct rusage usage;
+  if (wait3(&status, 0, &usage) < 0 || !WIFEXITED(status)) return 127;
+  printf("%ld\n", usage.ru_maxrss);
+  return WEXITSTATUS(status);
+}
+"""
+
+# An engine whose first run writes the time to the file MARK.
+MARKING_ENGINE = r"""
+#include <stdio.h>
+#include <time.h>
+int main(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  FILE *mark = fopen("MARK", "wx");
+  if (mark) fprintf(mark, "%lld.%09ld", (long long)now.tv_sec, now.tv_nsec);
+  return 0;
+}
+"""
+
+
+def on_tree(runner, root, *words):
+    """Returns the command of a runner on a tree, without the user's settings."""
+    return [runner, "--root", root, "--no-config", "--random-seed=7", *words]
+
+
+def v8_name(tree):
+    return "V8 {}.{}".format(*trees.version(tree))
+
+
+def stub_build(tree, out):
+    """Makes a release build of a V8 tree whose programs exit at once, so that only the runner is timed."""
+    builds.write(tree, out, "release")
+    return out
+
+
+def xargs(work, program, commands):
+    """Returns the command with which xargs runs `program` once for each list of arguments, two at a time."""
+    lines = work / "xargs-lines"
+    lines.write_text("".join(shlex.join(arguments) + "\n" for arguments in commands))
+    return ["xargs", "-a", lines, "-P2", "-L1", program]
+
+
+def check_ran(command, cwd, expected):
+    """Fails unless V8's runner or ours says in its summary that it has run this many tests."""
+    output = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+    counts = re.findall(rb"^(?:>>> )?(\d+) tests(?: ran|: )", output, re.MULTILINE)
+    if not counts or int(counts[-1]) != expected:
+        raise Failed(f"{command[0]} did not run {expected} tests:\n{output[-500:].decode(errors='replace')}")
+
+
+def mjsunit(options, work):
+    """mjsunit against xargs and against V8's own runner, and its memory"""
+    tree = need(options.v8, "--v8")[-1]
+    out = stub_build(tree, work / "out")
+    suite = "mjsunit/es7/*" if options.quick else "mjsunit"
+    ours = on_tree(options.runner, tree, "--outdir", out, *RUN_ALL, suite)
+    listing = map(json.loads, run([*ours, "--list-format=json"]).splitlines())
+    commands = [test["argv"][1:] for test in listing if not test["skipped"]]
+    check_ran(ours, tree, len(commands))
+    what = f"{v8_name(tree)}, {len(commands):,} tests of mjsunit"
+
+    floor = xargs(work, out / "d8", commands)
+    yield ratio(f"{what}, against `xargs -P2`", options.runs(7), lambda: seconds(ours, SOME_FAIL),
+                lambda: seconds(floor, cwd=tree), target=1)
+
+    theirs = [trees.python_of(tree), "-B", "tools/run-tests.py", "--outdir", out, *RUN_ALL, suite]
+
+    def run_tests_py():
+        start = time.perf_counter()
+        check_ran(theirs, tree, len(commands))
+        return time.perf_counter() - start
+
+    yield ratio(f"{what}, against `run-tests.py`", 1, lambda: seconds(ours, SOME_FAIL), run_tests_py, target=0.2)
+
+    peak = compile_c(PEAK_MEMORY, work / "peak")
+    kibibytes = median(options.runs(3), lambda: int(run([peak, *ours], SOME_FAIL)))
+    yield Row(f"{what}: peak memory", kibibytes / 1024, "MiB", target=60)
+
+
+def start(options, work):
+    """an empty run, and the time until the first test in each V8 tree"""
+    tree = need(options.v8, "--v8")[-1]
+    # intl has no slow tests, and a run without tests exits with 2.
+    empty = on_tree(options.runner, tree, "--outdir", stub_build(tree, work / "out"), "--slow-tests=run", "intl")
+    yield Row("an empty run", 1000 * median(options.runs(51), lambda: seconds(empty, good=(2,))), "ms", target=30)
+
+    mark = work / "mark"
+    engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), work / "engine")
+    for number, tree in enumerate(options.v8):
+        out = stub_build(tree, work / f"marking{number}")
+        for program in ("d8", "inspector-test"):
+            shutil.copy(engine, out / program)
+        command = on_tree(options.runner, tree, "--outdir", out, *RUN_ALL, "d8_default", "inspector")
+        delay = median(options.runs(11), lambda: until_marked(command, mark))
+        # In later trees, Python evaluates the tables of V8's runner first.
+        target = 100 if trees.version(tree) <= (13, 8) else 1000
+        yield Row(f"{v8_name(tree)}: until the first test starts", 1000 * delay, "ms", target)
+
+
+def until_marked(command, mark):
+    """Returns the seconds from the start of a run to the start of its first test."""
+    mark.unlink(missing_ok=True)
+    start = time.clock_gettime(time.CLOCK_MONOTONIC)
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as runner:
+        while not mark.exists() or not mark.read_text():
+            if runner.poll() is not None:
+                raise Failed("the run ended without starting a test")
+            time.sleep(0.02)
+        runner.terminate()
+    return float(mark.read_text()) - start
+
+
+def listing_row(options, what, root, *words):
+    command = on_tree(options.runner, root, "--list", *words)
+    lines = run(command).count(b"\n")
+    return Row(what, 1000 * median(options.runs(7), lambda: seconds(command)), "ms", detail=f"{lines:,} lines")
+
+
+def list_v8(options, work):
+    """listing mjsunit"""
+    tree = need(options.v8, "--v8")[-1]
+    words = ["--outdir", stub_build(tree, work / "out"), "--variants=exhaustive", "mjsunit"]
+    yield listing_row(options, f"{v8_name(tree)}: listing mjsunit in all variants", tree, *words)
+
+
+def list_test262(options, _work):
+    """listing test262"""
+    yield listing_row(options, "listing test262", need(options.test262, "--test262"))
+
+
+def list_node(options, _work):
+    """listing Node's tests"""
+    yield listing_row(options, "listing Node's tests", need(options.node, "--node"))
+
+
+def test262_sample(options, runner):
+    """Returns a name for a sample of test262, and the command that runs it on the built-in shell."""
+    shards = 500 if options.quick else 10
+    words = [*RUN_ALL, "--no-history", "--no-network", f"--shard-count={shards}", "--shard-run=1"]
+    return f"1/{shards} of test262 on the built-in shell", on_tree(runner, need(options.test262, "--test262"), *words)
+
+
+def test262(options, _work):
+    """a sample of test262 on the built-in shell"""
+    what, command = test262_sample(options, options.runner)
+    yield Row(what, median(1, lambda: seconds(command, SOME_FAIL)), "s")
+
+
+def warm(options, work):
+    """test262 on node with --warm, against xargs"""
+    root = need(options.test262, "--test262")
+    node = need(shutil.which("node"), "node")
+    area = "built-ins/Array/of" if options.quick else "built-ins/Array/prototype/map"
+    ours = on_tree(options.runner, root, *RUN_ALL, "--no-history", "--no-network", "--shell", node, area)
+    run([*ours, "--keep-compiled", work / "kept"], SOME_FAIL)
+    files = [file for file in sorted((work / "kept").rglob("*.js")) if file.stem.endswith((".default", ".strict", ".module"))]
+    floor = xargs(work, node, [["--no-warnings", "--experimental-vm-modules", str(file)] for file in files])
+    # xargs exits with 123 if a test fails. It stops early only with other codes.
+    yield ratio(f"{len(files)} runs of test262 on node with `--warm 500`, against `xargs -P2`", options.runs(2),
+                lambda: seconds([*ours, "--warm=500"], SOME_FAIL), lambda: seconds(floor, (0, 123), root), target=0.25)
+
+
+BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, test262, warm]
