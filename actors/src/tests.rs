@@ -114,10 +114,10 @@ fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
         ),
         (25, 25, 0)
     );
-    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
+    assert_eq!(RunEnd::new(summary).conclusion().exit_code, 1);
     assert_eq!(
         incoming.last(),
-        Some(&EventKind::RunFinished(Box::new(RunEnd::of(summary))))
+        Some(&EventKind::RunFinished(Box::new(RunEnd::new(summary))))
     );
     assert!(incoming.contains(&EventKind::Listed {
         tests: 50,
@@ -143,7 +143,7 @@ fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
 fn an_empty_run_ends_at_once() {
     for is_empty in [false, true] {
         let (summary, incoming) = run_quietly(RunOptions { ..options() }, Fake::scripts(0, ""));
-        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 2);
+        assert_eq!(RunEnd::new(summary).conclusion().exit_code, 2);
         assert_eq!(incoming.len(), 3, "{incoming:?}");
     }
 }
@@ -245,7 +245,7 @@ fn a_stop_request_ends_running_tests_and_counts_the_unrun_ones() {
     let summary = result.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(30));
     assert_eq!((summary.counts.finished(), summary.not_run), (0, 5));
-    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 4);
+    assert_eq!(RunEnd::new(summary).conclusion().exit_code, 4);
     assert!(incoming.contains(&EventKind::Stopping(StopReason::Terminated)));
 }
 
@@ -284,7 +284,7 @@ fn a_second_stop_request_kills_stubborn_tests() {
         stop,
     );
     let summary = result.unwrap();
-    assert_eq!(RunEnd::of(summary).conclusion().exit_code, 3);
+    assert_eq!(RunEnd::new(summary).conclusion().exit_code, 3);
     assert_eq!(summary.not_run, 1);
 }
 

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use flotilla_messages::inputs::{Directory, LARGEST_PACK, Pack};
+use flotilla_messages::inputs::{Directory, MAX_PACK_SIZE, Pack};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -14,6 +14,6 @@ fuzz_target!(|bytes: &[u8]| {
     let pack = Pack { unpacked: u32::from_be_bytes(*claim), data: data.to_vec() };
     if let Ok(unpacked) = pack.unpack() {
         let held: usize = unpacked.parts().map(|part| part.bytes.len()).sum();
-        assert!(held <= LARGEST_PACK);
+        assert!(held <= MAX_PACK_SIZE);
     }
 });

@@ -8,7 +8,7 @@ use ed25519_dalek::pkcs8::{EncodePrivateKey, EncodePublicKey};
 use ed25519_dalek::{Signer, SigningKey};
 use flotilla_net::trust::identity::{Identity, NoPublicKey, public_key};
 use flotilla_fuzz::{altered};
-use flotilla_messages::fingerprint::{key_of_spki, spki};
+use flotilla_messages::fingerprint::{key_from_spki, spki};
 use libfuzzer_sys::{fuzz_target};
 
 fuzz_target!(|input: &[u8]| {
@@ -35,7 +35,7 @@ fuzz_target!(|input: &[u8]| {
     match public_key(&text) {
         Ok(read) => {
             assert!(!read.is_weak());
-            assert_eq!(key_of_spki(&spki(&read)), Ok(read), "its binary form is the one that TLS shows");
+            assert_eq!(key_from_spki(&spki(&read)), Ok(read), "its binary form is the one that TLS shows");
             let again = read.to_public_key_pem(LineEnding::LF).expect("it was read");
             assert_eq!(public_key(again.as_bytes()), Ok(read));
             assert!(Identity::from_pem(&text).is_none(), "a public key is no private one");

@@ -1,21 +1,22 @@
-//! Test cases: everything a machine needs to run one test, independent of the suite it came from.
+//! Test cases: everything a machine needs to run one test, whichever suite it came from.
+//!
+//! A [`TestCase`] names no absolute path, so that it means the same on every machine: an [`Arg`] becomes a word of the
+//! command only where the test runs. [`TestContent`] is the part of a case that decides its outcome.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::arg::{Arg, COMPILED, HARNESS};
+use crate::inputs::Digest;
 use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
-use crate::process_setup::ProcessSetup;
-use crate::recipe::{Recipe, harness_path};
-use crate::skip::SkippedTest;
+use crate::recipe::{Part, Recipe, harness_path};
+use crate::untrusted::with_bytes_shown;
 use crate::warm::WarmRun;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
@@ -98,7 +99,7 @@ pub struct TestCase {
     pub prefix: Vec<String>,
     /// The program.
     pub program: Program,
-    /// Its arguments.
+    /// The program's arguments.
     pub args: Vec<Arg>,
     /// Whether an [`Arg::Path`] among them is passed relative to the root, in which tests run (V8 15.6).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -154,22 +155,6 @@ pub struct TestCase {
     pub random_seed: Option<i64>,
 }
 
-impl SetupCommand {
-    /// The command words on a machine, as for [`TestCase::argv`].
-    pub fn argv(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
-        let mut argv = self.program.words(root, builtin);
-        argv.extend(self.args.iter().map(|arg| arg.resolve(root)));
-        argv
-    }
-
-    /// The command words with paths relative to the root.
-    pub fn relative_argv(&self) -> Vec<String> {
-        let mut argv = self.program.relative_words();
-        argv.extend(self.args.iter().map(Arg::relative));
-        argv
-    }
-}
-
 impl TestCase {
     /// Creates a test that runs a program without arguments, and passes with exit code 0.
     pub fn new(name: TestName, program: Program, timeout: Duration) -> Self {
@@ -213,7 +198,7 @@ impl TestCase {
         self.argv_with(&self.args, root, builtin, compiled)
     }
 
-    /// The same with other arguments.
+    /// The command words as for [`argv`](Self::argv), with `args` in place of the test's own arguments.
     pub fn argv_with(
         &self,
         args: &[Arg],
@@ -232,14 +217,14 @@ impl TestCase {
         argv
     }
 
-    /// Its arguments, and those of its warm engine.
+    /// The arguments of the test, and those of its warm engine.
     pub fn all_args(&self) -> impl Iterator<Item = &Arg> {
         self.args
             .iter()
             .chain(self.warm.iter().flat_map(|warm| &warm.args))
     }
 
-    /// Its recipe, and that for its warm engine.
+    /// The recipe of the test, and the one for its warm engine.
     pub fn all_recipes(&self) -> impl Iterator<Item = &Recipe> {
         self.recipe
             .as_deref()
@@ -281,14 +266,30 @@ impl TestCase {
 pub struct SetupCommand {
     /// The program.
     pub program: Program,
-    /// Its arguments.
+    /// The program's arguments.
     pub args: Vec<Arg>,
     /// Variables set for it on top of the run's environment.
     pub env: BTreeMap<String, String>,
     /// Variables of the run's environment that it must not see.
     pub unset_env: Vec<String>,
-    /// Its time limit. Whatever it starts ends with it.
+    /// The time limit of the command. Whatever the command starts ends with it.
     pub timeout: Duration,
+}
+
+impl SetupCommand {
+    /// The command words on a machine, as for [`TestCase::argv`].
+    pub fn argv(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
+        let mut argv = self.program.words(root, builtin);
+        argv.extend(self.args.iter().map(|arg| arg.resolve(root)));
+        argv
+    }
+
+    /// The command words with paths relative to the root.
+    pub fn relative_argv(&self) -> Vec<String> {
+        let mut argv = self.program.relative_words();
+        argv.extend(self.args.iter().map(Arg::relative));
+        argv
+    }
 }
 
 /// An empty test that shows whether a program can run the tests of a suite at all.
@@ -296,7 +297,7 @@ pub struct SetupCommand {
 pub struct Trial {
     /// The program.
     pub program: Program,
-    /// Its arguments.
+    /// The program's arguments.
     pub args: Vec<Arg>,
     /// The files that they name.
     pub recipe: Recipe,
@@ -321,105 +322,8 @@ impl Trial {
     }
 }
 
-/// A group of tests that never run at the same time, by the hash of its name. Two names with the same hash only keep
-/// more tests apart than necessary.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct TestGroup(NonZeroU32);
-
-impl TestGroup {
-    /// The group of this name.
-    pub fn named(name: &str) -> Self {
-        let hash = crate::hash::history_key(name);
-        Self(NonZeroU32::new((hash ^ hash >> 32) as u32).unwrap_or(NonZeroU32::MIN))
-    }
-}
-
-/// One entry in the stream of tests to run. Compact, since a run can have half a million.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    /// The test's number in this run.
-    pub id: CaseId,
-    /// Marked SLOW: such tests start first.
-    pub slow: bool,
-    /// Marked HEAVY: only a few may run at once on one machine.
-    pub heavy: bool,
-    /// Whether it is [serial](TestCase::serial).
-    pub serial: bool,
-    /// Its [group](TestCase::group): only one of its tests may run at a time.
-    pub group: Option<TestGroup>,
-    /// Identifies the test across runs, to look up its earlier durations and outcomes:
-    /// [`history_key`](crate::history_key) of [`TestCase::id`].
-    pub history_key: u64,
-}
-
-/// A test that cannot be run. This is the verdict of that test; it never ends the run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{reason}")]
-pub struct Unrunnable {
-    /// The test's suite, name and variant.
-    pub name: TestName,
-    /// A stable identity, like [`TestCase::id`].
-    pub id: String,
-    /// The obstacle, with the file it concerns; reads well after "cannot run the test: ".
-    pub reason: String,
-}
-
-impl Unrunnable {
-    /// The error for an id that names no test of this run.
-    pub fn no_such_test(id: CaseId) -> Self {
-        let name = TestName {
-            suite: String::new(),
-            name: String::new(),
-            variant: String::new(),
-            detail: None,
-        };
-        Self {
-            name,
-            id: id.0.to_string(),
-            reason: "there is no such test".into(),
-        }
-    }
-}
-
-/// The tests of a run. `suites` implements it; the scheduler takes the entries, and an executor asks for the case of
-/// one. Both are lazy: tests start running before listing is complete.
-pub trait Cases: Send + Sync {
-    /// The tests to run, in starting order, found while the iterator advances.
-    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_>;
-
-    /// Everything needed to run one test.
-    ///
-    /// # Errors
-    /// [`Unrunnable`] when the test's files cannot be read or are invalid.
-    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>>;
-
-    /// The names of a test. Override it if they are known without making the case.
-    fn name(&self, id: CaseId) -> TestName {
-        match self.case(id) {
-            Ok(case) => case.name,
-            Err(unrunnable) => unrunnable.name,
-        }
-    }
-
-    /// The file from which the case of a test is made, if there is one: an absolute path.
-    fn source_file(&self, _id: CaseId) -> Option<PathBuf> {
-        None
-    }
-
-    /// The number of tests that [`Self::entries`] has skipped so far, each counted once.
-    fn skipped(&self) -> u64 {
-        0
-    }
-
-    /// These tests, made one by one while the iterator advances.
-    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
-        Box::new(std::iter::empty())
-    }
-}
-
 /// Resolves `.` and `..` in a path lexically, as Python's `os.path.normpath` does.
 pub fn normalize(path: &Path) -> PathBuf {
-    use std::path::Component;
     let mut out = PathBuf::new();
     for component in path.components() {
         match component {
@@ -435,6 +339,235 @@ pub fn normalize(path: &Path) -> PathBuf {
         }
     }
     out
+}
+
+/// One argument. Paths stay relative until the machine that runs the test prepends its root.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Arg {
+    /// Passed unchanged.
+    Text(String),
+    /// A path below the root, `/` between components.
+    Path(String),
+    /// A path below the root inside other text (`TEST_FILE_NAME="<path>"`).
+    Embedded {
+        /// The text before the path.
+        before: String,
+        /// The path, relative to the root.
+        path: String,
+        /// The text after it.
+        after: String,
+    },
+    /// The file that [`TestCase::recipe`](crate::TestCase::recipe) describes, wherever the executor puts it.
+    Compiled,
+    /// The harness file of [`TestCase::recipe`](crate::TestCase::recipe), which the shell reads before that.
+    Harness,
+}
+
+/// Placeholder for the path of the file generated for a test, as long as that is not known.
+pub const COMPILED: &str = "%{compiled}";
+/// Placeholder for the path of the harness file that is read before it.
+pub const HARNESS: &str = "%{compiled-harness}";
+
+impl Arg {
+    /// `path` as an argument: relative if it is below `root`, otherwise unchanged. An argument is text: bytes that are
+    /// not UTF-8 are [escaped](crate::with_bytes_shown), so that the error about a missing file shows them.
+    pub fn below(root: &Path, path: &Path) -> Self {
+        let text = |path: &Path| with_bytes_shown(path.as_os_str().as_encoded_bytes()).into_owned();
+        match path.strip_prefix(root) {
+            Ok(relative) => Self::Path(text(relative)),
+            Err(_) => Self::Text(text(path)),
+        }
+    }
+
+    /// The argument as it is passed to the process on a machine whose root is `root`.
+    pub fn resolve(&self, root: &Path) -> OsString {
+        match self {
+            Self::Text(text) => text.into(),
+            Self::Path(path) => root.join(path).into_os_string(),
+            Self::Embedded {
+                before,
+                path,
+                after,
+            } => {
+                let mut text = OsString::from(before);
+                text.push(root.join(path));
+                text.push(after);
+                text
+            }
+            Self::Compiled => COMPILED.into(),
+            Self::Harness => HARNESS.into(),
+        }
+    }
+
+    /// The argument with its path relative to the root: what listings show.
+    pub fn relative(&self) -> String {
+        self.relative_text().into_owned()
+    }
+
+    pub(crate) fn relative_text(&self) -> Cow<'_, str> {
+        match self {
+            Self::Text(text) | Self::Path(text) => text.into(),
+            Self::Embedded {
+                before,
+                path,
+                after,
+            } => format!("{before}{path}{after}").into(),
+            Self::Compiled => COMPILED.into(),
+            Self::Harness => HARNESS.into(),
+        }
+    }
+}
+
+/// How the process of a test differs from a plain one. The default differs in nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProcessSetup {
+    /// What its standard streams are connected to.
+    pub streams: Streams,
+    /// The limit of its address space in bytes (RLIMIT_AS).
+    pub address_space: Option<u64>,
+    /// Whether it must leave no core file (RLIMIT_CORE).
+    pub no_core: bool,
+    /// The umask of the process; `None`: that of the executor.
+    pub umask: Option<u32>,
+    /// Whether it gets SIGABRT instead of SIGTERM when it exceeds its time limit.
+    pub abort_on_timeout: bool,
+    /// Whether it talks to other machines, and so cannot have a network namespace of its own.
+    pub needs_network: bool,
+    /// The variables whose values the executor supplies, by name.
+    pub supplied: Vec<(String, Supplied)>,
+}
+
+/// What the standard streams of a test are connected to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Streams {
+    /// No input; both outputs are pipes.
+    #[default]
+    Pipes,
+    /// No input; both outputs are regular files. Node writes to these synchronously, and its tests rely on that.
+    Files,
+    /// All three are one pseudo-terminal, which is the controlling one. All output counts as standard output.
+    Terminal {
+        /// The file whose content is typed.
+        input: Option<Arg>,
+    },
+}
+
+/// A value that only the executor of a test knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Supplied {
+    /// A number that no other attempt of the run has.
+    LeaseNumber,
+    /// The number of the slot, from 0.
+    SlotNumber,
+    /// An empty directory outside the tree, which no other running test uses.
+    Directory,
+}
+
+impl ProcessSetup {
+    /// Returns the file that is typed into the terminal, if there is one.
+    pub fn input(&self) -> Option<&Arg> {
+        match &self.streams {
+            Streams::Terminal { input } => input.as_ref(),
+            Streams::Pipes | Streams::Files => None,
+        }
+    }
+}
+
+/// The content of a test: its command, its expectation, and the files that it names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TestContent {
+    /// The digest of everything but the files, without the run's seed: a test that depends on the seed is flaky.
+    pub digest: Digest,
+    /// The files, relative to the root, in a fixed order. Other files that the test reads are not known.
+    pub files: Vec<String>,
+}
+
+/// The parts of a case that can change its outcome.
+#[derive(Serialize)]
+struct DecidingParts<'a> {
+    prefix: &'a [String],
+    args: Vec<Arg>,
+    recipe: Option<&'a Recipe>,
+    env: Vec<(&'a String, &'a String)>,
+    unset_env: &'a [String],
+    timeout: Duration,
+    judge: &'a Judge,
+    expected: &'a [Outcome],
+}
+
+impl TestContent {
+    /// Digests a case, and lists the files that it names.
+    pub fn new(case: &TestCase) -> Self {
+        let seed = case.random_seed.map(|seed| seed.to_string());
+        // Each run has another seed, which must not make the same test look like a new one. The seed is either an
+        // argument of its own or the value after an `=`.
+        let seedless = |arg: &Arg| match (arg, &seed) {
+            (Arg::Text(text), Some(seed)) => match text.strip_suffix(seed.as_str()) {
+                Some(option) if option.is_empty() || option.ends_with('=') => {
+                    Arg::Text(option.to_owned())
+                }
+                _ => arg.clone(),
+            },
+            _ => arg.clone(),
+        };
+        let deciding = DecidingParts {
+            prefix: &case.prefix,
+            args: case.args.iter().map(seedless).collect(),
+            recipe: case.recipe.as_deref(),
+            env: case.env.iter().collect(),
+            unset_env: &case.unset_env,
+            timeout: case.timeout,
+            judge: &case.judge,
+            expected: &case.expectation.outcomes,
+        };
+        // Cases are sent to peers, so that they always have a CBOR form.
+        let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
+        Self {
+            digest: Digest::of(&bytes),
+            files: own_files(case).cloned().collect(),
+        }
+    }
+}
+
+/// All files below the root that a case names: those of its content, its program, and those of its setup command.
+pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
+    let setup = case.setup.as_deref();
+    let programs = setup
+        .map(|setup| &setup.program)
+        .into_iter()
+        .chain([&case.program]);
+    let shells = programs.filter_map(|program| match program {
+        Program::Shell(shell) => Some(shell),
+        Program::Builtin => None,
+    });
+    own_files(case).chain(
+        shells
+            .chain(setup.into_iter().flat_map(|setup| &setup.args))
+            .filter_map(path_of),
+    )
+}
+
+fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
+    let in_recipe = case.recipe.iter().flat_map(|recipe| {
+        let parts = recipe.all_parts().filter_map(|part| match part {
+            Part::File(path) | Part::QuotedFile(path) => Some(path),
+            Part::Text(_) | Part::QuotedPath(_) => None,
+        });
+        parts.chain(&recipe.beside)
+    });
+    case.args
+        .iter()
+        .chain(&case.expected_file)
+        .filter_map(path_of)
+        .chain(in_recipe)
+}
+
+fn path_of(arg: &Arg) -> Option<&String> {
+    match arg {
+        Arg::Path(path) | Arg::Embedded { path, .. } => Some(path),
+        Arg::Text(_) | Arg::Compiled | Arg::Harness => None,
+    }
 }
 
 #[cfg(test)]
@@ -470,5 +603,34 @@ mod tests {
         assert_eq!(normalize(Path::new("/a/b/../../c/./d")), Path::new("/c/d"));
         assert_eq!(normalize(Path::new("/../a")), Path::new("/a"));
         assert_eq!(normalize(Path::new("../a")), Path::new("../a"));
+    }
+
+    fn case(seed: i64) -> TestCase {
+        TestCase {
+            args: vec![
+                Arg::Text(format!("--random-seed={seed}")),
+                Arg::Text(seed.to_string()),
+                Arg::Path("test/a.js".into()),
+            ],
+            expected_file: Some(Arg::Path("test/a.out".into())),
+            random_seed: Some(seed),
+            ..TestCase::for_tests("a")
+        }
+    }
+
+    #[test]
+    fn the_seed_is_no_part_of_the_content_but_flags_and_expectations_are() {
+        let content = TestContent::new(&case(7));
+        assert_eq!(content, TestContent::new(&case(1234)));
+        assert_eq!(content.files, ["test/a.js", "test/a.out"]);
+        let mut other = case(7);
+        other.args.push(Arg::Text("--jitless".into()));
+        assert_ne!(content.digest, TestContent::new(&other).digest);
+        let mut other = case(7);
+        other.expectation.outcomes = vec![Outcome::Fail];
+        assert_ne!(content.digest, TestContent::new(&other).digest);
+        other.expectation = case(7).expectation;
+        other.expectation.reason = Some("a comment".into());
+        assert_eq!(content, TestContent::new(&other));
     }
 }

@@ -1,8 +1,10 @@
-//! How well a machine confines the tests of its clients.
+//! How well a machine confines the tests of its clients, and the signs in an output that a test ran into that.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+
+use crate::outcome::Output;
 
 /// How well tests are confined; a greater value is stricter. docs/security.md says what each one promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,5 +39,54 @@ impl fmt::Display for Extent {
             Self::Partial => "partial",
             Self::Full => "full",
         })
+    }
+}
+
+/// What confinement means for a test, for users.
+pub const PEERS_CONFINE: &str =
+    "peers confine tests, which cannot reach the network or files outside the tree there";
+
+/// The errors that confinement causes: the name, and the text of glibc or musl in lower case.
+const ERRORS: [(&str, &str); 5] = [
+    ("EACCES", "permission denied"),
+    ("EPERM", "operation not permitted"),
+    ("EROFS", "read-only file system"),
+    ("ENETUNREACH", "network is unreachable"),
+    ("ENETUNREACH", "network unreachable"),
+];
+
+/// Returns the name of an error that the output mentions and that confinement can cause, such as `EACCES`.
+pub fn denial(output: &Output) -> Option<&'static str> {
+    mentioned(&output.stderr.bytes).or_else(|| mentioned(&output.stdout.bytes))
+}
+
+fn mentioned(bytes: &[u8]) -> Option<&'static str> {
+    let text = String::from_utf8_lossy(bytes);
+    let lower = text.to_ascii_lowercase();
+    let words = || text.split(|char: char| !char.is_ascii_alphanumeric());
+    let has_word = |name| text.contains(name) && words().any(|word| word == name);
+    ERRORS
+        .into_iter()
+        .find(|&(name, phrase)| lower.contains(phrase) || has_word(name))
+        .map(|(name, _)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_are_recognized_by_name_and_by_text() {
+        assert_eq!(mentioned(b"cat: /x\xff: Permission denied"), Some("EACCES"));
+        assert_eq!(mentioned(b"{ code: 'EPERM' }"), Some("EPERM"));
+        assert_eq!(
+            mentioned(b"[Errno 30] Read-only file system"),
+            Some("EROFS")
+        );
+        assert_eq!(
+            mentioned(b"connect: network is unreachable"),
+            Some("ENETUNREACH")
+        );
+        assert_eq!(mentioned(b"FILEPERMS: No such file or directory"), None);
     }
 }

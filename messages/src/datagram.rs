@@ -13,8 +13,8 @@
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
-use crate::fingerprint::{Fingerprint, KeyError, key_of_bytes};
-use crate::label::{Label, MachineName, NAME_SIZE};
+use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
+use crate::pairing::{Label, MachineName, NAME_SIZE};
 
 /// The size of a datagram of version 2 in bytes; with headers still far below any MTU.
 pub const DATAGRAM_SIZE: usize = LABELLED.body + SIGNATURE_SIZE;
@@ -206,7 +206,7 @@ impl Datagram {
         };
         check(&presence)?;
         let signature = Signature::from_bytes(&reader.take());
-        let key = key_of_bytes(&issuer)?;
+        let key = key_from_bytes(&issuer)?;
         form.signed(&bytes[..form.body], |message| {
             key.verify_strict(message, &signature)
         })

@@ -1,17 +1,15 @@
-//! The events of a run. Every reporter is given the same ones.
+//! The events of a run, and the trait [`Reporter`] of those who show or record them. Every reporter gets the same events.
 
+use std::fmt;
+use std::fmt::Debug;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
-use crate::changed::ChangedInputs;
-use crate::header::RunHeader;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict};
-use crate::placement::{Place, Placement};
-use crate::run_end::RunEnd;
-use crate::summary::{Asked, RunStats, RunningTest, StopReason};
+use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
 use crate::warm::Warmth;
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
@@ -44,11 +42,11 @@ pub enum EventKind {
     Started {
         /// The test.
         test: CaseId,
-        /// Its names.
+        /// The test's names.
         name: TestName,
         /// Where it runs.
         place: Place,
-        /// Its deadline, counted from its start.
+        /// The test's time limit, counted from its start.
         timeout: Duration,
     },
     /// A running test has taken a third of its deadline. At most one event for each attempt.
@@ -90,26 +88,26 @@ pub enum EventKind {
 pub struct PeerNews {
     /// The peer's name, as in [`Place::Peer`].
     pub peer: String,
-    /// Its part from now on.
+    /// The peer's part from now on.
     pub part: PeerPart,
 }
 
 /// A peer's part in the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerPart {
-    /// It was asked to join.
+    /// The peer was asked to join.
     Asked,
-    /// It runs tests from now on.
+    /// The peer runs tests from now on.
     Joined {
         /// Size of the packs that it was sent before it joined, in bytes.
         sent: u64,
     },
-    /// It runs no tests for now, and the summary does not mention that: it is a stranger, off, busy or not needed.
+    /// The peer runs no tests for now, and the summary does not mention that: it is a stranger, off, busy or not needed.
     Idle {
         /// The reason; reads well after "NAME was not used: ".
         reason: String,
     },
-    /// It runs no tests, or no further tests.
+    /// The peer runs no tests, or no further tests.
     Out {
         /// The reason; reads well after "NAME was not used: ".
         reason: String,
@@ -146,9 +144,9 @@ impl Times {
 pub struct TestReport {
     /// The test.
     pub test: CaseId,
-    /// Its names.
+    /// The test's names.
     pub name: TestName,
-    /// Its stable identity, which is the same in every run.
+    /// The test's stable identity, which is the same in every run.
     pub id: String,
     /// The outcome.
     pub outcome: Outcome,
@@ -227,11 +225,16 @@ impl TestReport {
 
     /// Where the result comes from, if not from a process of its own in this run.
     pub fn shortcut(&self) -> Option<Shortcut> {
-        let warm = self.has_warmth(Warmth::Warm).then_some(Shortcut::Warm);
-        self.is_cached().then_some(Shortcut::Cached).or(warm)
+        if self.is_cached() {
+            Some(Shortcut::Cached)
+        } else if self.has_warmth(Warmth::Warm) {
+            Some(Shortcut::Warm)
+        } else {
+            None
+        }
     }
 
-    /// Whether its output has this to do with a warm engine.
+    /// Whether a warm engine was involved in the output in this way.
     pub fn has_warmth(&self, warmth: Warmth) -> bool {
         self.output
             .as_ref()
@@ -266,13 +269,15 @@ impl TestReport {
 
     /// The reason why an unexpected outcome is doubtful, if it is: a rule that was not understood may apply.
     pub fn doubt(&self) -> Option<&str> {
-        let case = self.case.as_ref().filter(|_| !self.as_expected)?;
-        case.expectation.doubt.as_deref()
+        if self.as_expected {
+            return None;
+        }
+        self.case.as_ref()?.expectation.doubt.as_deref()
     }
 }
 
 /// The source of a result for which the run started no process of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Shortcut {
     /// The action cache of a Remote Execution server.
@@ -289,6 +294,268 @@ impl Shortcut {
             Self::Warm => "warm",
         }
     }
+}
+
+/// The event of giving a test to an executor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Placement {
+    /// The test.
+    pub test: CaseId,
+    /// How many tests were listed before it.
+    pub position: u32,
+    /// The executor.
+    pub place: Place,
+    /// The number of the attempt, from 1.
+    pub attempt: u32,
+    /// The reason.
+    pub why: Why,
+}
+
+/// The reason for giving a test to an executor. Reads well after "TEST on EXECUTOR: ".
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Why {
+    /// The test was the longest of the waiting tests, and the executor had capacity.
+    Next {
+        /// The test's estimated duration, if there is one; coarse, as in the scheduler's table.
+        expected: Option<Duration>,
+    },
+    /// As [`Next`](Self::Next), but near the end of the run, where each executor gets a share of the remaining tests.
+    Share {
+        /// The test's estimated duration, if there is one.
+        expected: Option<Duration>,
+    },
+    /// The test is HEAVY, and such tests start first since only a few may run at once.
+    Heavy,
+    /// The test is in a group, of which one test runs at a time, and others wait for it.
+    Group,
+    /// The test is serial: one such test runs at a time on a machine, so they start early.
+    Serial,
+    /// The test was taken from another executor that had not started it and would have started it much later.
+    TakenOver {
+        /// The other executor.
+        from: Place,
+    },
+    /// The test is late on another executor: it now runs on both, and the first result counts.
+    Late {
+        /// The other executor.
+        at: Place,
+        /// How long the other executor has had it.
+        since: Duration,
+    },
+    /// The test was leased to another executor when that one was lost.
+    Lost {
+        /// The lost executor.
+        at: Place,
+        /// Why that executor was lost.
+        reason: String,
+    },
+    /// The test was withdrawn from another executor.
+    TakenBack {
+        /// The other executor.
+        from: Place,
+        /// The reason, such as "it is not responding".
+        reason: String,
+    },
+    /// Peers were unable to run it.
+    Unable {
+        /// For each of them, its name and what prevented it.
+        reasons: Vec<String>,
+    },
+    /// A rerun after an unexpected outcome.
+    Rerun,
+    /// A serial test that failed beside other tests runs again without any.
+    Alone,
+    /// A confirmation on this machine of a peer's unexpected outcome.
+    Confirmation {
+        /// The peer's name.
+        peer: String,
+    },
+}
+
+impl Why {
+    /// The kind of reason as a word of the event log.
+    pub fn word(&self) -> &'static str {
+        match self {
+            Self::Next { .. } => "next",
+            Self::Share { .. } => "share",
+            Self::Heavy => "heavy",
+            Self::Group => "group",
+            Self::Serial => "serial",
+            Self::TakenOver { .. } => "taken_over",
+            Self::Late { .. } => "late",
+            Self::Lost { .. } => "lost",
+            Self::TakenBack { .. } => "taken_back",
+            Self::Unable { .. } => "unable",
+            Self::Rerun => "rerun",
+            Self::Alone => "alone",
+            Self::Confirmation { .. } => "confirmation",
+        }
+    }
+}
+
+/// Where a test ran.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Place {
+    /// On the runner's machine.
+    Local,
+    /// On the peer with this name.
+    Peer(String),
+}
+
+impl Place {
+    /// The peer's name, if it is a peer.
+    pub fn peer(&self) -> Option<&str> {
+        match self {
+            Self::Local => None,
+            Self::Peer(name) => Some(name),
+        }
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.peer().unwrap_or("this machine"))
+    }
+}
+
+impl fmt::Display for Why {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Next { expected: None } => f.write_str("next in the queue"),
+            Self::Next { expected } => write!(
+                f,
+                "longest of the remaining tests ({})",
+                Expected(*expected)
+            ),
+            Self::Share { expected } => {
+                write!(
+                    f,
+                    "its share of the remaining tests ({})",
+                    Expected(*expected)
+                )
+            }
+            Self::Heavy => f.write_str("next heavy test"),
+            Self::Group => f.write_str("next test of its group"),
+            Self::Serial => f.write_str("next serial test"),
+            Self::Alone => f.write_str("rerun alone, because it failed beside other tests"),
+            Self::TakenOver { from } => {
+                write!(f, "taken over from {from}, which would start it much later")
+            }
+            Self::Late { at, since } => {
+                write!(
+                    f,
+                    "second copy, because it is late on {at}, which has had it for {:.1} s",
+                    since.as_secs_f64()
+                )
+            }
+            Self::Lost { at, reason } => write!(f, "rerun, because {at} was lost: {reason}"),
+            Self::TakenBack { from, reason } => write!(f, "taken back from {from}: {reason}"),
+            Self::Unable { reasons } => write!(f, "peers cannot run it: {}", reasons.join("; ")),
+            Self::Rerun => f.write_str("rerun after an unexpected outcome"),
+            Self::Confirmation { peer } => write!(f, "to confirm the outcome from {peer}"),
+        }
+    }
+}
+
+struct Expected(Option<Duration>);
+
+impl fmt::Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.map(|expected| expected.as_secs_f64()) {
+            None => f.write_str("no estimate"),
+            Some(seconds) if seconds < 0.1 => write!(f, "est. {:.0} ms", seconds * 1000.0),
+            Some(seconds) => write!(f, "est. {seconds:.1} s"),
+        }
+    }
+}
+
+/// The changed files that an attempt rests on. Paths are for display, and relative to the root if they are below it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangedInputs {
+    /// The files that had other content, or were gone.
+    pub files: Vec<String>,
+    /// The test's source, if a peer ran its scanned content after it had changed. Cases are made on the client, from
+    /// the source as it is then.
+    pub source: Option<String>,
+    /// The changed files with which the test had failed, if this attempt with the scanned content replaces that failure.
+    pub failed_with: Vec<String>,
+}
+
+impl ChangedInputs {
+    /// The maximum number of files in a [note](Self::note).
+    const NAMED: usize = 3;
+
+    /// Whether no changed file concerns the attempt.
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.source.is_none() && self.failed_with.is_empty()
+    }
+
+    /// Formats `ran with a changed t/a.js`; `None` if nothing had changed.
+    pub fn note(&self) -> Option<String> {
+        if !self.files.is_empty() {
+            return Some(format!("ran with a changed {}", Self::list(&self.files)));
+        }
+        let scanned = self
+            .source
+            .as_ref()
+            .map(|source| format!("{source}, and any flags of the changed one"));
+        if self.failed_with.is_empty() {
+            return Some(format!("ran with the scanned {}", scanned?));
+        }
+        let changed = Self::list(&self.failed_with);
+        let scanned = scanned.as_deref().unwrap_or("content");
+        Some(format!(
+            "failed with a changed {changed}, then ran with the scanned {scanned}"
+        ))
+    }
+
+    fn list(files: &[String]) -> String {
+        let (named, others) = files.split_at(files.len().min(Self::NAMED));
+        let more = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more", others.len())
+        };
+        named.join(", ") + &more
+    }
+}
+
+/// A consumer of a run's events that shows or records them, such as the progress bar, JSON or JUnit. Called on the main
+/// thread: a slow reporter delays the run.
+pub trait Reporter {
+    /// Handles one event. `RunStarted` comes first, `RunFinished` last: neither an event nor a
+    /// tick follows it. The only exception is the notice that another reporter failed on that very event.
+    fn event(&mut self, event: &Event);
+
+    /// Returns true if [`Reporter::tick`] should be called. Asked at the start and before each tick.
+    fn wants_ticks(&self) -> bool {
+        false
+    }
+
+    /// Handles a tick, about ten times a second; `_status` is the state of the run at that moment.
+    fn tick(&mut self, _status: &RunStatus) {}
+}
+
+/// A standard stream that tests print to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PrintedTo {
+    /// Standard output.
+    Stdout,
+    /// Standard error.
+    Stderr,
+}
+
+/// Shows what tests print at once (`--no-capture`). The output is captured and judged all the same. Called on the threads that
+/// run the tests.
+pub trait OutputViewer: Debug + Send + Sync {
+    /// The process of this test is about to be started.
+    fn starts(&self, test: &TestName);
+
+    /// The process has printed these bytes.
+    fn prints(&self, to: PrintedTo, bytes: &[u8]);
+
+    /// The process has ended, and its verdict is about to be reported.
+    fn ends(&self);
 }
 
 #[cfg(test)]
@@ -313,5 +580,36 @@ mod tests {
             }
         );
         assert_eq!(Times::remote(ms(100), ms(20), ms(9000)), Times::default());
+    }
+
+    #[test]
+    fn reasons_read_well() {
+        let why = Why::Next {
+            expected: Some(Duration::from_millis(1250)),
+        };
+        assert_eq!(
+            why.to_string(),
+            "longest of the remaining tests (est. 1.2 s)"
+        );
+        let why = Why::Share { expected: None };
+        assert_eq!(
+            why.to_string(),
+            "its share of the remaining tests (no estimate)"
+        );
+        let why = Why::TakenOver {
+            from: Place::Peer("bob".into()),
+        };
+        assert_eq!(
+            why.to_string(),
+            "taken over from bob, which would start it much later"
+        );
+        let why = Why::Late {
+            at: Place::Local,
+            since: Duration::from_secs(3),
+        };
+        assert_eq!(
+            why.to_string(),
+            "second copy, because it is late on this machine, which has had it for 3.0 s"
+        );
     }
 }

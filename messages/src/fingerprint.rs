@@ -180,19 +180,19 @@ pub fn spki(key: &VerifyingKey) -> [u8; SPKI_SIZE] {
 ///
 /// # Errors
 /// [`KeyError`] for anything but the canonical encoding of an Ed25519 key, and for weak keys.
-pub fn key_of_spki(der: &[u8]) -> Result<VerifyingKey, KeyError> {
+pub fn key_from_spki(der: &[u8]) -> Result<VerifyingKey, KeyError> {
     let bytes = der
         .strip_prefix(&SPKI_HEAD)
         .and_then(|rest| rest.try_into().ok())
         .ok_or(KeyError::Malformed)?;
-    key_of_bytes(bytes)
+    key_from_bytes(bytes)
 }
 
 /// Reads a key from its 32 bytes.
 ///
 /// # Errors
 /// [`KeyError`] when they are not a point on the curve, or a weak key.
-pub fn key_of_bytes(bytes: &[u8; 32]) -> Result<VerifyingKey, KeyError> {
+pub fn key_from_bytes(bytes: &[u8; 32]) -> Result<VerifyingKey, KeyError> {
     let key = VerifyingKey::from_bytes(bytes).map_err(|_| KeyError::Malformed)?;
     if key.is_weak() {
         Err(KeyError::Weak)
@@ -228,7 +228,7 @@ mod tests {
             spki(&key).as_slice(),
             key.to_public_key_der().unwrap().as_bytes()
         );
-        assert_eq!(key_of_spki(&spki(&key)), Ok(key));
+        assert_eq!(key_from_spki(&spki(&key)), Ok(key));
     }
 
     #[test]
@@ -254,17 +254,17 @@ mod tests {
     #[test]
     fn other_bytes_are_no_key() {
         let good = spki(&key(1));
-        assert_eq!(key_of_spki(&good[..43]), Err(KeyError::Malformed));
+        assert_eq!(key_from_spki(&good[..43]), Err(KeyError::Malformed));
         assert_eq!(
-            key_of_spki(&[&good[..], &[0]].concat()),
+            key_from_spki(&[&good[..], &[0]].concat()),
             Err(KeyError::Malformed)
         );
         let mut other_kind = good;
         other_kind[8] = 0x6f; // The OID of X448.
-        assert_eq!(key_of_spki(&other_kind), Err(KeyError::Malformed));
+        assert_eq!(key_from_spki(&other_kind), Err(KeyError::Malformed));
         let mut identity = [0; 32];
         identity[0] = 1;
-        assert_eq!(key_of_bytes(&identity), Err(KeyError::Weak));
+        assert_eq!(key_from_bytes(&identity), Err(KeyError::Weak));
     }
 
     #[test]

@@ -80,9 +80,9 @@ impl ListRunner for PlainListRunner {
             .current_dir(&self.0)
             .stdin(Stdio::null())
             .envs(&command.env);
-        command.unset_env.iter().for_each(|name| {
+        for name in &command.unset_env {
             process.env_remove(name);
-        });
+        }
         let output = process.output().map_err(|error| error.to_string())?;
         Ok(ListOutput {
             exit: output.status.code().map_or(Exit::Signal(9), Exit::Code),

@@ -12,7 +12,7 @@
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
-use crate::fingerprint::{Fingerprint, key_of_bytes};
+use crate::fingerprint::{Fingerprint, key_from_bytes};
 
 /// Domain separation: prevents a handover's signatures from being valid for anything else signed by the same keys.
 const DOMAIN: &[u8] = b"flotilla handover v1\0";
@@ -34,7 +34,7 @@ pub struct Handover {
 /// The bytes are not a handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a handover that both of its keys have signed")]
-pub struct BadHandover;
+pub struct HandoverError;
 
 impl Handover {
     /// Signs that `new` replaces `old`.
@@ -55,24 +55,24 @@ impl Handover {
     /// Returns the old and the new key that the bytes name, without the cost of verifying them.
     ///
     /// # Errors
-    /// [`BadHandover`] unless they begin with two different, usable keys.
-    pub fn claimed(bytes: &[u8]) -> Result<[Fingerprint; 2], BadHandover> {
+    /// [`HandoverError`] unless they begin with two different, usable keys.
+    pub fn claimed(bytes: &[u8]) -> Result<[Fingerprint; 2], HandoverError> {
         Ok(keys(bytes)?.each_ref().map(Fingerprint::of))
     }
 
     /// Reads a handover and verifies both signatures.
     ///
     /// # Errors
-    /// [`BadHandover`] for anything but the exact bytes that both keys signed.
-    pub fn open(bytes: &[u8]) -> Result<Self, BadHandover> {
+    /// [`HandoverError`] for anything but the exact bytes that both keys signed.
+    pub fn open(bytes: &[u8]) -> Result<Self, HandoverError> {
         let ([body, by_old, by_new], []) = bytes.as_chunks::<64>() else {
-            return Err(BadHandover);
+            return Err(HandoverError);
         };
         let keys = keys(body)?;
         let signed = [DOMAIN, body].concat();
         for (key, signature) in keys.iter().zip([by_old, by_new]) {
             key.verify_strict(&signed, &Signature::from_bytes(signature))
-                .map_err(|_| BadHandover)?;
+                .map_err(|_| HandoverError)?;
         }
         let [old, successor] = keys.each_ref().map(Fingerprint::of);
         Ok(Self {
@@ -102,11 +102,11 @@ impl Handover {
     }
 }
 
-fn keys(bytes: &[u8]) -> Result<[VerifyingKey; 2], BadHandover> {
-    let key = |bytes| key_of_bytes(bytes).map_err(|_| BadHandover);
+fn keys(bytes: &[u8]) -> Result<[VerifyingKey; 2], HandoverError> {
+    let key = |bytes| key_from_bytes(bytes).map_err(|_| HandoverError);
     match bytes.as_chunks::<32>().0 {
         [old, new, ..] if old != new => Ok([key(old)?, key(new)?]),
-        _ => Err(BadHandover),
+        _ => Err(HandoverError),
     }
 }
 
@@ -141,7 +141,7 @@ mod tests {
             [&good[..], &[0]].concat(),
             Handover::sign(&old, &old).bytes,
         ] {
-            assert_eq!(Handover::open(&bad), Err(BadHandover));
+            assert_eq!(Handover::open(&bad), Err(HandoverError));
         }
     }
 }

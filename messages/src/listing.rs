@@ -1,12 +1,116 @@
-//! Commands that list tests. The crate `suites` knows what to ask; the program that uses it supplies a
-//! [`ListRunner`], because processes are the business of `actors`.
+//! Which tests a run has: the trait [`Cases`], the tests that are skipped, and the commands that list tests.
+//!
+//! The suites know which command lists their tests, but start no process. The program that uses them supplies a
+//! [`ListRunner`].
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
+use crate::case::{CaseId, TestCase};
+use crate::name::TestName;
 use crate::outcome::{Exit, Output};
+
+/// The tests of a run. `suites` implements it; the scheduler takes the entries, and an executor asks for the case of
+/// one. Both are lazy: tests start running before listing is complete.
+pub trait Cases: Send + Sync {
+    /// The tests to run, in starting order, found while the iterator advances.
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_>;
+
+    /// Everything needed to run one test.
+    ///
+    /// # Errors
+    /// [`Unrunnable`] when the test's files cannot be read or are invalid.
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>>;
+
+    /// The names of a test. Override it if they are known without making the case.
+    fn name(&self, id: CaseId) -> TestName {
+        match self.case(id) {
+            Ok(case) => case.name,
+            Err(unrunnable) => unrunnable.name,
+        }
+    }
+
+    /// The file from which the case of a test is made, if there is one: an absolute path.
+    fn source_file(&self, _id: CaseId) -> Option<PathBuf> {
+        None
+    }
+
+    /// The number of tests that [`Self::entries`] has skipped so far, each counted once.
+    fn skipped(&self) -> u64 {
+        0
+    }
+
+    /// These tests, made one by one while the iterator advances.
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        Box::new(std::iter::empty())
+    }
+}
+
+/// One entry in the stream of tests to run. Compact, since a run can have half a million.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// The test's number in this run.
+    pub id: CaseId,
+    /// Marked SLOW: such tests start first.
+    pub slow: bool,
+    /// Marked HEAVY: only a few may run at once on one machine.
+    pub heavy: bool,
+    /// Whether it is [serial](TestCase::serial).
+    pub serial: bool,
+    /// The test's [group](TestCase::group), of which only one test may run at a time.
+    pub group: Option<TestGroup>,
+    /// Identifies the test across runs, to look up its earlier durations and outcomes:
+    /// [`history_key`](crate::history_key) of [`TestCase::id`].
+    pub history_key: u64,
+}
+
+/// A group of tests that never run at the same time, by the hash of its name. Two names with the same hash only keep
+/// more tests apart than necessary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TestGroup(NonZeroU32);
+
+impl TestGroup {
+    /// The group of this name.
+    pub fn named(name: &str) -> Self {
+        let hash = crate::hash::history_key(name);
+        Self(NonZeroU32::new((hash ^ hash >> 32) as u32).unwrap_or(NonZeroU32::MIN))
+    }
+}
+
+/// A test that cannot be run. This is the verdict of that test; it never ends the run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{reason}")]
+pub struct Unrunnable {
+    /// The test's suite, name and variant.
+    pub name: TestName,
+    /// A stable identity, like [`TestCase::id`].
+    pub id: String,
+    /// What prevents the test from running, with the file concerned; reads well after "cannot run the test: ".
+    pub reason: String,
+}
+
+impl Unrunnable {
+    /// The error for an id that names no test of this run.
+    pub fn no_such_test(id: CaseId) -> Self {
+        let name = TestName {
+            suite: String::new(),
+            name: String::new(),
+            variant: String::new(),
+            detail: None,
+        };
+        Self {
+            name,
+            id: id.0.to_string(),
+            reason: "there is no such test".into(),
+        }
+    }
+}
 
 /// A command that prints the names of tests.
 #[derive(Clone, Debug)]
@@ -26,7 +130,7 @@ pub struct ListCommand {
 /// What a [`ListCommand`] did.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListOutput {
-    /// How it ended.
+    /// How the command ended.
     pub exit: Exit,
     /// Whether it was ended because the time was over.
     pub timed_out: bool,
@@ -57,4 +161,103 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
     /// # Errors
     /// The reason why it could not be started.
     fn run(&self, command: &ListCommand) -> Result<ListOutput, String>;
+}
+
+/// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Skip {
+    /// The rule of an expectations file, the option (such as `--slow-tests=skip`), or the reason why the host or the
+    /// build cannot run the test.
+    pub rule: String,
+    /// Condition of the section that contains the rule; empty if it always holds, and if no file skips the test.
+    pub condition: String,
+    /// The variant that is skipped; `None` if the test is skipped before variants are applied.
+    pub variant: Option<String>,
+    /// The file that contains the rule, relative to the root, and its line, from 1; `None` if no file skips the test.
+    pub place: Option<(PathBuf, usize)>,
+    /// The reason that the file's author gives.
+    pub reason: Option<String>,
+}
+
+impl Skip {
+    /// True if `--run-skipped` runs the test.
+    pub fn is_lifted_by_option(&self) -> bool {
+        self.place.is_some() || self.reason.is_some()
+    }
+}
+
+impl fmt::Display for Skip {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        } = self;
+        let Some((file, line)) = place else {
+            return f.write_str(reason.as_ref().unwrap_or(rule));
+        };
+        write!(f, "rule '{rule}'")?;
+        if !condition.is_empty() {
+            write!(f, " ({condition})")?;
+        }
+        write!(f, ", {}:{line}", file.display())?;
+        if let Some(reason) = reason {
+            write!(f, ": {reason}")?;
+        }
+        Ok(())
+    }
+}
+
+/// A test that a run skips.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SkippedTest {
+    /// The test's name. The variant is empty if the test is skipped in every variant.
+    pub name: TestName,
+    /// The test's stable identity, as in [`TestCase::id`](crate::TestCase::id); without a variant if the name has none.
+    pub id: String,
+    /// Why it is skipped.
+    pub skip: Skip,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_names_what_to_change() {
+        let by_file = Skip {
+            rule: "a*".into(),
+            condition: "ALWAYS".into(),
+            place: Some(("test/s/s.status".into(), 3)),
+            ..Skip::default()
+        };
+        assert_eq!(by_file.to_string(), "rule 'a*' (ALWAYS), test/s/s.status:3");
+        let explained = Skip {
+            condition: String::new(),
+            reason: Some("bug 7".into()),
+            ..by_file
+        };
+        assert_eq!(explained.to_string(), "rule 'a*', test/s/s.status:3: bug 7");
+        let by_name = Skip {
+            place: None,
+            ..explained
+        };
+        assert_eq!(
+            (by_name.to_string().as_str(), by_name.is_lifted_by_option()),
+            ("bug 7", true)
+        );
+        let by_option = Skip {
+            rule: "--slow-tests=skip".into(),
+            ..Skip::default()
+        };
+        assert_eq!(
+            (
+                by_option.to_string().as_str(),
+                by_option.is_lifted_by_option()
+            ),
+            ("--slow-tests=skip", false)
+        );
+    }
 }

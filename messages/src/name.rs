@@ -1,10 +1,11 @@
-//! The names of tests.
+//! The names of tests, and how they are printed and typed: bare, or in double quotes if they could mean something else.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::quoted::{is_plain, typed};
+use crate::untrusted::is_harmful;
 
 /// The names that reports and command lines use for a test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -50,28 +51,152 @@ impl fmt::Display for TestName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Written part by part: a list has many thousand names.
         if is_plain(&self.suite) && is_plain(&self.name) {
-            [&self.suite, "/", &self.name]
-                .iter()
-                .try_for_each(|part| f.write_str(part))?;
+            f.write_str(&self.suite)?;
+            f.write_str("/")?;
+            f.write_str(&self.name)?;
         } else {
             f.write_str(&typed(&self.path()))?;
         }
-        let mut before = " (";
-        for part in self.variation_parts() {
-            f.write_str(before)?;
-            f.write_str(part)?;
-            before = ", ";
+        let mut parts = self.variation_parts();
+        let Some(first) = parts.next() else {
+            return Ok(());
+        };
+        write!(f, " ({first}")?;
+        for part in parts {
+            write!(f, ", {part}")?;
         }
-        if before == ", " {
-            f.write_str(")")
-        } else {
-            Ok(())
+        f.write_str(")")
+    }
+}
+
+/// Returns the name as it must be typed to mean this test alone: in quotes if it has control or invisible characters
+/// or a `*`, or could be taken for an option, a path, or another test in one of its variants: `a (default)`.
+pub fn typed(name: &str) -> Cow<'_, str> {
+    if is_plain(name) {
+        return Cow::Borrowed(name);
+    }
+    let is_special = |c: char| c == '*' || is_harmful(c);
+    let is_path = name.split('/').any(|part| matches!(part, "" | "." | ".."));
+    let has_variant = name.ends_with(')') && name.contains(" (");
+    if name.starts_with(['"', '-']) || is_path || has_variant || name.contains(is_special) {
+        Cow::Owned(quote(name))
+    } else {
+        Cow::Borrowed(name)
+    }
+}
+
+/// Whether a name has only letters, digits, `_`, `-`, `.` and `/`, is no option, and has no part that is empty or starts
+/// with a dot. That is true of almost all names, and lists have many thousand of them.
+fn is_plain(name: &str) -> bool {
+    // Without branches, so that the compiler checks many bytes at once.
+    let fits =
+        |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'-'..=b'/') | (byte == b'_');
+    let bytes = name.as_bytes();
+    let [first, rest @ ..] = bytes else {
+        return false;
+    };
+    let all_fit = std::iter::zip(bytes, rest).fold(fits(*first), |all, (&before, &byte)| {
+        all & fits(byte) & !((before == b'/') & matches!(byte, b'.' | b'/'))
+    });
+    all_fit && !matches!(first, b'-'..=b'/') && !name.ends_with('/')
+}
+
+/// Returns the name in quotes, on one line. Within quotes only `\` is special: `\"`, `\\`, `\n`, `\r`, `\t` and `\u{1f}`
+/// stand for one character each.
+pub fn quote(name: &str) -> String {
+    let mut quoted = String::with_capacity(name.len() + 2);
+    quoted.push('"');
+    for c in name.chars() {
+        match c {
+            '"' | '\\' => quoted.extend(['\\', c]),
+            '\n' | '\r' | '\t' => quoted.extend(c.escape_default()),
+            c if is_harmful(c) => quoted.extend(c.escape_unicode()),
+            c => quoted.push(c),
         }
+    }
+    quoted.push('"');
+    quoted
+}
+
+/// A name with the text after it, or the byte offset of what is wrong and the message.
+pub type Unquoted<'a> = Result<(String, &'a str), (usize, &'static str)>;
+
+/// Reads a quoted name at the start of a text. Returns it with the text after it, or `None` if the text does not start
+/// with a quotation mark.
+///
+/// # Errors
+/// An unclosed quotation mark, or an unknown escape.
+pub fn unquote(text: &str) -> Option<Unquoted<'_>> {
+    let mut rest = text.strip_prefix('"')?;
+    let mut name = String::new();
+    loop {
+        let Some(special) = rest.find(['"', '\\']) else {
+            return Some(Err((0, "the quotation mark is not closed")));
+        };
+        name.push_str(&rest[..special]);
+        let after = &rest[special + 1..];
+        if rest[special..].starts_with('"') {
+            return Some(Ok((name, after)));
+        }
+        let Some((c, next)) = escaped(after) else {
+            let at = text.len() - rest.len() + special;
+            return Some(Err((at, r#"expected \", \\, \n, \r, \t or \u{...}"#)));
+        };
+        name.push(c);
+        rest = next;
+    }
+}
+
+/// Reads what follows a backslash. Returns the character with the text after it.
+fn escaped(text: &str) -> Option<(char, &str)> {
+    let c = text.chars().next()?;
+    let rest = &text[c.len_utf8()..];
+    Some(match c {
+        '"' | '\\' => (c, rest),
+        'n' => ('\n', rest),
+        'r' => ('\r', rest),
+        't' => ('\t', rest),
+        'u' => {
+            let (digits, rest) = rest.strip_prefix('{')?.split_once('}')?;
+            (char::from_u32(u32::from_str_radix(digits, 16).ok()?)?, rest)
+        }
+        _ => return None,
+    })
+}
+
+/// The parts of a test's printed name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrintedName<'a> {
+    /// The name as written, perhaps in quotes.
+    pub written: &'a str,
+    /// The name: `mjsunit/a`.
+    pub name: Cow<'a, str>,
+    /// The text in brackets, such as `stress`.
+    pub variation: &'a str,
+}
+
+impl<'a> PrintedName<'a> {
+    /// Splits `mjsunit/a (stress)`; `None` if the text has no such form. A pattern has no variation.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (written, variation) = text.strip_suffix(')')?.rsplit_once(" (")?;
+        let name = match unquote(written) {
+            Some(Ok((name, ""))) => name.into(),
+            Some(_) => return None,
+            None if written.contains('*') => return None,
+            None => written.into(),
+        };
+        Some(Self {
+            written,
+            name,
+            variation,
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -93,5 +218,47 @@ mod tests {
             ..name("default", None)
         };
         assert_eq!(odd.to_string(), "\"s/a*\\n\" (default)");
+    }
+
+    #[test]
+    fn names_are_quoted_only_where_needed() {
+        for (name, written) in [
+            ("mjsunit/array-sort", "mjsunit/array-sort"),
+            ("s/a?[b]'\"", "s/a?[b]'\""),
+            ("s/a b", "s/a b"),
+            ("s/a*", "\"s/a*\""),
+            ("s/a (default)", "\"s/a (default)\""),
+            ("s/a(b)", "s/a(b)"),
+            ("s/a\nb\u{1b}\"\\", r#""s/a\nb\u{1b}\"\\""#),
+            ("-s/a", "\"-s/a\""),
+            ("s/d/", "\"s/d/\""),
+            ("s/../t/a", "\"s/../t/a\""),
+            ("s//a", "\"s//a\""),
+            ("s/...", "s/..."),
+        ] {
+            assert_eq!(typed(name), written);
+        }
+    }
+
+    #[test]
+    fn invalid_names_are_refused_with_their_position() {
+        assert_eq!(unquote("a\"b\""), None);
+        assert_eq!(
+            unquote("\"a").unwrap(),
+            Err((0, "the quotation mark is not closed"))
+        );
+        for wrong in [r#""ab\x""#, r#""ab\"#, r#""ab\u{}""#, r#""ab\u{d800}""#] {
+            assert_eq!(unquote(wrong).unwrap().unwrap_err().0, 3, "{wrong}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_name_comes_back_from_one_line(name in any::<String>(), after in "[ a-z\"]{0,5}") {
+            let quoted = quote(&name);
+            prop_assert_eq!(quoted.lines().count(), 1);
+            let text = format!("{quoted}{after}");
+            prop_assert_eq!(unquote(&text), Some(Ok((name, after.as_str()))));
+        }
     }
 }

@@ -107,9 +107,9 @@ impl fmt::Display for Verdict {
 /// How the leader of the test's process group terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exit {
-    /// It exited with this code (0..=255).
+    /// The process exited with this code (0..=255).
     Code(i32),
-    /// It was terminated by this signal.
+    /// The process was terminated by this signal.
     Signal(i32),
 }
 
@@ -152,7 +152,7 @@ pub struct Captured {
     /// Number of bytes the process wrote; more than the length of `bytes` if some were cut.
     pub total: u64,
     /// Number of bytes at the end of `bytes` that the process wrote last, after the cut. 0 if nothing was cut, or if
-    /// only the beginning was kept, as by peers of protocol version 2.
+    /// only the beginning was kept.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub tail: usize,
 }
@@ -188,7 +188,7 @@ impl Captured {
             .split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
-    /// The stream that this one and `next` would be together. Of two that were cut, only the first cut is seen.
+    /// Joins this stream and `next`. If this one was cut, only its beginning is kept, since a stream has one cut at most.
     #[must_use]
     pub fn followed_by(&self, next: &Self) -> Self {
         let total = self.total.saturating_add(next.total);
@@ -211,6 +211,7 @@ impl Captured {
         if self.bytes.len() <= cap {
             return;
         }
+        // A stream that was cut before keeps its one cut: each end is taken from the part on its own side of it.
         let (head, tail) = if self.cut() == 0 {
             (&*self.bytes, &*self.bytes)
         } else {
@@ -293,7 +294,7 @@ pub const MAX_LEFT_BEHIND: usize = 8;
 pub struct LeftBehind {
     /// The name that the system has for it: that of its program, cut to 15 bytes.
     pub name: String,
-    /// Its number on the machine where it ran.
+    /// The process id on the machine where the test ran.
     pub pid: u32,
 }
 

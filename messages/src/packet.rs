@@ -12,7 +12,7 @@ use std::fmt;
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
 
-use crate::fingerprint::{Fingerprint, KeyError, key_of_bytes};
+use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::inputs::Digest;
 use crate::untrusted::{NAME, untrusted_text};
 use crate::wire::body;
@@ -227,7 +227,7 @@ impl SignedPacket {
         let (signature, body) = rest
             .split_first_chunk::<SIGNATURE_SIZE>()
             .ok_or_else(size)?;
-        let key = key_of_bytes(key)?;
+        let key = key_from_bytes(key)?;
         key.verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| PacketError::Signature)?;
         let content: WorkPacket = body::read(body).map_err(PacketError::Body)?;

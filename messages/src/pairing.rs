@@ -1,4 +1,4 @@
-//! The code that two people compare before their machines trust each other.
+//! What people see when they pair two machines: the machines' names, and a code that they compare.
 //!
 //! ```text
 //!  one side                                 the other
@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::Fingerprint;
+use crate::untrusted::{NAME, untrusted_text};
 
 /// The number of different codes.
 const CODES: u64 = 1_000_000;
@@ -66,7 +67,7 @@ impl Commitment {
 }
 
 impl PairingCode {
-    /// The code of two machines, each with its nonce; the same in either order.
+    /// The code of two machines, each with its nonce. Their order does not matter.
     pub fn new(one: (&Fingerprint, &Nonce), other: (&Fingerprint, &Nonce)) -> Self {
         let (low, high) = if one.0 < other.0 {
             (one, other)
@@ -92,8 +93,72 @@ fn digest(purpose: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     hash.update(b"flotilla pairing v1\0");
     hash.update(purpose);
     hash.update([0]);
-    parts.iter().for_each(|part| hash.update(part));
+    for part in parts {
+        hash.update(part);
+    }
     hash.finalize().into()
+}
+
+/// The size of a machine's name in bytes: that of the longest part of a host name between two dots.
+pub const NAME_SIZE: usize = 63;
+
+/// A machine's name, as the machine states it. Any machine may use any name, so it identifies nothing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct MachineName([u8; NAME_SIZE]);
+
+/// The part of a datagram that is for users and for `peerd pair`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Label {
+    /// The sender's name.
+    pub name: MachineName,
+    /// Whether `peerd pair` runs there, so that another machine may be paired with it.
+    pub pairing: bool,
+}
+
+impl MachineName {
+    /// This name, without what exceeds [`NAME_SIZE`].
+    pub fn new(name: &str) -> Self {
+        let mut bytes = [0; NAME_SIZE];
+        let mut end = name.len().min(NAME_SIZE);
+        while !name.is_char_boundary(end) {
+            end -= 1;
+        }
+        bytes[..end].copy_from_slice(&name.as_bytes()[..end]);
+        Self(bytes)
+    }
+
+    /// The name with these bytes; shorter ones end with zeros.
+    pub fn from_bytes(bytes: [u8; NAME_SIZE]) -> Self {
+        Self(bytes)
+    }
+
+    /// The name's bytes, filled up with zeros.
+    pub fn to_bytes(self) -> [u8; NAME_SIZE] {
+        self.0
+    }
+
+    /// The name, fit to be shown; `None` if it is empty.
+    pub fn shown(&self) -> Option<String> {
+        let length = self
+            .0
+            .iter()
+            .position(|byte| *byte == 0)
+            .unwrap_or(NAME_SIZE);
+        (length > 0).then(|| untrusted_text(&self.0[..length], NAME))
+    }
+}
+
+impl Default for MachineName {
+    /// The empty name.
+    fn default() -> Self {
+        Self([0; NAME_SIZE])
+    }
+}
+
+impl fmt::Debug for MachineName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.shown().unwrap_or_default(), f)
+    }
 }
 
 #[cfg(test)]
@@ -156,5 +221,21 @@ mod tests {
             prop_assert_eq!(code, PairingCode::new((&other, &second), (&one, &first)));
             prop_assert!(u64::from(code.0) < CODES);
         }
+    }
+
+    #[test]
+    fn names_are_cut_between_characters_and_shown_without_tricks() {
+        assert_eq!(MachineName::new("beta").shown().as_deref(), Some("beta"));
+        assert_eq!(MachineName::new("").shown(), None);
+        let long = MachineName::new(&"ä".repeat(40));
+        assert_eq!(long.shown(), Some("ä".repeat(31)));
+        assert_eq!(
+            MachineName::new("a\u{1b}[2J").shown().as_deref(),
+            Some("a\\x1b[2J")
+        );
+        assert_eq!(
+            MachineName::from_bytes([0xff; NAME_SIZE]).shown(),
+            Some("\u{fffd}".repeat(NAME_SIZE))
+        );
     }
 }

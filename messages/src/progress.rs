@@ -176,7 +176,9 @@ impl Progress {
             .running
             .values_mut()
             .filter(|running| running.test.place == Place::Local);
-        here.for_each(|running| running.test.since += paused);
+        for running in here {
+            running.test.since += paused;
+        }
     }
 
     /// Takes into account that the executor of a running test is lost. `runs_on` is where the test still runs.
@@ -212,7 +214,7 @@ impl Progress {
             not_run,
             flaky,
             peers,
-            ..RunEnd::of(summary)
+            ..RunEnd::new(summary)
         }
     }
 

@@ -87,11 +87,14 @@ impl Recipe {
         } else {
             &self.parts
         };
+        // `first` is the line of the assembled file on which the next part begins. Quoted parts have their line ends
+        // escaped, so they add no lines.
         let mut first = 1;
         for part in parts {
             let lines = match part {
                 Part::Text(text) => ends(text.as_bytes()),
                 Part::File(path) => {
+                    // The origin only improves a message: without the file, the caller shows the line as it is.
                     let bytes = read(&root.join(path)).ok()?;
                     let lines = ends(&bytes);
                     let last = first + lines - usize::from(bytes.ends_with(b"\n"));

@@ -15,8 +15,8 @@ pub fn word(text: impl AsRef<OsStr>) -> Vec<u8> {
     if !bytes.is_empty() && bytes.iter().all(safe) {
         return bytes.to_vec();
     }
-    let acts = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
-    if std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(acts)) {
+    let needs_escape = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
+    if std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(needs_escape)) {
         let mut quoted = vec![b'\''];
         for &byte in bytes {
             match byte {

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
-use crate::fingerprint::{Fingerprint, KeyError, key_of_bytes};
+use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 
 /// Domain separation: the prefix of the signed bytes, so that a signature made for another purpose is never valid for
 /// a statement.
@@ -255,7 +255,7 @@ impl Statement {
             });
             rest = after_time;
         }
-        let issuer = match key_of_bytes(issuer) {
+        let issuer = match key_from_bytes(issuer) {
             Ok(issuer) => issuer,
             Err(error) => return Some(Err(error.into())),
         };
@@ -309,7 +309,7 @@ impl SignedStatement {
 
     /// Returns the issuer that these bytes name. Nothing is verified.
     pub fn claimed_issuer(bytes: &[u8]) -> Option<Fingerprint> {
-        Some(Fingerprint::of(&key_of_bytes(bytes.first_chunk()?).ok()?))
+        Some(Fingerprint::of(&key_from_bytes(bytes.first_chunk()?).ok()?))
     }
 
     /// [`open`](Self::open), then [`check_time`](Self::check_time).

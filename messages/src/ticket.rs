@@ -6,7 +6,7 @@
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
 
-use crate::fingerprint::{Fingerprint, key_of_bytes};
+use crate::fingerprint::{Fingerprint, key_from_bytes};
 
 /// Domain separation: prevents a ticket's signature from being valid for anything else signed by the same key.
 const DOMAIN: &[u8] = b"flotilla ticket v1\0";
@@ -34,7 +34,8 @@ impl Ticket {
         let Some((key, signature)) = self.0.split_first_chunk::<32>() else {
             return false;
         };
-        let (Ok(key), Ok(signature)) = (key_of_bytes(key), Signature::from_slice(signature)) else {
+        let (Ok(key), Ok(signature)) = (key_from_bytes(key), Signature::from_slice(signature))
+        else {
             return false;
         };
         Fingerprint::of(&key) == client

@@ -29,15 +29,16 @@ const CUT: &str = "...";
 
 /// Sanitizes text for one line by the [rules](self). The result has at most `limit` characters, including escapes.
 pub fn untrusted_text(text: impl AsRef<[u8]>, limit: usize) -> String {
-    made_fit(text.as_ref(), limit, |_| false)
+    sanitized(text.as_ref(), limit, |_| false)
 }
 
 /// As [`untrusted_text`], but keeps line feeds and tabs, for text of several lines such as a diff.
 pub fn untrusted_lines(text: impl AsRef<[u8]>, limit: usize) -> String {
-    made_fit(text.as_ref(), limit, |char| matches!(char, '\n' | '\t'))
+    sanitized(text.as_ref(), limit, |char| matches!(char, '\n' | '\t'))
 }
 
-fn made_fit(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String {
+fn sanitized(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String {
+    // Most text is short and plain ASCII, and needs no change.
     if text.len() <= limit
         && text
             .iter()
@@ -45,12 +46,14 @@ fn made_fit(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String {
     {
         return String::from_utf8_lossy(text).into_owned();
     }
-    // A character has at most four bytes and yields at least one character.
+    // A peer may send megabytes, so only as much is decoded as can be shown: a character has at most four bytes and
+    // yields at least one character.
     let rest_is_cut = text.len() > limit.saturating_mul(4);
     let text = String::from_utf8_lossy(text.get(..limit.saturating_mul(4)).unwrap_or(text));
     let mut fit = String::with_capacity(text.len().min(limit));
     let mut length = 0;
-    // The length in bytes of the longest part that leaves room for `CUT`.
+    // Whether the text must be cut is known only at its end. So the loop remembers the last place, in bytes, that leaves
+    // room for `CUT`. That place is never within an escape.
     let mut with_room = 0;
     for char in text.chars() {
         let before = fit.len();
@@ -211,7 +214,7 @@ mod tests {
         }
 
         #[test]
-        fn what_was_made_fit_stays_as_it_is(text in hostile(), limit in 0..80_usize) {
+        fn what_was_sanitized_stays_as_it_is(text in hostile(), limit in 0..80_usize) {
             let fit = untrusted_text(&text, limit);
             prop_assert_eq!(untrusted_text(&fit, limit), fit);
         }

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-use crate::arg::Arg;
+use crate::case::Arg;
 use crate::recipe::Recipe;
 
 /// How a test runs in a warm engine. Only a pass counts from there.
@@ -23,12 +23,12 @@ pub struct WarmRun {
     pub checked: bool,
 }
 
-/// What a warm engine has to do with an output.
+/// How a warm engine was involved in an output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Warmth {
-    /// The output is from there.
+    /// The output comes from a warm engine.
     Warm,
-    /// The test passed there, but not in the process that this output is from.
+    /// The test passed in a warm engine, but not in the process that this output is from.
     Refuted,
 }
 
@@ -40,13 +40,8 @@ pub fn answer(stdout: &[u8], number: u32) -> Option<(&[u8], i32)> {
     let at = lines
         .windows(marker.len())
         .rposition(|text| text == marker.as_bytes())?;
-    Some((
-        &lines[..at],
-        std::str::from_utf8(&lines[at + marker.len()..])
-            .ok()?
-            .parse()
-            .ok()?,
-    ))
+    let code = std::str::from_utf8(&lines[at + marker.len()..]).ok()?;
+    Some((&lines[..at], code.parse().ok()?))
 }
 
 #[cfg(test)]

@@ -570,7 +570,7 @@ mod tests {
         assert!(
             summary_line(&summary).contains("1 infrastructure error, 2 not run (total timeout")
         );
-        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 5);
+        assert_eq!(RunEnd::new(summary).conclusion().exit_code, 5);
     }
 
     #[test]
@@ -653,7 +653,7 @@ mod tests {
     }
 
     fn end() -> RunEnd {
-        RunEnd::of(Summary {
+        RunEnd::new(Summary {
             counts: Counts::default(),
             skipped: 0,
             not_run: 0,

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use flotilla_messages::denial::{PEERS_CONFINE, denial};
+use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::outcome::cut_note;
 use flotilla_messages::{Captured, Exit, Outcome, TestReport};
 

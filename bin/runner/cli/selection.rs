@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use flotilla_messages::history_key;
-use flotilla_messages::quoted::PrintedName;
+use flotilla_messages::name::PrintedName;
 use flotilla_report::Context;
 use flotilla_suites::{
     ChangedFiles, Filter, FilterError, FilterFacts, FlakyTests, Options, Products, TestFilter,
@@ -219,7 +219,7 @@ impl PrintedNames {
     /// Reads TESTS.
     pub fn of(tests: &[String]) -> Self {
         let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for printed in tests.iter().filter_map(|text| PrintedName::of(text)) {
+        for printed in tests.iter().filter_map(|text| PrintedName::parse(text)) {
             limits
                 .entry(printed.name.into_owned())
                 .or_default()
@@ -236,7 +236,7 @@ impl PrintedNames {
     /// Returns TESTS as the tree is asked for them. A test's own name may end in brackets, so each such text is tried as
     /// it is as well.
     pub fn selectors(tests: &[String]) -> Vec<String> {
-        let printed = tests.iter().filter_map(|text| PrintedName::of(text));
+        let printed = tests.iter().filter_map(|text| PrintedName::parse(text));
         let paths = printed.map(|printed| printed.written.to_owned());
         tests.iter().cloned().chain(paths).collect()
     }
@@ -247,7 +247,7 @@ impl PrintedNames {
         unmatched.retain(|one| {
             let whole = |variation: &String| format!("{} ({variation})", text(one));
             let variations = self.limits.get(text(one)).into_iter().flatten();
-            PrintedName::of(text(one)).is_none()
+            PrintedName::parse(text(one)).is_none()
                 && variations.map(whole).all(|whole| texts.contains(&whole))
         });
     }

@@ -8,7 +8,7 @@ use chrono::{DateTime, Local, SecondsFormat, Utc};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, ValueEnum};
 use flotilla_history::{DatabaseError, HistoryReader, KeptTest, Record};
 use flotilla_messages::Outcome;
-use flotilla_messages::quoted::typed;
+use flotilla_messages::name::typed;
 use flotilla_report::printable::for_stdout;
 use flotilla_suites::{Options, Wanted};
 use serde::Serialize;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 
-use flotilla_messages::quoted::typed;
+use flotilla_messages::name::typed;
 use flotilla_messages::{
     Arg, Cases, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip, TestCase, history_key,
 };

@@ -139,7 +139,7 @@ impl Unstarted {
         };
         RunEnd {
             cause,
-            ..RunEnd::of(summary)
+            ..RunEnd::new(summary)
         }
     }
 

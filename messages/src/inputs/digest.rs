@@ -20,7 +20,7 @@ pub struct Digest(#[serde(with = "serde_bytes")] pub [u8; Self::SIZE]);
 pub struct DigestError;
 
 impl Digest {
-    /// Its size in bytes.
+    /// The size of a digest in bytes.
     pub const SIZE: usize = 32;
 
     /// The digest of these bytes.

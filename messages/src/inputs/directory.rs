@@ -9,17 +9,18 @@
 //! ```
 //!
 //! Numbers are big-endian. Entries are sorted by the bytes of their names, without duplicates. Nothing follows the
-//! last entry.
+//! last entry. A [`Name`] and a link's [`Target`] are checked when they are made, so that neither can leave the tree.
+
+use std::borrow::Cow;
+use std::fmt;
 
 use super::digest::Digest;
-use super::mode::FileMode;
-use super::name::{Name, NameError, Target, TargetError};
-use super::reader::{Ended, Reader};
+use super::{Reader, Truncated};
 
 /// The maximum number of entries in a directory.
 pub const MAX_ENTRIES: usize = 65_536;
 /// The maximum size of a directory's blob in bytes. With [`MAX_ENTRIES`] entries, names of 80 bytes still fit.
-pub const LARGEST_DIRECTORY: usize = 8 << 20;
+pub const MAX_DIRECTORY_SIZE: usize = 8 << 20;
 
 const MAGIC: [u8; 4] = *b"FLD\x01";
 const FILE: u8 = 0;
@@ -28,7 +29,7 @@ const DIRECTORY: u8 = 2;
 const SYMLINK: u8 = 3;
 const FILE_WITH_MODE: u8 = 4;
 /// The size of the smallest entry in bytes: a kind, a name of one byte and a target of one byte, with their lengths.
-const SMALLEST_ENTRY: usize = 1 + 2 + 3;
+const MIN_ENTRY_SIZE: usize = 1 + 2 + 3;
 
 /// The entries of one directory, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,9 +53,9 @@ pub enum EntryKind {
     File {
         /// The digest of its content.
         digest: Digest,
-        /// Its size in bytes.
+        /// The size of the file in bytes.
         size: u64,
-        /// Its permissions.
+        /// The permissions of the file.
         mode: FileMode,
     },
     /// A directory.
@@ -72,8 +73,8 @@ pub enum EntryKind {
 /// Why a directory cannot be made, or why bytes are not a directory.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DirectoryError {
-    /// Larger than [`LARGEST_DIRECTORY`].
-    #[error("a directory of {0} bytes is larger than {LARGEST_DIRECTORY}")]
+    /// Larger than [`MAX_DIRECTORY_SIZE`].
+    #[error("a directory of {0} bytes is larger than {MAX_DIRECTORY_SIZE}")]
     TooLarge(usize),
     /// More than [`MAX_ENTRIES`] entries.
     #[error("a directory has {0} entries, more than {MAX_ENTRIES}")]
@@ -83,7 +84,7 @@ pub enum DirectoryError {
     Magic,
     /// The bytes end in the middle of an entry.
     #[error("a directory is truncated")]
-    Ended,
+    Truncated,
     /// Bytes follow the last entry.
     #[error("a directory has {0} bytes after its last entry")]
     Trailing(usize),
@@ -104,9 +105,9 @@ pub enum DirectoryError {
     Order(String),
 }
 
-impl From<Ended> for DirectoryError {
-    fn from(_: Ended) -> Self {
-        Self::Ended
+impl From<Truncated> for DirectoryError {
+    fn from(_: Truncated) -> Self {
+        Self::Truncated
     }
 }
 
@@ -132,7 +133,7 @@ impl Directory {
                 .iter()
                 .map(DirectoryEntry::encoded_size)
                 .sum::<usize>();
-        if size > LARGEST_DIRECTORY {
+        if size > MAX_DIRECTORY_SIZE {
             return Err(DirectoryError::TooLarge(size));
         }
         Ok(Self { entries })
@@ -189,7 +190,7 @@ impl Directory {
     /// # Errors
     /// [`DirectoryError`] for anything that [`encode`](Self::encode) would not have written.
     pub fn decode(bytes: &[u8]) -> Result<Self, DirectoryError> {
-        if bytes.len() > LARGEST_DIRECTORY {
+        if bytes.len() > MAX_DIRECTORY_SIZE {
             return Err(DirectoryError::TooLarge(bytes.len()));
         }
         let mut reader = Reader::new(bytes);
@@ -200,8 +201,9 @@ impl Directory {
         if count > MAX_ENTRIES {
             return Err(DirectoryError::TooMany(count));
         }
-        if count * SMALLEST_ENTRY > reader.left() {
-            return Err(DirectoryError::Ended);
+        // The count is the sender's claim. Memory is reserved for it only if the remaining bytes can hold that many.
+        if count * MIN_ENTRY_SIZE > reader.left() {
+            return Err(DirectoryError::Truncated);
         }
         let mut entries: Vec<DirectoryEntry> = Vec::with_capacity(count);
         for _ in 0..count {
@@ -275,12 +277,177 @@ fn read_mode(kind: u8, reader: &mut Reader<'_>) -> Result<FileMode, DirectoryErr
         EXECUTABLE => return Ok(FileMode::EXECUTABLE),
         _ => reader.u16()?,
     };
-    let mode = FileMode::of(bits.into());
+    let mode = FileMode::from_stat(bits.into());
     if mode.bits() == bits && file_kind(mode) == kind {
         Ok(mode)
     } else {
         Err(DirectoryError::Mode(bits))
     }
+}
+
+/// The nine permission bits of a file: never setuid, setgid or sticky.
+///
+/// The owner may always read. The client could read the file, and on a peer its tests are the owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileMode(u16);
+
+impl FileMode {
+    /// `rw-r--r--`.
+    pub const PLAIN: Self = Self(0o644);
+    /// `rwxr-xr-x`.
+    pub const EXECUTABLE: Self = Self(0o755);
+
+    /// What is transferred of a mode of stat(2).
+    pub fn from_stat(mode: u32) -> Self {
+        Self((mode & 0o777) as u16 | 0o400)
+    }
+
+    /// The bits, as for chmod(2).
+    pub fn bits(self) -> u16 {
+        self.0
+    }
+}
+
+/// The maximum length of a name in bytes, as on every Unix.
+pub const MAX_NAME_SIZE: usize = 255;
+/// The maximum length of a symbolic link's target in bytes: Linux's PATH_MAX without the NUL.
+pub const MAX_TARGET_SIZE: usize = 4095;
+
+/// The name of one directory entry: 1 to 255 bytes, not necessarily UTF-8, without `/` and NUL, and not `.` or `..`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Name(Box<[u8]>);
+
+/// Why bytes are not a [`Name`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NameError {
+    /// There are no bytes.
+    #[error("a name is empty")]
+    Empty,
+    /// Longer than [`MAX_NAME_SIZE`].
+    #[error("a name has {0} bytes, more than {MAX_NAME_SIZE}")]
+    TooLong(usize),
+    /// Contains `/` or NUL.
+    #[error("a name has '/' or NUL in it")]
+    Separator,
+    /// Is `.` or `..`.
+    #[error("a name is '.' or '..'")]
+    Dots,
+}
+
+impl Name {
+    /// Checks bytes and makes them a name.
+    ///
+    /// # Errors
+    /// [`NameError`] for anything that could leave its directory, or that cannot be a file's name.
+    pub fn new(bytes: &[u8]) -> Result<Self, NameError> {
+        match bytes {
+            b"" => Err(NameError::Empty),
+            b"." | b".." => Err(NameError::Dots),
+            _ if bytes.len() > MAX_NAME_SIZE => Err(NameError::TooLong(bytes.len())),
+            _ if bytes.contains(&b'/') || bytes.contains(&0) => Err(NameError::Separator),
+            _ => Ok(Self(bytes.into())),
+        }
+    }
+
+    /// The bytes of the name.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// For display: bytes that are not UTF-8 are replaced.
+    pub fn to_string_lossy(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.0)
+    }
+}
+
+impl fmt::Debug for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.to_string_lossy(), f)
+    }
+}
+
+/// The target of a symbolic link: a relative path with `..` only at its beginning.
+///
+/// A `..` after a name could follow another link and leave the tree from there, although the text alone looks
+/// harmless. With `..` only at the beginning, and no more of them than the link's depth ([`Target::climbs`]), no
+/// chain of links leaves the tree.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Target(Box<[u8]>);
+
+/// Why bytes are not a [`Target`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TargetError {
+    /// There are no bytes.
+    #[error("a link's target is empty")]
+    Empty,
+    /// Longer than [`MAX_TARGET_SIZE`].
+    #[error("a link's target has {0} bytes, more than {MAX_TARGET_SIZE}")]
+    TooLong(usize),
+    /// Contains NUL.
+    #[error("a link's target has NUL in it")]
+    Nul,
+    /// Begins with `/`.
+    #[error("a link's target is absolute")]
+    Absolute,
+    /// Has `..` after a name.
+    #[error("a link's target has '..' after a name")]
+    InnerClimb,
+}
+
+impl Target {
+    /// Checks bytes and makes them a target.
+    ///
+    /// # Errors
+    /// [`TargetError`] for absolute paths, `..` after a name, and anything that cannot be a target.
+    pub fn new(bytes: &[u8]) -> Result<Self, TargetError> {
+        if bytes.is_empty() {
+            return Err(TargetError::Empty);
+        }
+        if bytes.len() > MAX_TARGET_SIZE {
+            return Err(TargetError::TooLong(bytes.len()));
+        }
+        if bytes.contains(&0) {
+            return Err(TargetError::Nul);
+        }
+        if bytes[0] == b'/' {
+            return Err(TargetError::Absolute);
+        }
+        let mut components = components(bytes).skip_while(|part| *part == b"..");
+        if components.any(|part| part == b"..") {
+            return Err(TargetError::InnerClimb);
+        }
+        Ok(Self(bytes.into()))
+    }
+
+    /// The number of directories it goes up from the one that contains the link. Valid only for a link at least that
+    /// deep in the tree.
+    pub fn climbs(&self) -> usize {
+        components(&self.0)
+            .take_while(|part| *part == b"..")
+            .count()
+    }
+
+    /// The bytes of the target.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// For display: bytes that are not UTF-8 are replaced.
+    pub fn to_string_lossy(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.0)
+    }
+}
+
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.to_string_lossy(), f)
+    }
+}
+
+/// The components that matter: not the empty ones between two `/`, and not `.`.
+fn components(path: &[u8]) -> impl Iterator<Item = &[u8]> {
+    path.split(|byte| *byte == b'/')
+        .filter(|part| !part.is_empty() && *part != b".")
 }
 
 #[cfg(test)]
@@ -297,7 +464,7 @@ mod tests {
                 EntryKind::File {
                     digest: Digest(digest),
                     size,
-                    mode: FileMode::of(mode),
+                    mode: FileMode::from_stat(mode),
                 }
             }),
             any::<[u8; 32]>().prop_map(|digest| EntryKind::Directory {
@@ -386,7 +553,7 @@ mod tests {
         );
         assert_eq!(
             Directory::decode(&blob(MAX_ENTRIES as u32, &[link(b"a")])),
-            Err(DirectoryError::Ended)
+            Err(DirectoryError::Truncated)
         );
     }
 
@@ -400,7 +567,7 @@ mod tests {
         );
         assert_eq!(
             one(link(b"")),
-            Err(DirectoryError::Ended),
+            Err(DirectoryError::Truncated),
             "too short to be any entry"
         );
         assert_eq!(
@@ -423,8 +590,8 @@ mod tests {
             Directory::decode(b"FLD\x02\0\0\0\0"),
             Err(DirectoryError::Magic)
         );
-        assert_eq!(Directory::decode(b""), Err(DirectoryError::Ended));
-        let large = vec![0; LARGEST_DIRECTORY + 1];
+        assert_eq!(Directory::decode(b""), Err(DirectoryError::Truncated));
+        let large = vec![0; MAX_DIRECTORY_SIZE + 1];
         assert_eq!(
             Directory::decode(&large),
             Err(DirectoryError::TooLarge(large.len()))
@@ -478,5 +645,35 @@ mod tests {
         fn no_bytes_make_it_panic(bytes in vec(any::<u8>(), 0..200)) {
             let _ = Directory::decode(&[&MAGIC[..], &bytes].concat());
         }
+    }
+
+    #[test]
+    fn names_stay_in_their_directory() {
+        assert_eq!(Name::new(b""), Err(NameError::Empty));
+        assert_eq!(Name::new(b"."), Err(NameError::Dots));
+        assert_eq!(Name::new(b".."), Err(NameError::Dots));
+        assert_eq!(Name::new(b"a/b"), Err(NameError::Separator));
+        assert_eq!(Name::new(b"/"), Err(NameError::Separator));
+        assert_eq!(Name::new(b"a\0"), Err(NameError::Separator));
+        assert_eq!(Name::new(&[b'x'; 256]), Err(NameError::TooLong(256)));
+        for good in [&b"..."[..], b"..a", b" ", b"\xff", &[b'x'; 255]] {
+            assert_eq!(Name::new(good).unwrap().as_bytes(), good);
+        }
+    }
+
+    #[test]
+    fn targets_climb_at_their_front_only() {
+        let climbs = |text: &str| Target::new(text.as_bytes()).map(|target| target.climbs());
+        assert_eq!(climbs("a/b"), Ok(0));
+        assert_eq!(climbs("../a"), Ok(1));
+        assert_eq!(climbs("./.././/../a/./b/"), Ok(2));
+        assert_eq!(climbs(".."), Ok(1));
+        assert_eq!(climbs("..."), Ok(0));
+        assert_eq!(climbs("a/.."), Err(TargetError::InnerClimb));
+        assert_eq!(climbs("../a/../.."), Err(TargetError::InnerClimb));
+        assert_eq!(climbs("/a"), Err(TargetError::Absolute));
+        assert_eq!(climbs(""), Err(TargetError::Empty));
+        assert_eq!(climbs("a\0"), Err(TargetError::Nul));
+        assert_eq!(climbs(&"a".repeat(4096)), Err(TargetError::TooLong(4096)));
     }
 }

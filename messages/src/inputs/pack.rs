@@ -19,10 +19,10 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::digest::Digest;
-use super::reader::{Ended, Reader};
+use super::{Reader, Truncated};
 
 /// The maximum size of an unpacked pack in bytes, including the headers of its parts.
-pub const LARGEST_PACK: usize = 1 << 20;
+pub const MAX_PACK_SIZE: usize = 1 << 20;
 
 /// The bytes that a part takes in an unpacked pack besides its own.
 pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
@@ -47,7 +47,7 @@ pub enum Effort {
 /// Several parts in one message.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pack {
-    /// The unpacked size of the data in bytes, at most [`LARGEST_PACK`]; as claimed by the sender.
+    /// The unpacked size of the data in bytes, at most [`MAX_PACK_SIZE`]; as claimed by the sender.
     pub unpacked: u32,
     /// The compressed parts.
     #[serde(with = "serde_bytes")]
@@ -84,8 +84,8 @@ pub enum PackError {
     /// The same blob occurs twice.
     #[error("blob {0} is in the pack twice")]
     Twice(Digest),
-    /// Larger than [`LARGEST_PACK`].
-    #[error("the pack claims {0} bytes, more than {LARGEST_PACK}")]
+    /// Larger than [`MAX_PACK_SIZE`].
+    #[error("the pack claims {0} bytes, more than {MAX_PACK_SIZE}")]
     TooLarge(u32),
     /// The data are not zstd, or unpack to more than there is room for.
     #[error("the pack cannot be unpacked: {0}")]
@@ -100,15 +100,15 @@ pub enum PackError {
     },
     /// The data end within a part.
     #[error("the pack is truncated")]
-    Ended,
+    Truncated,
     /// There are no parts.
     #[error("the pack is empty")]
     Empty,
 }
 
-impl From<Ended> for PackError {
-    fn from(_: Ended) -> Self {
-        Self::Ended
+impl From<Truncated> for PackError {
+    fn from(_: Truncated) -> Self {
+        Self::Truncated
     }
 }
 
@@ -116,7 +116,7 @@ impl Pack {
     /// The parts of the pack. Omitted digests are computed; [stated](Unpacked::states_digests) ones are not verified.
     ///
     /// # Errors
-    /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`LARGEST_PACK`] is
+    /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`MAX_PACK_SIZE`] is
     /// allocated, whatever the pack claims or contains.
     pub fn unpack(&self) -> Result<Unpacked, PackError> {
         self.unpack_over(None)
@@ -128,9 +128,10 @@ impl Pack {
     /// As [`unpack`](Self::unpack).
     pub fn unpack_over(&self, earlier: Option<Unpacked>) -> Result<Unpacked, PackError> {
         let claimed = self.unpacked;
-        if claimed as usize > LARGEST_PACK {
+        if claimed as usize > MAX_PACK_SIZE {
             return Err(PackError::TooLarge(claimed));
         }
+        // The capacity of `body` is the limit for zstd, so a pack that unpacks to more than it claims fails there.
         let mut body = earlier.map(|earlier| earlier.body).unwrap_or_default();
         body.clear();
         body.reserve_exact(claimed as usize);
@@ -164,6 +165,8 @@ impl Pack {
                 bytes: reader.take(length)?,
             };
             part.check()?;
+            // A digest that is computed here is right by construction. Any other is the sender's claim, which the
+            // receiver must verify once it has the whole blob.
             if digest == OMITTED && part.is_whole() {
                 digest = Digest::of(part.bytes);
             } else {
@@ -255,37 +258,23 @@ impl Unpacked {
     }
 
     /// The part with this index.
-    pub fn part(&self, place: usize) -> Option<PackPart<'_>> {
-        let PartRange {
-            digest,
-            total,
-            offset,
-            range,
-        } = self.parts.get(place)?;
-        Some(PackPart {
-            digest: *digest,
-            total: *total,
-            offset: *offset,
-            bytes: &self.body[range.clone()],
-        })
+    pub fn part(&self, index: usize) -> Option<PackPart<'_>> {
+        Some(self.resolve(self.parts.get(index)?))
     }
 
     /// The parts in the order in which they were added; each blob occurs once.
     pub fn parts(&self) -> impl ExactSizeIterator<Item = PackPart<'_>> {
-        self.parts.iter().map(
-            |PartRange {
-                 digest,
-                 total,
-                 offset,
-                 range,
-             }| PackPart {
-                digest: *digest,
-                total: *total,
-                offset: *offset,
-                // The ranges were taken from this body.
-                bytes: &self.body[range.clone()],
-            },
-        )
+        self.parts.iter().map(|part| self.resolve(part))
+    }
+
+    fn resolve(&self, part: &PartRange) -> PackPart<'_> {
+        PackPart {
+            digest: part.digest,
+            total: part.total,
+            offset: part.offset,
+            // The ranges were taken from this body.
+            bytes: &self.body[part.range.clone()],
+        }
     }
 }
 
@@ -340,7 +329,7 @@ impl Packer {
 
     /// The largest part that still fits, in bytes; `None` when not even an empty part does.
     pub fn room(&self) -> Option<usize> {
-        LARGEST_PACK.checked_sub(self.body.len() + PART_HEADER_SIZE)
+        MAX_PACK_SIZE.checked_sub(self.body.len() + PART_HEADER_SIZE)
     }
 
     /// Adds a part.
@@ -368,7 +357,7 @@ impl Packer {
         self.body.extend_from_slice(&stated.0);
         self.body.extend_from_slice(&part.total.to_be_bytes());
         self.body.extend_from_slice(&part.offset.to_be_bytes());
-        // Below LARGEST_PACK.
+        // Below MAX_PACK_SIZE.
         self.body.extend_from_slice(&(size as u32).to_be_bytes());
         self.body.extend_from_slice(part.bytes);
         Ok(())
@@ -389,7 +378,7 @@ impl Packer {
             .compressor
             .compress(&self.body)
             .map_err(PackError::Zstd)?;
-        // At most LARGEST_PACK.
+        // At most MAX_PACK_SIZE.
         let unpacked = self.body.len() as u32;
         self.body.clear();
         self.seen.clear();
@@ -498,7 +487,7 @@ mod tests {
     fn a_bomb_is_refused_before_it_unpacks() {
         let mut bomb = raw(&vec![0; 64 << 20]);
         assert!(bomb.data.len() < 16 << 10);
-        bomb.unpacked = LARGEST_PACK as u32;
+        bomb.unpacked = MAX_PACK_SIZE as u32;
         assert!(matches!(bomb.unpack(), Err(PackError::Zstd(_))));
     }
 
@@ -529,11 +518,11 @@ mod tests {
         assert!(matches!(unpack(vec![]), PackError::Empty));
         assert!(matches!(
             unpack(vec![0; PART_HEADER_SIZE - 1]),
-            PackError::Ended
+            PackError::Truncated
         ));
         assert!(matches!(
             unpack(header(digest, u64::MAX, 0, u32::MAX)),
-            PackError::Ended
+            PackError::Truncated
         ));
         let beyond = [header(digest, 2, 1, 2), vec![0; 2]].concat();
         assert!(matches!(unpack(beyond), PackError::Beyond(_)));

@@ -1,5 +1,6 @@
 //! What a tree contains, as far as its directories are present, and the limits on what it may contain.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -59,7 +60,7 @@ pub struct SurveyedDirectory {
     pub depth: usize,
     /// The digest of its blob.
     pub digest: Digest,
-    /// Its entries.
+    /// The entries of the directory.
     pub directory: Arc<Directory>,
 }
 
@@ -111,21 +112,18 @@ pub fn survey<E: From<SurveyError>>(
     let mut found = Survey::default();
     let mut paths = 0;
     let mut files = Vec::new();
+    // The walk visits every occurrence of a directory, since that is what a peer would have to create. A few blobs that
+    // name each other can unfold to billions of entries, so each limit is checked as soon as its count grows.
     let mut ahead = vec![(Vec::new(), 0, root)];
     while let Some((path, depth, digest)) = ahead.pop() {
-        let directory = match known.get(&digest) {
-            Some(directory) => directory.clone(),
-            None => {
-                let loaded = match load(&digest)? {
-                    Some(bytes) => {
-                        Some(Arc::new(Directory::decode(&bytes).map_err(|source| {
-                            SurveyError::Directory { digest, source }
-                        })?))
-                    }
-                    None => None,
-                };
-                known.insert(digest, loaded.clone());
-                loaded
+        let directory = match known.entry(digest) {
+            Entry::Occupied(entry) => entry.get().clone(),
+            Entry::Vacant(entry) => {
+                let decoded = load(&digest)?
+                    .map(|bytes| Directory::decode(&bytes))
+                    .transpose()
+                    .map_err(|source| SurveyError::Directory { digest, source })?;
+                entry.insert(decoded.map(Arc::new)).clone()
             }
         };
         let Some(directory) = directory else {
@@ -136,6 +134,7 @@ pub fn survey<E: From<SurveyError>>(
         within("files and directories", found.entries, limits.entries)?;
         paths += path.len();
         within("bytes of paths", paths as u64, limits.paths as u64)?;
+        // The entries go on the stack in reverse, so that they come off it in the order of their names.
         for entry in directory.entries().iter().rev() {
             let name = entry.name.as_bytes();
             within(
@@ -158,6 +157,7 @@ pub fn survey<E: From<SurveyError>>(
                     ahead.push((join(&path, name), depth + 1, *digest));
                 }
                 EntryKind::Symlink { target } => {
+                    // The same directory may occur at several depths, so a link is checked at each of them.
                     if target.climbs() > depth {
                         let path = String::from_utf8_lossy(&join(&path, name)).into_owned();
                         return Err(SurveyError::Escape { path }.into());
@@ -172,7 +172,8 @@ pub fn survey<E: From<SurveyError>>(
             directory,
         });
     }
-    // Far quicker than to insert them into the map one by one.
+    // Sorting is far quicker than inserting the files into the map one by one. It also brings two different sizes for one
+    // digest next to each other.
     files.sort_unstable();
     files.dedup();
     if let Some([(digest, _), _]) = files.windows(2).find(|two| two[0].0 == two[1].0) {

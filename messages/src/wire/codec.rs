@@ -1,7 +1,5 @@
 //! The codec of all frames. Only this file uses `snap`, and only this file and `body` use `serde_cbor`.
 
-use std::ops::Range;
-
 use bytes::{Buf, BufMut, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,12 +10,6 @@ use super::body::untrusted;
 const MAX_EXPANSION: usize = 22;
 /// The size in bytes of the length that precedes a frame.
 const LENGTH_SIZE: usize = 4;
-
-/// The sizes in bytes of bodies that are left as they are if a sample hardly compresses: those of packs.
-const MAYBE_COMPRESSED: Range<usize> = 64 << 10..2 << 20;
-
-/// The size of that sample in bytes.
-const SAMPLE: usize = 4 << 10;
 
 /// Size limits of a frame, checked before anything is allocated for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,29 +105,15 @@ impl Codec {
         serde_cbor::to_writer(&mut self.body, message)
             .map_err(|e| EncodeError::Cbor(e.to_string()))?;
         within(self.body.len(), self.limits.body)?;
-        let compress = |bytes| {
-            snap::raw::Encoder::new()
-                .compress_vec(bytes)
-                .map_err(|e| EncodeError::Cbor(e.to_string()))
-        };
-        let size = self.body.len();
-        let sample = self
-            .body
-            .get(size / 2..size / 2 + SAMPLE)
-            .filter(|_| MAYBE_COMPRESSED.contains(&size));
-        let (start, rest) = match sample.map(compress).transpose()? {
-            Some(packed) if packed.len() > SAMPLE / 8 * 7 => {
-                (start_of_literal(size as u32), &self.body[..])
-            }
-            _ => (compress(&self.body)?, &[][..]),
-        };
-        let length = start.len() + rest.len();
+        let packed = snap::raw::Encoder::new()
+            .compress_vec(&self.body)
+            .map_err(|e| EncodeError::Cbor(e.to_string()))?;
+        let length = packed.len();
         within(length, self.limits.wire)?;
         out.reserve(LENGTH_SIZE + length);
         // Below Limits::wire, which is far below u32::MAX.
         out.put_u32(length as u32);
-        out.extend_from_slice(&start);
-        out.extend_from_slice(rest);
+        out.extend_from_slice(&packed);
         self.shrink();
         Ok(())
     }
@@ -185,20 +163,6 @@ impl Codec {
             self.body = Vec::new();
         }
     }
-}
-
-/// Returns what makes snappy of this many bytes that follow it, at least one: their number as a varint, and the tag of a
-/// literal with a length of four bytes (snappy's `format_description.txt`, 1 and 2.1).
-fn start_of_literal(size: u32) -> Vec<u8> {
-    let mut start = Vec::new();
-    let mut rest = size;
-    while rest >= 0x80 {
-        start.push(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    start.extend([rest as u8, 63 << 2]);
-    start.extend((size - 1).to_le_bytes());
-    start
 }
 
 fn within(size: usize, limit: usize) -> Result<(), EncodeError> {

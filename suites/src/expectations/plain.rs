@@ -11,8 +11,8 @@ use std::path::Path;
 use super::entries::{Entry, EntryFile, Half, Naming, TEST262_DIRS};
 use super::outcomes::Outcomes;
 use crate::syntax::python::{Diagnostic, Problem};
+use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_messages::quoted::{quote, unquote};
 use flotilla_messages::untrusted::is_harmful;
 
 /// Words that restrict an entry to one mode of a test.

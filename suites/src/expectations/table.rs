@@ -16,7 +16,7 @@ use super::reading::Reading;
 use super::test_settings::TestSettings;
 use crate::syntax::python::{Diagnostic, Problem, parse};
 use flotilla_messages::SetupCommand;
-use flotilla_messages::quoted::unquote;
+use flotilla_messages::name::unquote;
 
 /// An `[[expect]]` table. It needs one of the keys besides `tests`, `when` and `reason`, or its tests are expected to fail.
 #[derive(Clone, Debug, Deserialize)]

@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::syntax::text::glob::Glob;
+use flotilla_messages::name::typed;
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::quoted::typed;
 
 /// A selection of tests as typed, after groups are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,8 +18,8 @@ use crate::v8::build::Build;
 use crate::v8::dialect::Property;
 use crate::v8::facts::RunFacts;
 use crate::v8::tables::DEFAULT;
+use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::quoted::{PrintedName, unquote};
 use flotilla_messages::with_bytes_shown;
 
 /// The number of files and directories that are looked at in search of suites that are too deep.
@@ -148,7 +148,7 @@ impl<'a> SelectionContext<'a> {
         let mut exclusions = Vec::new();
         for text in &self.run.options.exclude {
             let before = exclusions.len();
-            let printed = PrintedName::of(text);
+            let printed = PrintedName::parse(text);
             if let Some(PrintedName {
                 written, variation, ..
             }) = &printed

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use flotilla_messages::inputs::{Digest, Effort, LARGEST_PACK, Pack, PackError, Packer};
+use flotilla_messages::inputs::{Digest, Effort, MAX_PACK_SIZE, Pack, PackError, Packer};
 use flotilla_messages::wire::OMITTED_DIGESTS_VERSION;
 use flotilla_store::inputs::{Packs, SendError, Tree};
 
@@ -48,7 +48,7 @@ impl Packing {
 
     /// Records that a pack found this many bytes waiting before it. A small pack says nothing: it took no time to make.
     pub(super) fn found_queue(&self, pack: &Pack, bytes: usize) {
-        if pack.unpacked as usize >= LARGEST_PACK / 4 {
+        if pack.unpacked as usize >= MAX_PACK_SIZE / 4 {
             let step = self.step.load(Relaxed);
             let next = if bytes >= BUSY_QUEUE {
                 (step + 2).min(STEPS.len() - 1)
@@ -139,10 +139,10 @@ mod tests {
                 )
             });
         };
-        find(LARGEST_PACK, 0);
+        find(MAX_PACK_SIZE, 0);
         assert_eq!(packing.effort(), Effort::Least);
         let quick = only_pack(&packing);
-        find(LARGEST_PACK, BUSY_QUEUE);
+        find(MAX_PACK_SIZE, BUSY_QUEUE);
         find(1000, 0);
         assert_eq!(packing.effort(), Effort::Most);
         assert!(only_pack(&packing).data.len() < quick.data.len());

@@ -8,7 +8,8 @@ use std::{fs, io};
 use actix::{Actor, Handler, SyncContext};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
-    Digest, LARGEST_DIRECTORY, Pack, PackPart, Packer, Survey as Tree, TreeLimits, Unpacked, survey,
+    Digest, MAX_DIRECTORY_SIZE, Pack, PackPart, Packer, Survey as Tree, TreeLimits, Unpacked,
+    survey,
 };
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
@@ -515,7 +516,7 @@ fn asked_for(unpacked: &Unpacked, wanted: &HashMap<Digest, Option<u64>>) -> Resu
         let expected = match wanted.get(&digest) {
             None => return Err(StoreError::Unasked(digest)),
             Some(Some(size)) if *size != total => size.to_string(),
-            Some(None) if total > LARGEST_DIRECTORY as u64 => "a directory".to_owned(),
+            Some(None) if total > MAX_DIRECTORY_SIZE as u64 => "a directory".to_owned(),
             Some(_) => continue,
         };
         return Err(StoreError::Total {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::key_of_spki;
+use flotilla_messages::fingerprint::key_from_spki;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::Acceptor;
 use rustls::{AlertDescription, CertificateError, Error};
@@ -140,7 +140,7 @@ fn peer(shown: Option<&[CertificateDer<'_>]>) -> Result<VerifyingKey, End> {
     let shown = shown
         .and_then(|shown| shown.first())
         .ok_or_else(|| End::Insecure("the peer presented no key".into()))?;
-    key_of_spki(shown).map_err(|error| End::Insecure(error.to_string()))
+    key_from_spki(shown).map_err(|error| End::Insecure(error.to_string()))
 }
 
 /// Returns the end for a failed handshake. An error that is not a TLS error comes from the network, and may be

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use ed25519_dalek::pkcs8::EncodePrivateKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::{key_of_spki, spki};
+use flotilla_messages::fingerprint::{key_from_spki, spki};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key};
@@ -138,7 +138,7 @@ impl KeyJudge {
         if !others.is_empty() {
             return Err(CertificateError::BadEncoding.into());
         }
-        let key = key_of_spki(shown).map_err(|_| CertificateError::BadEncoding)?;
+        let key = key_from_spki(shown).map_err(|_| CertificateError::BadEncoding)?;
         match self.admission.allowance(Fingerprint::of(&key)) {
             Some(_) => Ok(()),
             None => Err(CertificateError::UnknownIssuer.into()),

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use actix::{Actor, ActorContext, Context, Handler, Message, MessageResult, Recipient};
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::key_of_bytes;
-use flotilla_messages::handover::{BadHandover, HANDOVER_SIZE, Handover};
+use flotilla_messages::fingerprint::key_from_bytes;
+use flotilla_messages::handover::{HANDOVER_SIZE, Handover, HandoverError};
 use flotilla_messages::port::local::Consequence;
 use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
@@ -295,7 +295,7 @@ impl TrustStore {
         from: Fingerprint,
         bytes: &[u8],
         context: &mut Context<Self>,
-    ) -> Result<(), BadHandover> {
+    ) -> Result<(), HandoverError> {
         for bytes in bytes.chunks(HANDOVER_SIZE) {
             if self
                 .ledger
@@ -456,7 +456,7 @@ impl Handler<Command> for TrustStore {
 
     fn handle(&mut self, command: Command, context: &mut Self::Context) -> Self::Result {
         let (key, input) = match command {
-            Command::Approve(bytes) => approving(key_of_bytes(&bytes)?),
+            Command::Approve(bytes) => approving(key_from_bytes(&bytes)?),
             Command::ApproveKnown(name) => {
                 approving(self.ledger.key(&name).ok_or(CommandError::Unknown(name))?)
             }

@@ -581,7 +581,7 @@ mod tests {
                     ..Counts::default()
                 }
             );
-            assert_eq!(RunEnd::of(summary).conclusion().exit_code, code);
+            assert_eq!(RunEnd::new(summary).conclusion().exit_code, code);
         }
     }
 
@@ -688,6 +688,6 @@ mod tests {
         );
         assert_eq!(summary.counts.failed(), 3);
         assert_eq!(summary.stopped, Some(StopReason::TooManyFailures(2)));
-        assert_eq!(RunEnd::of(summary).conclusion().exit_code, 1);
+        assert_eq!(RunEnd::new(summary).conclusion().exit_code, 1);
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use actix::Message;
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::denial::denial;
+use flotilla_messages::confinement::denial;
 use flotilla_messages::{CaseId, EventKind, InfraError, Outcome, Place, Times};
 use tokio::sync::oneshot;
 

@@ -144,7 +144,7 @@ mod tests {
             flaky_fails: false,
             timeout_fails: false,
         };
-        reporters.event(&of(EventKind::RunFinished(Box::new(RunEnd::of(summary)))));
+        reporters.event(&of(EventKind::RunFinished(Box::new(RunEnd::new(summary)))));
         assert_eq!(*calls.borrow(), (1, 1));
         reporters.tick(&status);
         reporters.event(&of(EventKind::Notice("gamma is no longer used".into())));

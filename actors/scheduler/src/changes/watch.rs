@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::content::named_files;
+use flotilla_messages::case::named_files;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
     CaseId, Cases, ChangedInputs, Program, StopReason, TestCase, untrusted_text,

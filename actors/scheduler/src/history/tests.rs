@@ -99,7 +99,7 @@ fn run(path: &Path, noted: &[NewVerdict]) -> Kept {
         flaky_fails: false,
         timeout_fails: false,
     };
-    let end = flotilla_messages::RunEnd::of(summary);
+    let end = flotilla_messages::RunEnd::new(summary);
     recorder.event(&event(flotilla_messages::EventKind::RunFinished(Box::new(
         end,
     ))));

@@ -208,7 +208,7 @@ impl Reporter for Recorder {
                     .case
                     .as_ref()
                     .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
-                self.noted.push((verdict, case.map(TestContent::of)));
+                self.noted.push((verdict, case.map(TestContent::new)));
                 let since = *self.since.get_or_insert(event.elapsed);
                 if self.noted.len() >= BATCH
                     || (self.all.is_multiple_of(64) && event.elapsed.saturating_sub(since) >= WAIT)

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_messages::inputs::{Digest, LARGEST_PACK, PART_HEADER_SIZE};
+use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, PART_HEADER_SIZE};
 
 use super::ledger::{BlobLedger, Unit};
 
 /// The number of small packs that are merged.
 const MERGED: usize = 16;
 /// The maximum unpacked size of a small pack in bytes.
-const SMALL: u64 = (LARGEST_PACK / MERGED) as u64;
+const SMALL: u64 = (MAX_PACK_SIZE / MERGED) as u64;
 /// A day in nanoseconds.
 const DAY: i64 = 24 * 60 * 60 * 1_000_000_000;
 

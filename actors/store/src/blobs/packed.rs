@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 
-use flotilla_messages::inputs::{Digest, LARGEST_PACK, Pack, Unpacked};
+use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, Pack, Unpacked};
 use flotilla_os::sealed::{Magic, array, take};
 
 const MAGIC: Magic = *b"FLPACK\0\x01";
@@ -20,7 +20,7 @@ const MAGIC: Magic = *b"FLPACK\0\x01";
 const FRONT: usize = 8 + 4 + 4;
 const ENTRY: usize = Digest::SIZE + 4;
 /// The maximum number of blobs in a pack. In the pack, each has a header that is larger than an entry of the list.
-const MAX_BLOBS: usize = LARGEST_PACK / ENTRY;
+const MAX_BLOBS: usize = MAX_PACK_SIZE / ENTRY;
 /// The number of bytes of a file to read first: the lists of most packs fit.
 const FIRST_READ: u64 = 16 << 10;
 /// The maximum size of a pack file in bytes. zstd makes incompressible bytes only slightly larger.
@@ -60,7 +60,7 @@ pub(super) fn file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
     let mut bytes = Vec::with_capacity(FRONT + count * ENTRY + Digest::SIZE + pack.data.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&pack.unpacked.to_be_bytes());
-    // Both numbers fit: they are far below LARGEST_PACK.
+    // Both numbers fit: they are far below MAX_PACK_SIZE.
     bytes.extend_from_slice(&(count as u32).to_be_bytes());
     for part in unpacked.parts() {
         bytes.extend_from_slice(&part.digest.0);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use flotilla_messages::inputs::{
-    Digest, Directory, LARGEST_PACK, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer,
+    Digest, Directory, MAX_PACK_SIZE, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer,
 };
 
 /// Small files that a scan has read, and that fill one pack. Each blob is in at most one batch, and none is a directory as
@@ -68,7 +68,7 @@ impl<'a> Batcher<'a> {
                 continue;
             }
             let size = PART_HEADER_SIZE + bytes.len();
-            if open.size + size > LARGEST_PACK {
+            if open.size + size > MAX_PACK_SIZE {
                 (self.take)(FileBatch(open.files.drain(..).collect()));
                 open.size = 0;
             }
@@ -88,7 +88,7 @@ mod tests {
         let take = |batch| batches.lock().unwrap().push(batch);
         // Sixteen would fill a pack but for their headers.
         let files: Vec<_> = (0..40)
-            .map(|byte| Bytes::from(vec![byte; LARGEST_PACK / 16]))
+            .map(|byte| Bytes::from(vec![byte; MAX_PACK_SIZE / 16]))
             .collect();
         let directory = Bytes::from(Directory::new(Vec::new()).unwrap().encode());
         let all = [&directory].into_iter().chain(&files[..20]).chain(&files);

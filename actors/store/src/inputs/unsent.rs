@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::TestCase;
-use flotilla_messages::content::named_files;
+use flotilla_messages::case::named_files;
 
 /// What was left out of a tree. The tests that name it are not sent either.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -290,7 +290,7 @@ impl Walk<'_> {
             Ok(EntryKind::File {
                 digest,
                 size: stat.size,
-                mode: FileMode::of(stat.mode),
+                mode: FileMode::from_stat(stat.mode),
             })
         } else if kind.is_symlink() {
             let place = place();

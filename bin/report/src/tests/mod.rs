@@ -147,7 +147,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
     at(80_000, EventKind::Stopping(stop));
     at(
         80_500,
-        EventKind::RunFinished(Box::new(flotilla_messages::RunEnd::of(summary(stop)))),
+        EventKind::RunFinished(Box::new(flotilla_messages::RunEnd::new(summary(stop)))),
     );
     steps
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use flotilla_messages::quoted::typed;
+use flotilla_messages::name::typed;
 use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
 use flotilla_report::record::{RecordError, RunReader};
 use flotilla_report::{Context, TestNames};

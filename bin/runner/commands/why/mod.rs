@@ -8,8 +8,9 @@ use std::io::{self, Write};
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
+use flotilla_messages::name::{PrintedName, unquote};
+use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::hint;
-use flotilla_messages::quoted::{PrintedName, unquote};
 use flotilla_messages::shell_words;
 use flotilla_report::printable::{for_stdout, printable_json};
 use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
@@ -270,7 +271,7 @@ impl Inquiry {
 /// Returns the test that a text means, given the `names` that it selects in the current tree.
 fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
     // A test's own name may end in brackets.
-    let printed = PrintedName::of(text).filter(|_| names != [text]);
+    let printed = PrintedName::parse(text).filter(|_| names != [text]);
     let typed = match (&printed, unquote(text)) {
         (Some(printed), _) => printed.name.to_string(),
         (None, Some(Ok((name, "")))) => name,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flotilla_messages::quoted::quote;
+use flotilla_messages::name::quote;
 use regex::Regex;
 
 use crate::syntax::text::glob::Glob;

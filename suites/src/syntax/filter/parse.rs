@@ -1,8 +1,8 @@
 //! The parser of filter expressions.
 
 use flotilla_messages::Outcome;
+use flotilla_messages::name::unquote;
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_messages::quoted::unquote;
 
 use super::expr::{FilterExpr, Predicate, TestProperty};
 use super::names::{NamePattern, NameRegex, closing};

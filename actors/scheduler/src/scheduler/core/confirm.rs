@@ -2,7 +2,7 @@
 //! gets no more tests.
 
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::denial::PEERS_CONFINE;
+use flotilla_messages::confinement::PEERS_CONFINE;
 use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Times};
 
 use super::SchedulerCore;
