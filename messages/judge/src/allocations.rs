@@ -1,12 +1,12 @@
 //! Predictable builds: a test must allocate the same in every run (V8 9.2 `tools/predictable_wrapper.py`, V8 5.4
 //! `execution.py`).
 
-use flotilla_messages::judge::Judgement;
+use flotilla_messages::{Judgement, Outcome, Output};
 
-use super::line_reader::LineJudge;
-use super::text::quoted;
-use super::too_long::TooLong;
-use flotilla_messages::outcome::{Outcome, Output};
+use crate::judging::{PASS, because};
+use crate::line_reader::LineJudge;
+use crate::printed::TooLong;
+use crate::text::quoted;
 
 /// The number of runs after which a test counts as predictable.
 const RUNS: u32 = 3;
@@ -40,27 +40,24 @@ impl Allocations {
         hash: impl FnOnce() -> Result<Option<String>, TooLong>,
     ) -> Option<Judgement> {
         self.runs += 1;
-        let judgement = |outcome, why| Some(Judgement { outcome, why });
         if output.timed_out {
-            return judgement(
-                Outcome::Timeout,
-                Some(format!("exceeded the time limit in run {}", self.runs)),
-            );
+            let why = format!("exceeded the time limit in run {}", self.runs);
+            return Some(because(Outcome::Timeout, why));
         }
         if output.crashed() {
             let why = format!("ended by {} in run {}", output.exit, self.runs);
-            return judgement(Outcome::Crash, Some(why));
+            return Some(because(Outcome::Crash, why));
         }
         let found = match hash() {
             Ok(found) => found,
-            Err(too_long) => return judgement(Outcome::Fail, Some(too_long.to_string())),
+            Err(too_long) => return Some(because(Outcome::Fail, too_long.to_string())),
         };
         if found.is_none() && self.required {
             let why = format!(
                 "run {} printed no line '{LINE_PREFIX}...', as builds for verification do",
                 self.runs
             );
-            return judgement(Outcome::Fail, Some(why));
+            return Some(because(Outcome::Fail, why));
         }
         if self.runs > 1 && found != self.last {
             let why = format!(
@@ -69,14 +66,10 @@ impl Allocations {
                 quoted(found.as_deref()),
                 quoted(self.last.as_deref())
             );
-            return judgement(Outcome::Fail, Some(why));
+            return Some(because(Outcome::Fail, why));
         }
         self.last = found;
-        if self.runs < RUNS {
-            None
-        } else {
-            judgement(Outcome::Pass, None)
-        }
+        if self.runs < RUNS { None } else { Some(PASS) }
     }
 }
 
@@ -111,11 +104,10 @@ impl LineJudge for LastHash {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::judge::Judge;
+    use flotilla_messages::{Exit, Judge};
 
-    use super::super::{Judging, judge};
     use super::*;
-    use flotilla_messages::outcome::Exit;
+    use crate::{Judging, judge};
 
     /// The outcome and the number of runs until then; `None` if more runs are needed.
     fn judged(required: bool, stdouts: &[&str]) -> Option<(Outcome, usize)> {

@@ -1,17 +1,13 @@
-//! Several checks at once, as configured for custom suites: exit code, expected text, patterns, an error.
+//! The checks of custom suites and of GoogleTest: exit code, expected text, patterns, an error, and signs of a skip.
 
-use regex::Regex;
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{Captured, Checks, Compare, Exit, ExitRule, Output, Patterns, Stream};
+use regex::{Regex, RegexBuilder};
 
-use flotilla_messages::judge::{Checks, Compare, ExitRule, Patterns, Stream};
-
-use super::comparison::Comparison;
-use super::google_test;
-use super::line_reader::{LineEnds, LineJudge};
-use super::printed::Printed;
-use super::text::{quoted, rstrip, split_lines};
-use super::too_long::TooLong;
-use super::window::MAX_COMPILED_BYTES;
-use flotilla_messages::outcome::{Exit, Output};
+use crate::line_reader::{Comparison, LineEnds, LineJudge};
+use crate::printed::{Printed, TooLong};
+use crate::search::{First, MAX_COMPILED_BYTES};
+use crate::text::{quoted, rstrip, split_lines};
 
 /// The patterns for this stream.
 fn patterns(checks: &Checks, stream: Stream) -> &Patterns {
@@ -22,7 +18,7 @@ fn patterns(checks: &Checks, stream: Stream) -> &Patterns {
 }
 
 /// The patterns by which a test reports on this stream that it was skipped.
-pub(super) fn skip_patterns(checks: &Checks, stream: Stream) -> &[String] {
+fn skip_patterns(checks: &Checks, stream: Stream) -> &[String] {
     match stream {
         Stream::Stdout => &checks.skip.stdout,
         Stream::Stderr => &checks.skip.stderr,
@@ -39,14 +35,14 @@ pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
     if stream == Stream::Stdout
         && let Some(name) = &checks.google_test
     {
-        searched.push(google_test::passed(name));
+        searched.push(google_test_passed(name));
     }
     searched
 }
 
 /// What is wrong with a pattern; `None` if it is usable.
 pub fn pattern_problem(pattern: &str) -> Option<String> {
-    compile(pattern).err()
+    compile(pattern).err().map(|error| error.to_string())
 }
 
 /// Returns true if a usable pattern matches any text, because it can match nothing at all: ``, `^`, `.*`, `(SKIP)?`.
@@ -60,21 +56,27 @@ pub fn matches_anything(pattern: &str) -> bool {
     pattern == "^" || compile(pattern).is_ok_and(|regex| at_end(&regex))
 }
 
+/// Why a pattern of a suite cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", describe(.0))]
+struct PatternError(#[from] regex::Error);
+
+fn describe(error: &regex::Error) -> String {
+    if let regex::Error::CompiledTooBig(_) = error {
+        return "the regular expression is too large".into();
+    }
+    // The last line has the error, the ones before show its position.
+    let text = error.to_string();
+    let last = text.lines().last().unwrap_or_default();
+    last.strip_prefix("error: ").unwrap_or(last).to_owned()
+}
+
 /// `^` and `$` match at line ends, since output has many lines.
-pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
-    let built = regex::RegexBuilder::new(pattern)
+fn compile(pattern: &str) -> Result<Regex, PatternError> {
+    Ok(RegexBuilder::new(pattern)
         .multi_line(true)
         .size_limit(MAX_COMPILED_BYTES)
-        .build();
-    built.map_err(|error| match error {
-        regex::Error::CompiledTooBig(_) => "the regular expression is too large".into(),
-        // The last line has the error, the ones before show its position.
-        error => {
-            let text = error.to_string();
-            let last = text.lines().last().unwrap_or_default();
-            last.strip_prefix("error: ").unwrap_or(last).to_owned()
-        }
-    })
+        .build()?)
 }
 
 /// Why a check fails; `None` if all succeed. `difference` is the result of the comparison with the expected file.
@@ -88,17 +90,17 @@ pub(super) fn failure(
     if let Some(why) = exit_failure(output.exit, checks.exit) {
         return Ok(Some(why));
     }
-    if let Some(name) = checks
-        .google_test
-        .as_ref()
-        .filter(|_| output.exit.success())
-        && !compile(&google_test::passed(name)).map_or(Ok(false), |line| stdout.matches(&line))?
+    if output.exit.success()
+        && let Some(name) = &checks.google_test
+        && !compile(&google_test_passed(name)).map_or(Ok(false), |line| stdout.matches(&line))?
     {
         return Ok(Some(
             "ended with exit code 0, but GoogleTest did not report that the test passed".into(),
         ));
     }
-    if let Some(processes) = output.leftovers().filter(|_| checks.leaks_fail) {
+    if checks.leaks_fail
+        && let Some(processes) = output.leftovers()
+    {
         return Ok(Some(format!("left behind: {processes}")));
     }
     if let Some(error) = &checks.error
@@ -116,7 +118,7 @@ pub(super) fn failure(
     }
 }
 
-pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
+fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
     match rule {
         ExitRule::Any => None,
         ExitRule::Failure if !exit.success() => None,
@@ -154,13 +156,15 @@ impl<'a> ExpectedLines<'a> {
 impl LineJudge for ExpectedLines<'_> {
     fn line(&mut self, line: &[u8], _: bool) {
         if !self.by_line {
-            return self.compare(line);
+            self.compare(line);
+            return;
         }
         let line = rstrip(line);
         if line.is_empty() {
             self.empty += 1;
             return;
         }
+        // Empty lines count only if another line follows them, which is known now.
         while self.empty > 0 && !self.comparison.differs() {
             self.empty -= 1;
             self.compare(b"");
@@ -231,15 +235,127 @@ fn pattern_failure(
     Ok(None)
 }
 
+/// The reason why the test skipped itself, having found that this machine lacks something; `None` if it did not.
+pub(super) fn skip_reason<'t>(
+    output: &Output,
+    stdout: &Printed<'t>,
+    stderr: &Printed<'t>,
+    checks: &Checks,
+) -> Result<Option<String>, TooLong> {
+    if let Some(code) = checks.skip.exit_code
+        && output.exit == Exit::Code(code)
+    {
+        let line = last_line(&output.stderr).or_else(|| last_line(&output.stdout));
+        let line = line.map(|line| format!(": {line}")).unwrap_or_default();
+        return Ok(Some(format!("exit code {code}{line}")));
+    }
+    if exit_failure(output.exit, checks.exit).is_some() {
+        return Ok(None);
+    }
+    for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
+        for pattern in skip_patterns(checks, stream) {
+            // An unusable pattern matches nothing. The suite has refused it when it read its configuration.
+            let Ok(regex) = compile(pattern) else {
+                continue;
+            };
+            if printed.matches(&regex)? {
+                // The match may be too long to be shown.
+                let found = printed
+                    .first(&regex)
+                    .ok()
+                    .flatten()
+                    .and_then(|found| said(&found));
+                return Ok(Some(
+                    found.unwrap_or_else(|| format!("its output matches {pattern:?}")),
+                ));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// What a match says: its first group, or else its line.
+fn said(found: &First<'_>) -> Option<String> {
+    let whole = found.captures.get(0)?;
+    let before = found
+        .text
+        .get(..whole.start())?
+        .rfind('\n')
+        .map_or(0, |end| end + 1);
+    let after = found
+        .text
+        .get(whole.end()..)?
+        .find('\n')
+        .map_or(found.text.len(), |end| whole.end() + end);
+    let group = found
+        .captures
+        .get(1)
+        .map(|group| group.as_str().trim())
+        .filter(|group| !group.is_empty());
+    let text = group
+        .or_else(|| found.text.get(before..after))
+        .map(str::trim)?;
+    (!text.is_empty()).then(|| untrusted_text(text, SHORT))
+}
+
+/// The last line that is not blank.
+fn last_line(stream: &Captured) -> Option<String> {
+    let text = stream.text();
+    let line = text.lines().map(str::trim).rfind(|line| !line.is_empty())?;
+    Some(untrusted_text(line, SHORT))
+}
+
+/// Returns `checks` together with those for the test of this name in a GoogleTest binary.
+///
+/// GoogleTest's exit code proves nothing: it is 0 if the code under test calls `exit(0)` after a failed assertion, and
+/// if no test has the name that was asked for. So the output decides.
+pub fn with_google_test(mut checks: Checks, name: &str) -> Checks {
+    checks.skip.stdout.extend(google_test_skipped(name));
+    checks.stdout.forbidden.push(LATE_FAILURE.into());
+    checks.google_test = Some(name.to_owned());
+    checks
+}
+
+/// The control sequence that follows a tag such as `[       OK ]` with `--gtest_color=yes`, or comes before it.
+const COLOR: &str = r"(?:\x1b\[[0-9;]*m)?";
+
+/// Returns the pattern of the line that says that this test passed: `[       OK ] Suite.Name (3 ms)`.
+fn google_test_passed(name: &str) -> String {
+    format!(
+        r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$",
+        regex::escape(name)
+    )
+}
+
+/// The pattern of an assertion that fails after the test, while its suite or the environment is torn down.
+const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
+
+/// Returns the patterns that say that this test did not run on purpose.
+fn google_test_skipped(name: &str) -> Vec<String> {
+    // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message first.
+    let own = regex::escape(name);
+    let mut patterns = vec![
+        format!(
+            r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"
+        ),
+        // If the environment skips, GoogleTest begins no test.
+        r"Global test environment set-up\.\n.*: Skipped\n(.*)".into(),
+    ];
+    if name.contains("DISABLED_") {
+        patterns.push("YOU HAVE 1 DISABLED TEST".into());
+    }
+    patterns
+}
+
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::{
+        Captured, Checks, Exit, ExitRule, Judge, LeftBehind, Outcome, Patterns, SkipRule,
+    };
     use proptest::prelude::*;
 
-    use flotilla_messages::judge::Judge;
-
-    use super::super::judge;
     use super::*;
-    use flotilla_messages::outcome::{Captured, LeftBehind};
+    use crate::judge;
 
     fn failure(output: &Output, expected: &[u8], checks: &Checks) -> Option<String> {
         judge(&Judge::Checks(checks.clone()), output, Some(expected)).why
@@ -428,5 +544,125 @@ mod tests {
             let failed = failure(&output, &other, &Checks { compare, ..Checks::default() }).is_some();
             prop_assert_eq!(failed, one != other);
         }
+    }
+
+    fn judged(skip: &SkipRule, stdout: &str, stderr: &str, code: i32) -> (Outcome, Option<String>) {
+        let checks = Checks {
+            exit: ExitRule::Code(0),
+            compare: None,
+            stdout: Patterns {
+                required: vec!["done".into()],
+                forbidden: Vec::new(),
+            },
+            stderr: Patterns::default(),
+            error: None,
+            skip: skip.clone(),
+            leaks_fail: false,
+            google_test: None,
+        };
+        let mut output = Output::for_tests(stdout, Exit::Code(code));
+        output.stderr = Captured::whole(stderr);
+        let judged = judge(&Judge::Checks(checks), &output, None);
+        (judged.outcome, judged.why)
+    }
+
+    fn skipped(reason: &str) -> (Outcome, Option<String>) {
+        (Outcome::Skip, Some(reason.into()))
+    }
+
+    #[test]
+    fn an_exit_code_skips_with_the_last_line_as_its_reason() {
+        let by_code = SkipRule {
+            exit_code: Some(77),
+            ..SkipRule::default()
+        };
+        assert_eq!(
+            judged(&by_code, "a\n", "b\nneeds root\n\n", 77),
+            skipped("exit code 77: needs root")
+        );
+        assert_eq!(
+            judged(&by_code, "no \x1b[31mdisk\n", " \n", 77),
+            skipped("exit code 77: no \\x1b[31mdisk")
+        );
+        assert_eq!(judged(&by_code, "", "", 77), skipped("exit code 77"));
+        assert_eq!(judged(&by_code, "done", "", 1).0, Outcome::Fail);
+        assert_eq!(
+            judged(&SkipRule::default(), "done", "", 77).0,
+            Outcome::Fail,
+            "77 means nothing by itself"
+        );
+    }
+
+    #[test]
+    fn a_pattern_skips_only_a_test_that_ended_well() {
+        let rule = |stdout: &[&str], stderr: &[&str]| {
+            let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
+            SkipRule {
+                exit_code: None,
+                stdout: texts(stdout),
+                stderr: texts(stderr),
+            }
+        };
+        let by_line = rule(&["^SKIP"], &["^skip: (.*)"]);
+        assert_eq!(
+            judged(&by_line, "x\nSKIP no net \ny\n", "", 0),
+            skipped("SKIP no net")
+        );
+        assert_eq!(judged(&by_line, "", "skip: no net\n", 0), skipped("no net"));
+        assert_eq!(judged(&by_line, "SKIP no net\n", "", 1).0, Outcome::Fail);
+        assert_eq!(
+            judged(&by_line, "done, nothing to SKIP\n", "", 0).0,
+            Outcome::Pass
+        );
+    }
+
+    fn outcome(name: &str, stdout: &str) -> Outcome {
+        let output = Output::for_tests(stdout, Exit::Code(0));
+        judge(
+            &Judge::Checks(with_google_test(Checks::default(), name)),
+            &output,
+            None,
+        )
+        .outcome
+    }
+
+    #[test]
+    fn only_the_line_of_the_test_itself_is_a_pass() {
+        for passing in [
+            "[       OK ] A.B/0\n",
+            "no newline[       OK ] A.B/0 (12 ms)\r\n",
+            "\x1b[0;32m[       OK ] \x1b[mA.B/0\n",
+        ] {
+            assert_eq!(outcome("A.B/0", passing), Outcome::Pass, "{passing}");
+        }
+        for failing in [
+            "",
+            "[ RUN      ] A.B/0\n",
+            "[       OK ] A.B/01\n",
+            "[  PASSED  ] 0 tests.\n",
+        ] {
+            assert_eq!(outcome("A.B/0", failing), Outcome::Fail, "{failing}");
+        }
+        assert_eq!(
+            outcome("A.B", "[       OK ] A.B\nunit.cc:4: Failure\nFailed\n"),
+            Outcome::Fail
+        );
+        assert_eq!(
+            outcome("A.B", "[  SKIPPED ] Other.Test\n[       OK ] A.B\n"),
+            Outcome::Pass
+        );
+    }
+
+    #[test]
+    fn tests_that_do_not_run_on_purpose_are_skipped() {
+        assert_eq!(
+            outcome("A.B", "\x1b[0;32m[  SKIPPED ] \x1b[mA.B\n"),
+            Outcome::Skip
+        );
+        let all = "[----------] Global test environment set-up.\nunit.cc:3: Skipped\nno device\n";
+        assert_eq!(outcome("A.B", all), Outcome::Skip);
+        let disabled = "[  PASSED  ] 0 tests.\n\n  YOU HAVE 1 DISABLED TEST\n";
+        assert_eq!(outcome("A.DISABLED_B", disabled), Outcome::Skip);
+        assert_eq!(outcome("A.B", disabled), Outcome::Fail);
     }
 }

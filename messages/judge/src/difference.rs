@@ -8,15 +8,14 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
+use flotilla_messages::Output;
+use flotilla_messages::judge::{Judge, MAX_DIFFERENCE, Stream};
+use flotilla_messages::untrusted::{untrusted_lines, with_bytes_shown};
 use regex::Regex;
 use similar::{Algorithm, DiffOp, DiffTag, capture_diff_slices, group_diff_ops};
 
-use flotilla_messages::judge::{Judge, MAX_DIFFERENCE, Stream};
-
-use super::text::split_lines;
-use super::{checks, lines, node, template};
-use flotilla_messages::outcome::Output;
-use flotilla_messages::untrusted::{untrusted_lines, with_bytes_shown};
+use crate::text::split_lines;
+use crate::{checks, lines, node, template};
 
 /// Maximum number of lines compared on each side, starting at the first difference: bounds the time for any two
 /// texts.
@@ -44,7 +43,7 @@ pub fn difference(
         _ => (&output.stdout, "<actual>"),
     };
     let (beginning, _) = captured.parts();
-    let of_node = match judge {
+    let node_output = match judge {
         Judge::Node(node) => node
             .template
             .as_ref()
@@ -53,7 +52,7 @@ pub fn difference(
     };
     let (wanted, actual) = match judge {
         Judge::Node(_) => {
-            let (rules, text) = of_node.as_ref()?;
+            let (rules, text) = node_output.as_ref()?;
             (
                 node::expected_lines(expected).collect(),
                 node::compared_lines(rules, text).collect(),
@@ -67,7 +66,7 @@ pub fn difference(
             )
         }
         Judge::Lines { .. } => {
-            let rules = lines::Rules::of(judge)?;
+            let rules = lines::Rules::from_judge(judge)?;
             let wanted: Vec<&[u8]> = lines::expected_lines(expected, rules).collect();
             let actual = lines::actual_lines(beginning, &wanted, rules)?;
             (wanted, actual)
@@ -95,7 +94,7 @@ pub fn difference(
         [wanted, actual].map(|lines| lines.into_iter().map(text).collect::<Vec<_>>());
     let [wanted, actual] =
         [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
-    let compared = match (judge, &of_node) {
+    let compared = match (judge, &node_output) {
         (
             Judge::Template {
                 basename, rules, ..
@@ -109,19 +108,20 @@ pub fn difference(
         }
         _ => Compared::by_text(wanted, actual),
     };
-    // The lines after a cut are missing only here.
+    // The lines after a cut would look as if the test had not printed them, unless the comparison ends before the cut.
     let complete = captured.cut() == 0 || compared.actual.len() == MAX_COMPARED_LINES;
-    complete
-        .then(|| compared.unified(file, actual_name))
-        .flatten()
+    if !complete {
+        return None;
+    }
+    compared.unified(file, actual_name)
 }
 
-/// The lines of both sides, with numbers that are equal for lines that count as equal.
+/// The lines of both sides, with ids that are equal for lines that count as equal.
 struct Compared<'a> {
     wanted: Vec<&'a str>,
     actual: Vec<&'a str>,
-    wanted_numbers: Vec<usize>,
-    actual_numbers: Vec<usize>,
+    wanted_ids: Vec<usize>,
+    actual_ids: Vec<usize>,
     /// Number of lines left out at the beginning of both sides.
     skipped: usize,
     /// Whether lines were left out at the end.
@@ -142,13 +142,13 @@ impl<'a> Compared<'a> {
             let next = known.len();
             *known.entry(*line).or_insert(next)
         };
-        let wanted_numbers = wanted.iter().map(&mut number).collect();
-        let actual_numbers = actual.iter().map(&mut number).collect();
+        let wanted_ids = wanted.iter().map(&mut number).collect();
+        let actual_ids = actual.iter().map(&mut number).collect();
         Self {
             wanted,
             actual,
-            wanted_numbers,
-            actual_numbers,
+            wanted_ids,
+            actual_ids,
             skipped,
             cut,
         }
@@ -169,9 +169,11 @@ impl<'a> Compared<'a> {
             .take_while(|(want, line)| fits(line, want))
             .count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
+        // A diff needs to know which lines are equal, but one template line matches many texts. So each template line gets
+        // an id, and a line of output takes the id of the nearest template line that it matches. The diff compares ids.
         let patterns: Vec<_> = wanted.iter().map(|line| pattern(line)).collect();
         let mut known = HashMap::new();
-        let wanted_numbers: Vec<usize> = wanted
+        let wanted_ids: Vec<usize> = wanted
             .iter()
             .map(|line| {
                 let next = known.len();
@@ -189,24 +191,24 @@ impl<'a> Compared<'a> {
                 .flat_map(|away| [at.checked_add(away), at.checked_sub(away)])
                 .flatten();
             let found = near.into_iter().find(|place| fits(line, *place));
-            // Matches no template line: gets a number of its own, above all those of the template.
+            // Matches no template line: gets an id of its own, above all those of the template.
             found
-                .and_then(|place| wanted_numbers.get(place).copied())
+                .and_then(|place| wanted_ids.get(place).copied())
                 .unwrap_or(known.len() + at)
         };
-        let actual_numbers = actual.iter().enumerate().map(number).collect();
+        let actual_ids = actual.iter().enumerate().map(number).collect();
         Self {
             wanted,
             actual,
-            wanted_numbers,
-            actual_numbers,
+            wanted_ids,
+            actual_ids,
             skipped,
             cut,
         }
     }
 
     fn unified(&self, file: &str, actual_name: &str) -> Option<String> {
-        let ops = capture_diff_slices(Algorithm::Myers, &self.wanted_numbers, &self.actual_numbers);
+        let ops = capture_diff_slices(Algorithm::Myers, &self.wanted_ids, &self.actual_ids);
         if ops.iter().all(|op| op.tag() == DiffTag::Equal) {
             return None;
         }
@@ -293,12 +295,12 @@ fn signed_line(sign: char, line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::{
+        Captured, Checks, Compare, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
+    };
     use proptest::prelude::*;
 
-    use flotilla_messages::judge::{Checks, Compare, ExitRule, Patterns, SkipRule, TemplateRules};
-
     use super::*;
-    use flotilla_messages::outcome::{Captured, Exit};
 
     fn template() -> Judge {
         Judge::Template {
@@ -380,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn line_numbers_are_those_of_diff() {
+    fn line_ids_are_those_of_diff() {
         let numbered = |range: Range<usize>| range.map(|n| format!("{n}\n")).collect::<String>();
         let expected = numbered(0..3000);
         let found = diff(&text(false), &expected.replace("2990\n", "x\n"), &expected).unwrap();

@@ -2,23 +2,17 @@
 
 use std::sync::LazyLock;
 
+use flotilla_messages::Exit;
 use regex::Regex;
 
-use super::exit::exit_failure;
-use super::printed::Printed;
-use super::search::First;
-use super::text::quoted;
-use super::too_long::TooLong;
-use flotilla_messages::outcome::Exit;
+use crate::judging::exit_failure;
+use crate::printed::{Printed, TooLong};
+use crate::search::First;
+use crate::text::{constant_regex, quoted};
 
 /// `somefile:somelinenumber: someerror[: sometext]`; the file may begin with a drive letter.
-#[expect(
-    clippy::expect_used,
-    reason = "a constant pattern, compiled by every test of this file"
-)]
-pub(super) static REPORT: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"(?m)^(?:[0-9A-Za-z_]:)?[^:]*:[0-9]+: ([^: ]+?)($|: )").expect("a constant pattern")
-});
+pub(super) static REPORT: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?m)^(?:[0-9A-Za-z_]:)?[^:]*:[0-9]+: ([^: ]+?)($|: )"));
 
 /// What an asynchronous test prints when it completes.
 pub(super) const COMPLETE: &str = "Test262:AsyncTestComplete";
@@ -58,8 +52,10 @@ pub(super) fn failure(
     if stdout.says(FAILED)? {
         return Ok(Some(format!("the output says {FAILED}")));
     }
-    let incomplete = must_complete && !stdout.says(COMPLETE)?;
-    Ok(incomplete.then(|| format!("the output lacks {COMPLETE}")))
+    if must_complete && !stdout.says(COMPLETE)? {
+        return Ok(Some(format!("the output lacks {COMPLETE}")));
+    }
+    Ok(None)
 }
 
 /// Returns the name of the harness file that caused a reported error without any part of the test in it.
@@ -91,8 +87,9 @@ fn harness_file(place: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::Captured;
+
     use super::*;
-    use flotilla_messages::outcome::Captured;
 
     fn why(stdout: &str, code: i32, expected: Option<&str>, must_complete: bool) -> Option<String> {
         let stdout = Captured::whole(stdout);

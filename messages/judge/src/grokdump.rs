@@ -1,11 +1,9 @@
 //! mkgrokdump: the output must equal `tools/v8heapconst.py` (V8 9.2 `outproc/mkgrokdump.py`) or, once that file was
 //! gone, be plausible (V8 11.7).
 
-use super::comparison::{Comparison, WHOLE};
-use super::line_reader::LineJudge;
-use super::printed::Printed;
-use super::text::{quoted, same_text, split_lines};
-use super::too_long::TooLong;
+use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::printed::{Printed, TooLong};
+use crate::text::{quoted, same_text, split_lines};
 
 /// Compares the lines of stdout with those of the expected file.
 pub(super) struct DumpLines<'a>(Comparison<'a>);
@@ -91,13 +89,10 @@ pub(super) fn missing(stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Output;
+    use flotilla_messages::{Exit, Judge, Output};
 
-    use flotilla_messages::judge::Judge;
-
-    use super::super::judge;
     use super::*;
-    use flotilla_messages::outcome::Exit;
+    use crate::judge;
 
     #[test]
     fn a_plausible_output_is_long_and_complete() {

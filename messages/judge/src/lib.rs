@@ -1,36 +1,43 @@
-//! From the output of a test's process to its outcome.
+//! Whether a test has passed: from the output of its process to an outcome.
+//!
+//! A test case carries a [`Judge`](flotilla_messages::Judge), which says as data how its output is judged. This crate
+//! applies it. It reads no file and no clock: the caller brings the output and the bytes of the expected file.
+//!
+//! ```
+//! use flotilla_messages::{Captured, Judge, Outcome, Output};
+//!
+//! let by = Judge::FileCheck { fails: None, with_stderr: false };
+//! let output = Output { stdout: Captured::whole("answer: 42\n"), ..Output::default() };
+//! let judgement = flotilla_judge::judge(&by, &output, Some(b"// CHECK: answer: {{[0-9]+}}"));
+//! assert_eq!(judgement.outcome, Outcome::Pass);
+//! ```
+//!
+//! [`judge`] is enough for an output that was kept in full. An executor uses [`Judging`], which also reads streams that
+//! are too long to be kept while they go by, and then shows the [`difference`] from the expected file. Most judges follow
+//! the runner of V8, Node or test262 line by line, and their modules name the source.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod allocations;
 mod checks;
-mod comparison;
-mod decoder;
 mod difference;
 mod exception;
-mod exit;
 mod filecheck;
-mod google_test;
 mod grokdump;
+mod judging;
 mod line_reader;
 mod lines;
 pub mod node;
-mod phrases;
 mod printed;
+mod python_regex;
 mod search;
-mod skipping;
 mod template;
 mod test262;
 mod text;
-mod too_long;
-mod verdict;
-mod watcher;
-mod window;
-mod word;
 
-pub use checks::{matches_anything, pattern_problem};
+pub use checks::{matches_anything, pattern_problem, with_google_test};
 pub use difference::difference;
-pub use filecheck::PythonPattern;
-pub use google_test::with_google_test;
-pub use test262::check_uncaught;
-pub use verdict::{Judging, LongStream, judge, remove_reports};
+pub use judging::{Judging, LongStream, judge, remove_reports};
+pub use python_regex::{PythonPattern, PythonPatternError};
+pub use template::TemplateError;
+pub use test262::{HostPatternError, check_uncaught};

@@ -1,10 +1,12 @@
-//! The lines of an output, given to a judge one by one. The output need not be in memory: it may come in pieces.
+//! The lines of an output, given to a judge one by one and compared with expected ones. The output need not be in
+//! memory: it may come in pieces.
 
-use super::text::is_space;
-use super::too_long::TooLong;
+use crate::printed::TooLong;
+use crate::template::TemplateError;
+use crate::text::{is_space, quoted_bytes};
 
-/// Most bytes that are held of a line that comes in pieces, unless a longer one is expected.
-const LONGEST_LINE: usize = 1 << 20;
+/// The maximum number of bytes that are held of a line that comes in pieces, unless a longer one is expected.
+const MAX_LINE_SIZE: usize = 1 << 20;
 
 /// Judges an output line by line.
 pub(super) trait LineJudge {
@@ -29,7 +31,7 @@ pub(super) enum LineEnds {
 pub(super) struct LineReader<'a> {
     judge: Box<dyn LineJudge + 'a>,
     ends: LineEnds,
-    /// Most bytes to hold of a line.
+    /// The maximum number of bytes to hold of a line.
     limit: usize,
     /// The beginning of the line that has not ended yet.
     begun: Vec<u8>,
@@ -41,7 +43,7 @@ pub(super) struct LineReader<'a> {
 impl<'a> LineReader<'a> {
     /// `expected` is the text with which lines are compared.
     pub(super) fn new(judge: Box<dyn LineJudge + 'a>, ends: LineEnds, expected: &[u8]) -> Self {
-        let limit = LONGEST_LINE.max(expected.len() + 1);
+        let limit = MAX_LINE_SIZE.max(expected.len() + 1);
         Self {
             judge,
             ends,
@@ -93,7 +95,8 @@ impl<'a> LineReader<'a> {
 
     fn end_line(&mut self, end: &[u8]) {
         if self.begun.is_empty() {
-            return self.judge.line(end, true);
+            self.judge.line(end, true);
+            return;
         }
         self.hold(end);
         self.judge.line(&self.begun, self.whole);
@@ -106,9 +109,119 @@ impl<'a> LineReader<'a> {
         let (kept, more) = part.split_at(part.len().min(room));
         self.begun.extend_from_slice(kept);
         self.whole &= more.is_empty();
+        // Of the rest, one character stands in for all. Without it, a line that is blank from the expected text up to the
+        // limit would equal that text once it is stripped.
         if let Some(last) = more.iter().rfind(|byte| !is_space(byte)) {
             self.begun.truncate(self.limit);
             self.begun.push(*last);
+        }
+    }
+}
+
+/// What is compared where only one stream counts.
+pub(super) const WHOLE: &str = "the output";
+
+/// Compares lines with the expected ones. The first difference counts.
+pub(super) struct Comparison<'a> {
+    /// What is compared, as text for users.
+    what: &'static str,
+    expected: Box<dyn Iterator<Item = &'a [u8]> + 'a>,
+    number: usize,
+    difference: Option<String>,
+    /// The first expected line, while the output has nothing but an empty line instead.
+    instead_of_nothing: Option<&'a [u8]>,
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn new(what: &'static str, expected: impl Iterator<Item = &'a [u8]> + 'a) -> Self {
+        Self {
+            what,
+            expected: Box::new(expected),
+            number: 0,
+            difference: None,
+            instead_of_nothing: None,
+        }
+    }
+
+    /// The number of the last line.
+    pub(super) fn number(&self) -> usize {
+        self.number
+    }
+
+    /// Whether the result is known.
+    pub(super) fn differs(&self) -> bool {
+        self.difference.is_some()
+    }
+
+    /// Compares the next line. `fits` says whether it is as expected, or why the expected line is unusable.
+    pub(super) fn line(
+        &mut self,
+        line: &[u8],
+        fits: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
+    ) {
+        if self.differs() {
+            self.instead_of_nothing = None;
+            return;
+        }
+        self.number += 1;
+        let expected = self.expected.next();
+        // An empty stream is one empty line to an exact comparison. If no line follows, "no output" says it better than
+        // "line 1 is empty".
+        if self.number == 1 && line.is_empty() {
+            self.instead_of_nothing = expected;
+        }
+        match expected.map_or(Ok(false), fits) {
+            Ok(true) => {}
+            Ok(false) => self.difference = Some(self.described(line, expected)),
+            Err(why) => {
+                self.difference = Some(format!("line {} of the expected file: {why}", self.number));
+            }
+        }
+    }
+
+    /// The first difference, if there is one.
+    pub(super) fn finish(mut self) -> Option<String> {
+        if !self.differs()
+            && let Some(expected) = self.expected.next()
+        {
+            return Some(self.ended(expected));
+        }
+        match self.instead_of_nothing {
+            Some(expected) if self.differs() => {
+                self.number = 0;
+                Some(self.ended(expected))
+            }
+            _ => self.difference,
+        }
+    }
+
+    fn described(&self, line: &[u8], expected: Option<&[u8]>) -> String {
+        let Self { what, number, .. } = self;
+        let line = quoted_bytes(Some(line));
+        match expected {
+            Some(_) => format!(
+                "line {number} of {what} is {line}, expected {}",
+                quoted_bytes(expected)
+            ),
+            None => format!("unexpected line {number} of {what}: {line}"),
+        }
+    }
+
+    /// Describes the end of an output that lacks the line `expected`.
+    fn ended(&mut self, expected: &[u8]) -> String {
+        let Self { what, number, .. } = *self;
+        let line = quoted_bytes(Some(expected));
+        match number {
+            // Only texts that are compared exactly have such a line.
+            _ if expected.is_empty() && self.expected.next().is_none() => {
+                format!("{what} lacks the final newline")
+            }
+            0 if what == WHOLE => format!("no output; expected line 1: {line}"),
+            0 => format!("no output on {what}; expected line 1: {line}"),
+            _ => format!(
+                "{what} ends after line {number}; expected line {}: {line}",
+                number + 1
+            ),
         }
     }
 }
@@ -117,8 +230,8 @@ impl<'a> LineReader<'a> {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::text::split_lines;
     use super::*;
+    use crate::text::split_lines;
 
     /// Returns the lines it was given, as one text.
     #[derive(Default)]

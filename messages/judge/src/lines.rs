@@ -1,11 +1,10 @@
 //! Line-by-line comparison with expected output (webkit, inspector): V8 9.2 `outproc.base.ExpectedOutProc`.
 
-use flotilla_messages::judge::Judge;
+use flotilla_messages::Judge;
 
-use super::comparison::{Comparison, WHOLE};
-use super::line_reader::LineJudge;
-use super::text::{same_text, split_lines, strip};
-use super::too_long::TooLong;
+use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::printed::TooLong;
+use crate::text::{same_text, split_lines, strip};
 
 /// The rules that differ between suites and V8 versions.
 #[derive(Clone, Copy)]
@@ -19,7 +18,7 @@ pub(super) struct Rules {
 
 impl Rules {
     /// The rules of [`Judge::Lines`].
-    pub(super) fn of(judge: &Judge) -> Option<Self> {
+    pub(super) fn from_judge(judge: &Judge) -> Option<Self> {
         let Judge::Lines {
             comments,
             skip_linker_warnings,
@@ -162,8 +161,8 @@ fn is_ignored(line: &[u8], rules: Rules) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::line_reader::{LineEnds, LineReader};
     use super::*;
+    use crate::line_reader::{LineEnds, LineReader};
 
     const RULES: Rules = Rules {
         comments: true,

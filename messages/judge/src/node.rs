@@ -2,41 +2,45 @@
 
 use std::sync::LazyLock;
 
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{Exit, NodeJudge, NodeTemplate, Output};
 use regex::Regex;
 
-use flotilla_messages::judge::{NodeJudge, NodeTemplate};
-
-use super::comparison::{Comparison, WHOLE};
-use super::exit::exit_failure;
-use super::printed::Printed;
-use super::template::{interpolate, wildcards};
-use super::text::{quoted, rstrip, split_lines, strip};
-use super::too_long::TooLong;
-use flotilla_messages::outcome::{Exit, Output};
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use crate::judging::exit_failure;
+use crate::line_reader::{Comparison, WHOLE};
+use crate::printed::{Printed, TooLong};
+use crate::template::{TemplateError, interpolate, wildcards};
+use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
 
 /// The line of `common.skip`. The lines of `node:test`, such as `# skipped 0`, do not match.
-pub(super) const SKIP: &str = r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)";
-/// A line with which V8 gives up optimizing a function (`DeoptsCheckProgressIndicator`).
-pub(super) const DEOPT: &str = r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*";
+pub(super) static SKIP: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)"));
 
-static PATTERNS: LazyLock<[Option<Regex>; 2]> =
-    LazyLock::new(|| [SKIP, DEOPT].map(|pattern| Regex::new(pattern).ok()));
+/// A line with which V8 gives up optimizing a function (`DeoptsCheckProgressIndicator`).
+pub(super) static DEOPT: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*"));
 
 /// What changes from one release of Node to the next: positions in its own modules, and its version.
-static VOLATILE: LazyLock<Option<Regex>> =
-    LazyLock::new(|| Regex::new(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$").ok());
+static VOLATILE: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$"));
 
 /// The reason that a test gives for skipping itself, if it did.
 pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &Printed<'_>) -> Option<String> {
-    let [skip, _] = &*PATTERNS;
-    let may_skip = exit.success() && !judge.negative && judge.template.is_none();
-    let found = stdout.first(skip.as_ref().filter(|_| may_skip)?).ok()??;
+    if !exit.success() || judge.negative || judge.template.is_some() {
+        return None;
+    }
+    let found = match stdout.first(&SKIP) {
+        Ok(found) => found?,
+        Err(error) => {
+            log::debug!("cannot tell whether a test has skipped itself: {error}");
+            return None;
+        }
+    };
     let reason = found
         .captures
         .get(1)
         .map(|reason| reason.as_str().trim())
-        .filter(|it| !it.is_empty());
+        .filter(|reason| !reason.is_empty());
     Some(untrusted_text(reason.unwrap_or("no reason given"), SHORT))
 }
 
@@ -48,7 +52,10 @@ pub(super) fn failure(
     expected: &[u8],
 ) -> Result<Option<String>, TooLong> {
     let Some(template) = &judge.template else {
-        return exit_failure(output.exit).map_or_else(|| deopt(judge, stdout), |why| Ok(Some(why)));
+        return match exit_failure(output.exit) {
+            Some(why) => Ok(Some(why)),
+            None => deopt(judge, stdout),
+        };
     };
     let text = compared_text(template, output)
         .ok_or_else(|| TooLong("only a part of it was kept".into()))?;
@@ -63,13 +70,12 @@ pub(super) fn failure(
 }
 
 fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
-    let [_, Some(deopt)] = &*PATTERNS else {
-        return Ok(None);
-    };
     if !judge.forbids_deopts {
         return Ok(None);
     }
-    let line = stdout.first(deopt)?.and_then(|found| found.captures.get(0));
+    let line = stdout
+        .first(&DEOPT)?
+        .and_then(|found| found.captures.get(0));
     Ok(line.map(|line| format!("printed {}", quoted(Some(line.as_str())))))
 }
 
@@ -104,17 +110,14 @@ pub(super) fn compared_lines<'t>(
 /// path of the tree, and for what changes with each release.
 pub fn template_line(line: &str, root: &str) -> String {
     let line = line.replace(root, "*").replace('%', "%%");
-    VOLATILE
-        .as_ref()
-        .map(|volatile| volatile.replace_all(&line, "$1$2*").into_owned())
-        .unwrap_or(line)
+    VOLATILE.replace_all(&line, "$1$2*").into_owned()
 }
 
 /// A line of the template as an anchored regular expression.
 ///
 /// # Errors
 /// A `%` that is not doubled.
-pub fn line_pattern(template: &NodeTemplate, line: &str) -> Result<Regex, String> {
+pub fn line_pattern(template: &NodeTemplate, line: &str) -> Result<Regex, TemplateError> {
     wildcards(&interpolate(line, &template.basename)?, &[])
 }
 
@@ -127,12 +130,11 @@ pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::judge::Judge;
+    use flotilla_messages::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
+    use flotilla_messages::{Captured, Judge};
 
-    use super::super::{Judging, judge};
     use super::*;
-    use flotilla_messages::outcome::Captured;
-    use flotilla_messages::outcome::Outcome::{self, Crash, Fail, Pass, Skip, Timeout};
+    use crate::{Judging, judge};
 
     fn outcome(rules: &NodeJudge, stdout: &str, exit: Exit) -> Outcome {
         judge(

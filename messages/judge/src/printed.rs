@@ -1,15 +1,21 @@
-//! What judges need to know about a stream.
+//! What judges need to know about a stream, even about one that is too long to be kept.
+//!
+//! Judges ask a [`Printed`]. It answers from the stream's bytes if all of them were kept, and otherwise from what a
+//! [`Watcher`] has found out while the stream went by. So a search that is added to a judge must be added to [`patterns`]
+//! too.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
+use flotilla_messages::Captured;
+use flotilla_messages::judge::{Checks, HarnessReport, Judge, Stream};
 use regex::Regex;
 
-use super::search::{First, Searches};
-use super::text::strip;
-use super::too_long::TooLong;
-use super::word::WordSearch;
-use flotilla_messages::outcome::Captured;
+use crate::checks::ExpectedLines;
+use crate::line_reader::{LineEnds, LineJudge, LineReader};
+use crate::search::{First, Searches, WordSearch};
+use crate::text::{is_space, strip};
+use crate::{allocations, checks, exception, grokdump, lines, node, template, test262};
 
 /// A stream that has ended. Each answer is true of all of it, even if only a part was kept.
 pub(super) struct Printed<'t> {
@@ -46,7 +52,7 @@ impl<'t> Printed<'t> {
         }
     }
 
-    /// Its text: UTF-8 with replacement characters, as V8 decodes it.
+    /// The text of the stream: UTF-8 with replacement characters, as V8 decodes it.
     fn text(&self) -> Result<&str, TooLong> {
         let bytes = self.bytes()?;
         Ok(self.text.get_or_init(|| String::from_utf8_lossy(bytes)))
@@ -100,5 +106,215 @@ impl<'t> Printed<'t> {
         Ok(regex
             .captures(text)
             .map(|captures| First { captures, text }))
+    }
+}
+
+/// Why an output of which only a part is kept cannot be judged. This fails the test, whatever is expected of it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the output is too long to be judged: {0}; --max-output=0 keeps all of it")]
+pub(super) struct TooLong(pub(super) String);
+
+/// Watches one stream for a judge.
+pub(super) struct Watcher<'a> {
+    lines: Option<LineReader<'a>>,
+    decoder: Decoder,
+    searches: Searches,
+    word: Option<WordSearch<'a>>,
+    blank: bool,
+}
+
+impl<'a> Watcher<'a> {
+    pub(super) fn new(judge: &'a Judge, expected: &'a [u8], stream: Stream) -> Self {
+        let word = match judge {
+            Judge::Checks(Checks {
+                error: Some(error), ..
+            }) => Some(WordSearch::new(error)),
+            _ => None,
+        };
+        let lines = line_reader(judge, expected, stream);
+        let searches = Searches::new(patterns(judge, stream), matches!(judge, Judge::Checks(_)));
+        Self {
+            lines,
+            decoder: Decoder::default(),
+            searches,
+            word,
+            blank: true,
+        }
+    }
+
+    /// Takes the next bytes of the stream.
+    pub(super) fn read(&mut self, bytes: &[u8]) {
+        if let Some(lines) = &mut self.lines {
+            lines.read(bytes);
+        }
+        self.blank = self.blank && bytes.iter().all(is_space);
+        if self.word.is_some() || !self.searches.is_empty() {
+            let text = self.decoder.read(bytes);
+            self.read_text(&text);
+        }
+    }
+
+    fn read_text(&mut self, text: &str) {
+        self.searches.read(text);
+        if let Some(word) = &mut self.word {
+            word.read(text);
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Watched {
+        let rest = self.decoder.finish();
+        self.read_text(&rest);
+        self.searches.finish();
+        Watched {
+            lines: self.lines.map_or(Ok(None), LineReader::finish),
+            searches: self.searches,
+            has_word: self.word.is_some_and(WordSearch::finish),
+            blank: self.blank,
+        }
+    }
+}
+
+/// The reader of the stream's lines, if the judge compares or counts them.
+pub(super) fn line_reader<'a>(
+    judge: &'a Judge,
+    expected: &'a [u8],
+    stream: Stream,
+) -> Option<LineReader<'a>> {
+    let (judge, ends): (Box<dyn LineJudge + 'a>, _) = match judge {
+        Judge::Checks(Checks { compare, .. }) => {
+            let compare = compare.filter(|compare| compare.stream == stream)?;
+            (
+                Box::new(ExpectedLines::new(expected, compare)),
+                checks::line_ends(compare),
+            )
+        }
+        _ if stream == Stream::Stderr => return None,
+        Judge::Template {
+            basename, rules, ..
+        } => (
+            Box::new(template::TemplateLines::new(expected, basename, rules)),
+            LineEnds::Python,
+        ),
+        Judge::Lines { .. } => (
+            Box::new(lines::BlockLines::new(
+                expected,
+                lines::Rules::from_judge(judge)?,
+            )),
+            LineEnds::Python,
+        ),
+        Judge::GrokDump => (
+            Box::new(grokdump::DumpLines::new(expected)),
+            LineEnds::Python,
+        ),
+        Judge::PlausibleGrokDump => (Box::<grokdump::LineCount>::default(), LineEnds::Python),
+        Judge::Test262 {
+            asynchronous: true, ..
+        } => (Box::<test262::Completion>::default(), LineEnds::Python),
+        Judge::Allocations { .. } => (Box::<allocations::LastHash>::default(), LineEnds::Python),
+        _ => return None,
+    };
+    Some(LineReader::new(judge, ends, expected))
+}
+
+/// All texts and patterns that the judge looks for in the stream, as regular expressions.
+fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
+    let texts = |texts: &[&str]| texts.iter().map(|text| regex::escape(text)).collect();
+    match (judge, stream) {
+        (Judge::Checks(checks), _) => checks::searched(checks, stream),
+        (
+            Judge::Test262 {
+                uncaught, harness, ..
+            },
+            _,
+        ) => {
+            let mut patterns = vec![uncaught.pattern.clone()];
+            if *harness != HarnessReport::Silent && stream == Stream::Stdout {
+                patterns.push(test262::LOADED.as_str().into());
+            }
+            patterns
+        }
+        (Judge::Exception { .. }, Stream::Stdout) => {
+            let mut patterns: Vec<String> = texts(&[exception::FAILED, exception::COMPLETE]);
+            patterns.push(exception::REPORT.as_str().to_owned());
+            patterns
+        }
+        (
+            Judge::Phrases {
+                required,
+                forbidden,
+                ..
+            },
+            Stream::Stdout,
+        ) => required
+            .iter()
+            .chain(forbidden)
+            .map(|text| regex::escape(text))
+            .collect(),
+        (Judge::Node(_), Stream::Stdout) => {
+            vec![node::SKIP.as_str().into(), node::DEOPT.as_str().into()]
+        }
+        (Judge::GrokDump, Stream::Stdout) => texts(&[grokdump::SHIPPING, grokdump::NON_SHIPPING]),
+        (Judge::PlausibleGrokDump, Stream::Stdout) => texts(&grokdump::REQUIRED_TEXTS),
+        _ => Vec::new(),
+    }
+}
+
+/// Decodes pieces of a text as [`String::from_utf8_lossy`] decodes the whole.
+#[derive(Default)]
+struct Decoder {
+    /// The beginning of a character whose end has not come yet.
+    begun: Vec<u8>,
+}
+
+impl Decoder {
+    /// Returns the text of the next piece, up to its last complete character.
+    fn read(&mut self, piece: &[u8]) -> String {
+        let mut bytes = std::mem::take(&mut self.begun);
+        bytes.extend_from_slice(piece);
+        self.begun = bytes.split_off(bytes.len() - unfinished(&bytes));
+        String::from_utf8(bytes)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+    }
+
+    /// Returns what is left at the end.
+    fn finish(&mut self) -> String {
+        String::from_utf8_lossy(&std::mem::take(&mut self.begun)).into_owned()
+    }
+}
+
+/// Number of bytes at the end that may be the beginning of a character.
+fn unfinished(bytes: &[u8]) -> usize {
+    const MAX_PENDING: usize = 3;
+    let may_go_on = |at: &usize| {
+        std::str::from_utf8(&bytes[*at..])
+            .is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
+    };
+    (bytes.len().saturating_sub(MAX_PENDING)..bytes.len())
+        .find(may_go_on)
+        .map_or(0, |at| bytes.len() - at)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn pieces_are_decoded_as_the_whole(
+            text in "[aé€😀]{0,8}",
+            noise in prop::collection::vec(any::<u8>(), 0..8),
+            cuts in prop::collection::vec(0..40_usize, 0..6),
+        ) {
+            let whole = [text.as_bytes(), &noise, text.as_bytes()].concat();
+            let mut cuts: Vec<usize> = cuts.into_iter().map(|cut| cut.min(whole.len())).collect();
+            cuts.extend([0, whole.len()]);
+            cuts.sort_unstable();
+            let mut decoder = Decoder::default();
+            let mut decoded: String = cuts.windows(2).map(|cut| decoder.read(&whole[cut[0]..cut[1]])).collect();
+            decoded += &decoder.finish();
+            prop_assert_eq!(decoded, String::from_utf8_lossy(&whole));
+        }
     }
 }

@@ -3,17 +3,26 @@
 //! The crate `regex` needs the whole text in memory. The automata below it do not: they take one byte after the other,
 //! and need the same memory for a text of any length. They tell where the first match ends, but not where it begins.
 //! So the last part of the text is kept, and `regex` finds the match in that. Patterns with `\b` are searched in another
-//! way from the first character on that is not ASCII: see [`window`](super::window).
+//! way from the first character on that is not ASCII: see [`WindowSearch`].
 
-use regex::{Captures, Regex};
+use regex::{Captures, Regex, RegexBuilder};
 use regex_automata::Input;
 use regex_automata::hybrid::LazyStateID;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson;
 use regex_automata::util::syntax;
+use regex_syntax::hir::{Class, Hir, HirKind};
 
-use super::too_long::TooLong;
-use super::window::{AFTER, BEFORE, MAX_COMPILED_BYTES, WindowSearch, boundary};
+use crate::printed::TooLong;
+
+/// Number of bytes that are kept before the end of a match.
+const BEFORE: usize = 64 << 10;
+
+/// Number of bytes that are kept after it: explanations show the rest of the line.
+const AFTER: usize = 4 << 10;
+
+/// The maximum compiled size of a pattern in bytes: it may come from another machine.
+pub(super) const MAX_COMPILED_BYTES: usize = 1 << 20;
 
 /// The first match of a pattern.
 pub(super) struct First<'t> {
@@ -83,6 +92,8 @@ impl Searches {
         if search.end.is_none() {
             return Ok(None);
         }
+        // The automaton knows only where the match ends. `regex` finds its start and its groups in the text that was kept
+        // around that place. It finds no match with that end if the start lies before the kept text.
         let found = search.excerpt.as_ref().and_then(|(text, end)| {
             let ends_there =
                 |found: &Captures<'_>| found.get(0).is_some_and(|whole| whole.end() == *end);
@@ -144,34 +155,37 @@ impl Search {
             .syntax(syntax::Config::new().multi_line(multi_line))
             .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_COMPILED_BYTES)))
             .build(&pattern)
+            .inspect_err(|error| {
+                log::debug!("cannot search a long output for {pattern:?}: {error}")
+            })
             .ok()?;
         let mut cache = automaton.create_cache();
         let state = automaton
             .start_state_forward(&mut cache, &Input::new(""))
             .ok()?;
-        let status = Status::Open;
-        let window = None;
-        let end = None;
-        let excerpt = None;
+
         Some(Self {
             pattern,
             multi_line,
             automaton,
             cache,
             state,
-            status,
-            window,
-            end,
-            excerpt,
+            status: Status::Open,
+            window: None,
+            end: None,
+            excerpt: None,
         })
     }
 
     /// Takes the next piece of the text, which begins at `start`. `recent` is the last part of the text with this piece,
     /// after the first `before` bytes.
     fn read(&mut self, piece: &str, start: u64, recent: &str, before: u64) {
-        if let Some(window) = self.window.as_mut().filter(|_| self.status == Status::Open) {
+        if self.status == Status::Open
+            && let Some(window) = &mut self.window
+        {
             let found = window.read(piece);
-            return self.found(found, start);
+            self.found(found, start);
+            return;
         }
         for (at, byte) in (start..).zip(piece.bytes()) {
             if self.status != Status::Open {
@@ -180,6 +194,8 @@ impl Search {
             let next = self.automaton.next_state(&mut self.cache, self.state, byte);
             self.enter(next.ok(), at);
         }
+        // The automaton gives up where a `\b` meets a character that is not ASCII. It has decided nothing so far, so the
+        // window takes over, and searches the recent text again.
         if self.status == Status::Unreadable
             && let Some(window) =
                 WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
@@ -200,7 +216,9 @@ impl Search {
     }
 
     fn finish(&mut self, end: u64) {
-        if let Some(window) = self.window.as_mut().filter(|_| self.status == Status::Open) {
+        if self.status == Status::Open
+            && let Some(window) = &mut self.window
+        {
             let found = window.finish();
             if window.may_have_missed() {
                 self.status = Status::Unreadable;
@@ -228,7 +246,10 @@ impl Search {
     /// Keeps what is around the end of the first match, once that is known and enough of the text follows it, or once
     /// the text has `ended`. `recent` is the last part of the text, after the first `before` bytes.
     fn keep(&mut self, recent: &str, before: u64, ended: bool) {
-        let (Some(end), None) = (self.end, &self.excerpt) else {
+        if self.excerpt.is_some() {
+            return;
+        }
+        let Some(end) = self.end else {
             return;
         };
         let Some(end) = end
@@ -242,5 +263,240 @@ impl Search {
             let text = &recent[start..boundary(recent, end + AFTER)];
             self.excerpt = Some((text.to_owned(), end - start));
         }
+    }
+}
+
+/// Searches in place of an automaton, which knows word boundaries (`\b`) only between ASCII characters.
+///
+/// The text is searched part by part. The parts overlap, so that a match is found wherever it begins, unless it is longer
+/// than [`BEFORE`].
+struct WindowSearch {
+    regex: Regex,
+    /// The last part of the text.
+    text: String,
+    /// Where in it a match may begin: not at its start, where the character before is missing.
+    from: usize,
+    /// The number of bytes of it that were searched already.
+    searched: usize,
+    /// For each ASCII character, whether a match can contain it; `None` if every match is short anyway.
+    alphabet: Option<[bool; 128]>,
+    /// The number of bytes since the last one that no match can contain, and whether that ever reached [`BEFORE`].
+    stretch: usize,
+    may_have_missed: bool,
+}
+
+impl WindowSearch {
+    /// Begins with `text`, the last part of what has gone by. `whole` tells whether nothing came before it. `None` if the
+    /// pattern cannot be used.
+    fn new(pattern: &str, multi_line: bool, text: &str, whole: bool) -> Option<Self> {
+        let mut regex = RegexBuilder::new(pattern);
+        let regex = regex
+            .multi_line(multi_line)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()
+            .ok()?;
+        let from = if whole { 0 } else { boundary(text, 1) };
+        let parsed = regex_syntax::parse(pattern).ok()?;
+        let is_short = parsed
+            .properties()
+            .maximum_len()
+            .is_some_and(|longest| longest < BEFORE - AFTER);
+        let alphabet =
+            (!is_short).then(|| std::array::from_fn(|byte| can_contain(&parsed, byte as u8)));
+        let mut search = Self {
+            regex,
+            text: text.to_owned(),
+            from,
+            searched: 0,
+            alphabet,
+            stretch: 0,
+            may_have_missed: false,
+        };
+        search.measure(text);
+        Some(search)
+    }
+
+    /// Whether the text had room for a match that is too long to be found.
+    fn may_have_missed(&self) -> bool {
+        self.may_have_missed
+    }
+
+    fn measure(&mut self, piece: &str) {
+        let Some(alphabet) = &self.alphabet else {
+            return;
+        };
+        for byte in piece.bytes() {
+            // A match that is too long for the window needs a stretch of that length of characters that it can contain.
+            // If there is none, "not found" is certain.
+            self.stretch = if alphabet.get(usize::from(byte)) == Some(&false) {
+                0
+            } else {
+                self.stretch + 1
+            };
+            self.may_have_missed |= self.stretch >= BEFORE - AFTER;
+        }
+    }
+
+    /// Takes the next piece of the text. Returns the first match as soon as it is known: the text around it, and where in
+    /// that it ends.
+    fn read(&mut self, piece: &str) -> Option<(String, usize)> {
+        self.measure(piece);
+        self.text.push_str(piece);
+        if self.text.len() < self.searched + BEFORE {
+            return None;
+        }
+        let unsettled = match self.search(false) {
+            Ok(found) => return Some(found),
+            Err(start) => start,
+        };
+        // The window keeps its last part, since a match may begin there, and also a match that is not settled. One more
+        // character stays before that, so that `\b` and `^` see what precedes the match.
+        let old = self
+            .text
+            .len()
+            .saturating_sub(BEFORE)
+            .min(unsettled.saturating_sub(1));
+        let old = (0..=old)
+            .rev()
+            .find(|at| self.text.is_char_boundary(*at))
+            .unwrap_or(0);
+        if old > 0 {
+            self.text.drain(..old);
+            self.from = boundary(&self.text, 1);
+        }
+        self.searched = self.text.len();
+        None
+    }
+
+    /// Ends the text, and returns the first match if there is one.
+    fn finish(&mut self) -> Option<(String, usize)> {
+        self.search(true).ok()
+    }
+
+    /// Returns the first match, or where one may begin that is not settled.
+    fn search(&self, ended: bool) -> Result<(String, usize), usize> {
+        let found = self
+            .regex
+            .find_at(&self.text, self.from)
+            .ok_or(self.text.len())?;
+        let end = found.end();
+        // What follows may still change the match, unless it is very long already.
+        if !ended && self.text.len() < end + AFTER && self.text.len() < 4 * BEFORE {
+            return Err(found.start());
+        }
+        let start = boundary(&self.text, end.saturating_sub(BEFORE).min(found.start()));
+        Ok((
+            self.text[start..boundary(&self.text, end + AFTER)].to_owned(),
+            end - start,
+        ))
+    }
+}
+
+/// Whether a match of a pattern can contain this ASCII character.
+fn can_contain(pattern: &Hir, byte: u8) -> bool {
+    match pattern.kind() {
+        HirKind::Literal(literal) => literal.0.contains(&byte),
+        HirKind::Class(Class::Unicode(class)) => class
+            .iter()
+            .any(|range| (range.start()..=range.end()).contains(&byte.into())),
+        HirKind::Class(Class::Bytes(class)) => class
+            .iter()
+            .any(|range| (range.start()..=range.end()).contains(&byte)),
+        other => other.subs().iter().any(|part| can_contain(part, byte)),
+    }
+}
+
+/// The first end of a character from `at` on.
+fn boundary(text: &str, at: usize) -> usize {
+    (at..text.len())
+        .find(|at| text.is_char_boundary(*at))
+        .unwrap_or(text.len())
+}
+
+/// Searches a text that comes in pieces for a whole word: `SyntaxError`, not `MySyntaxErrors`.
+pub(super) struct WordSearch<'a> {
+    word: &'a str,
+    /// The beginning of the last word, long enough to tell it from `word`.
+    last: String,
+    found: bool,
+}
+
+impl<'a> WordSearch<'a> {
+    pub(super) fn new(word: &'a str) -> Self {
+        Self {
+            word,
+            last: String::new(),
+            found: false,
+        }
+    }
+
+    /// Takes the next piece of the text.
+    pub(super) fn read(&mut self, piece: &str) {
+        for char in piece.chars() {
+            if !(char.is_alphanumeric() || matches!(char, '_' | '$')) {
+                self.found |= self.last == self.word;
+                self.last.clear();
+            } else if self.last.len() <= self.word.len() {
+                self.last.push(char);
+            }
+        }
+    }
+
+    /// Whether the text has the word.
+    pub(super) fn finish(self) -> bool {
+        self.found || self.last == self.word
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the match that is found in a text of pieces.
+    fn found(pattern: &str, pieces: &[&str]) -> Option<String> {
+        let mut search = WindowSearch::new(pattern, true, "", true).unwrap();
+        let found = pieces
+            .iter()
+            .find_map(|piece| search.read(piece))
+            .or_else(|| search.finish())?;
+        let (text, end) = &found;
+        let regex = Regex::new(pattern).unwrap();
+        regex
+            .find_iter(text)
+            .find(|found| found.end() == *end)
+            .map(|found| found.as_str().to_owned())
+    }
+
+    #[test]
+    fn a_word_is_found_anywhere_in_a_long_text() {
+        let filler = "é ".repeat(BEFORE);
+        for (before, word, after) in [
+            ("", "wörter", ""),
+            (&filler, "wörter", &filler),
+            (&filler, "wörter", ""),
+        ] {
+            let text = format!("{before}{word} {after}");
+            let mut pieces = Vec::new();
+            let mut rest = text.as_str();
+            while !rest.is_empty() {
+                let (piece, more) = rest.split_at(boundary(rest, 10_007.min(rest.len())));
+                pieces.push(piece);
+                rest = more;
+            }
+            assert_eq!(found(r"\bwört\w+\b", &pieces).as_deref(), Some(word));
+            assert_eq!(found(r"\börter\b", &pieces), None, "within a word");
+        }
+    }
+
+    #[test]
+    fn a_match_between_two_parts_is_found_whole() {
+        let filler = "é ".repeat(BEFORE / 3 - 1);
+        let long = "x".repeat(1000);
+        assert_eq!(
+            found(r"\bx+\b", &[&filler, "xx", &long, " ", &filler, &filler])
+                .unwrap()
+                .len(),
+            1002
+        );
     }
 }

@@ -1,15 +1,23 @@
 //! The message suite: stdout against a template (V8 9.2 and 13.8 `outproc/message.py`).
 
+use flotilla_messages::{Exit, TemplateRules};
 use regex::Regex;
 
-use flotilla_messages::judge::TemplateRules;
+use crate::judging::exit_failure;
+use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::printed::TooLong;
+use crate::text::{quoted, rstrip, strip};
 
-use super::comparison::{Comparison, WHOLE};
-use super::exit::exit_failure;
-use super::line_reader::LineJudge;
-use super::text::{quoted, rstrip, strip};
-use super::too_long::TooLong;
-use flotilla_messages::outcome::Exit;
+/// Why a line of a template cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TemplateError {
+    /// The line has a `%` that means nothing.
+    #[error("'%' must be doubled or begin %(basename)s, in {}", quoted(Some(.0)))]
+    LonePercent(String),
+    /// The line is too long for a regular expression.
+    #[error("cannot be made a pattern: {0}")]
+    Pattern(#[from] regex::Error),
+}
 
 /// What is wrong with the exit code of a test that must fail (`fails`) or must not.
 pub(super) fn wrong_exit(exit: Exit, fails: bool) -> Option<String> {
@@ -58,7 +66,9 @@ impl LineJudge for TemplateLines<'_> {
             )?
             .is_match(&text))
         });
-        self.too_long = (!whole).then_some(self.comparison.number());
+        if !whole {
+            self.too_long = Some(self.comparison.number());
+        }
     }
 
     fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
@@ -81,34 +91,36 @@ pub(super) fn expected_lines(template: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// The template line as an anchored regular expression.
-pub(super) fn pattern(line: &str, basename: &str, rules: &TemplateRules) -> Result<Regex, String> {
+pub(super) fn pattern(
+    line: &str,
+    basename: &str,
+    rules: &TemplateRules,
+) -> Result<Regex, TemplateError> {
     let text = interpolate(line, basename)?;
     let number = if rules.negative_numbers {
         r"-?[0-9]+(?:\.[0-9]*)?"
     } else {
         r"[0-9]+(?:\.[0-9]*)?"
     };
-    let address = rules
-        .addresses
-        .then_some(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
-    wildcards(
-        &text,
-        &Vec::from_iter([("{NUMBER}", number)].into_iter().chain(address)),
-    )
+    let mut words = vec![("{NUMBER}", number)];
+    if rules.addresses {
+        words.push(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
+    }
+    wildcards(&text, &words)
 }
 
 /// An anchored regular expression for `text`, in which `*` matches anything and each of `more` its expression.
-pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, String> {
+pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, TemplateError> {
     // As in V8 and Node, wildcards are recognised in the escaped text.
     let source = regex::escape(text).replace(r"\*", ".*");
     let source = more.iter().fold(source, |source, (word, with)| {
         source.replace(&regex::escape(word), with)
     });
-    Regex::new(&format!(r"\A{source}\z")).map_err(|e| format!("cannot be made a pattern: {e}"))
+    Ok(Regex::new(&format!(r"\A{source}\z"))?)
 }
 
 /// Python's `%` operator with a dictionary, as far as the files use it: `%(basename)s` and `%%`.
-pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, String> {
+pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, TemplateError> {
     let mut out = String::with_capacity(line.len());
     let mut rest = line;
     while let Some(at) = rest.find('%') {
@@ -121,10 +133,7 @@ pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, String> 
             out.push('%');
             rest = after;
         } else {
-            return Err(format!(
-                "'%' must be doubled or begin %(basename)s, in {}",
-                quoted(Some(line))
-            ));
+            return Err(TemplateError::LonePercent(line.into()));
         }
     }
     out.push_str(rest);
@@ -150,8 +159,8 @@ pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::line_reader::{LineEnds, LineReader};
     use super::*;
+    use crate::line_reader::{LineEnds, LineReader};
 
     fn rules() -> TemplateRules {
         TemplateRules {

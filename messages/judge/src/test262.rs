@@ -2,20 +2,15 @@
 
 use std::sync::LazyLock;
 
+use flotilla_messages::judge::{HARNESS_LOADED, HarnessReport, PhaseSigns};
+use flotilla_messages::{Captured, Exit, Negative, Phase, Uncaught};
 use regex::{Regex, RegexBuilder};
 
-use flotilla_messages::judge::{
-    HARNESS_LOADED, HarnessReport, Negative, Phase, PhaseSigns, Uncaught,
-};
-
-use super::exit::exit_failure;
-use super::line_reader::LineJudge;
-use super::printed::Printed;
-use super::search::First;
-use super::text::quoted;
-use super::too_long::TooLong;
-use super::window::MAX_COMPILED_BYTES;
-use flotilla_messages::outcome::{Captured, Exit};
+use crate::judging::exit_failure;
+use crate::line_reader::LineJudge;
+use crate::printed::{Printed, TooLong};
+use crate::search::{First, MAX_COMPILED_BYTES};
+use crate::text::{constant_regex, quoted};
 
 /// What an asynchronous test prints when it completes.
 const COMPLETE: &str = "Test262:AsyncTestComplete";
@@ -25,16 +20,11 @@ const FAILURE: &str = "Test262:AsyncTestFailure:";
 /// The only error that can come from the parser or from linking modules.
 const SYNTAX_ERROR: &str = "SyntaxError";
 
-/// That line. An engine that does not parse the harness may show the statement that would have printed it.
-#[expect(
-    clippy::expect_used,
-    reason = "a constant pattern, compiled by every test of this file"
-)]
-pub(super) static LOADED: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(&format!(r"(?m)^{HARNESS_LOADED}\r?$")).expect("a constant pattern")
-});
+/// The line by which the harness reports that it is loaded. An engine that does not parse the harness may show the statement that would have printed it.
+pub(super) static LOADED: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}\r?$")));
 
-fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, String> {
+fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, HostPatternError> {
     let signs = [
         (Phase::Runtime, &signs.runtime),
         (Phase::Resolution, &signs.resolution),
@@ -50,25 +40,36 @@ fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, Str
     Ok(None)
 }
 
+/// Why a host's patterns for errors cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum HostPatternError {
+    /// A pattern is malformed or too large.
+    #[error("the host's pattern for errors: {0}")]
+    Invalid(#[from] regex::Error),
+    /// The pattern cannot tell the type of an error.
+    #[error("the pattern for errors has no group 'type': (?P<type>...)")]
+    NoTypeGroup,
+}
+
 /// What a shell reports when it ends.
 enum ShellReport {
-    Error(UncaughtError),
+    Error(ReportedError),
     /// A promise was rejected and not handled.
     Rejection,
 }
 
 /// An uncaught error as reported in the output.
-struct UncaughtError {
+struct ReportedError {
     kind: String,
     phase: Option<Phase>,
     line: String,
 }
 
-/// Checks that the patterns are usable.
+/// Checks that a host's patterns for errors are usable.
 ///
 /// # Errors
 /// What is wrong with one of them.
-pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), String> {
+pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
     if let Some(phases) = &uncaught.phases {
         phase_by_signs(phases, "")?;
     }
@@ -79,7 +80,7 @@ pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), String> {
     if has_type {
         Ok(())
     } else {
-        Err("the pattern for errors has no group 'type': (?P<type>...)".into())
+        Err(HostPatternError::NoTypeGroup)
     }
 }
 
@@ -92,15 +93,20 @@ fn phase_of_error(
     if let Some(phase) = captures.name("phase") {
         return Phase::named(phase.as_str());
     }
-    let phases = uncaught.phases.as_ref().filter(|_| kind == SYNTAX_ERROR)?;
-    phase_by_signs(phases, &text[captures.get_match().start()..]).ok()?
+    if kind != SYNTAX_ERROR {
+        return None;
+    }
+    let report = &text[captures.get_match().start()..];
+    phase_by_signs(uncaught.phases.as_ref()?, report).unwrap_or_else(|error| {
+        log::debug!("the phase of an error is unknown: {error}");
+        None
+    })
 }
 
-fn compiled(pattern: &str) -> Result<Regex, String> {
-    let pattern = RegexBuilder::new(pattern)
+fn compiled(pattern: &str) -> Result<Regex, HostPatternError> {
+    Ok(RegexBuilder::new(pattern)
         .size_limit(MAX_COMPILED_BYTES)
-        .build();
-    pattern.map_err(|error| format!("the host's pattern for errors: {error}"))
+        .build()?)
 }
 
 /// What the shell reports. The first match on stderr counts, otherwise the first on stdout.
@@ -124,7 +130,7 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     if let Some(kind) = captures.name("type") {
         let phase = phase_of_error(uncaught, kind.as_str(), found);
         let line = line_at(kind.start());
-        return Some(ShellReport::Error(UncaughtError {
+        return Some(ShellReport::Error(ReportedError {
             kind: kind.as_str().to_owned(),
             phase,
             line,
@@ -137,7 +143,7 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     let kind = pattern.capture_names().flatten().find(unnamed)?;
     let line = line_at(captures.name(kind)?.start());
     let phase = (kind == SYNTAX_ERROR).then_some(Phase::Parse);
-    Some(ShellReport::Error(UncaughtError {
+    Some(ShellReport::Error(ReportedError {
         kind: kind.to_owned(),
         phase,
         line,
@@ -165,13 +171,17 @@ pub(super) fn failure<'t>(
     };
     let pattern = match compiled(&uncaught.pattern) {
         Ok(pattern) => pattern,
-        Err(why) => return Ok(Some(why)),
+        Err(error) => return Ok(Some(error.to_string())),
     };
+    // Some shells exit with an error code after an unhandled rejection, which is no error in the language. The test is then
+    // judged as if it had ended well, unless a signal ended it.
     let found = match find_report(uncaught, &pattern, [stderr, stdout])? {
         Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => return ended_normally(),
         Some(ShellReport::Error(found)) => Some(found),
         _ => None,
     };
+    // A negative test needs its own error. If the harness has not reported that it is loaded, the error may be the
+    // harness's, and a broken harness would pass every test that expects a SyntaxError.
     Ok(match (negative, found) {
         (Some(_), Some(found))
             if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
@@ -188,7 +198,7 @@ pub(super) fn failure<'t>(
 }
 
 /// Describes an error that came before the harness had been evaluated.
-fn before_the_test(found: &UncaughtError, harness: HarnessReport) -> String {
+fn before_the_test(found: &ReportedError, harness: HarnessReport) -> String {
     let line = shortened(&found.line);
     let is_from_parser = found.kind == SYNTAX_ERROR && found.phase != Some(Phase::Runtime);
     if harness == HarnessReport::Joined && is_from_parser {
@@ -199,7 +209,7 @@ fn before_the_test(found: &UncaughtError, harness: HarnessReport) -> String {
 }
 
 /// How the error that ended a test differs from the expected one.
-fn mismatch(found: &UncaughtError, negative: &Negative) -> Option<String> {
+fn mismatch(found: &ReportedError, negative: &Negative) -> Option<String> {
     let Negative { phase, kind } = negative;
     if found.kind != *kind {
         return Some(format!(
@@ -262,11 +272,10 @@ fn shortened(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::judge::Judge;
+    use flotilla_messages::{Judge, Output};
 
-    use super::super::{Judging, judge};
     use super::*;
-    use flotilla_messages::outcome::Output;
+    use crate::{Judging, judge};
 
     fn failure(
         output: &Output,
@@ -286,10 +295,10 @@ mod tests {
     }
 
     fn uncaught() -> Uncaught {
-        of_pattern(r"(?m)^Uncaught (?:in (?P<phase>\w+): )?(?P<type>\w+)")
+        with_pattern(r"(?m)^Uncaught (?:in (?P<phase>\w+): )?(?P<type>\w+)")
     }
 
-    fn of_pattern(pattern: &str) -> Uncaught {
+    fn with_pattern(pattern: &str) -> Uncaught {
         Uncaught {
             pattern: pattern.into(),
             phases: None,
@@ -489,7 +498,7 @@ mod tests {
     #[test]
     fn shells_that_do_not_name_a_syntax_error_say_so_in_their_way() {
         let hermes =
-            of_pattern(r"(?m)^Uncaught (?P<type>\w+)|^.*?:\d+:\d+: (?P<SyntaxError>error: )");
+            with_pattern(r"(?m)^Uncaught (?P<type>\w+)|^.*?:\d+:\d+: (?P<SyntaxError>error: )");
         let mut output = Output::for_tests("", Exit::Code(2));
         output.stderr = Captured::whole("a.js:1:3: error: ';' expected\nx\n");
         let negative = Negative {
@@ -503,7 +512,7 @@ mod tests {
 
     #[test]
     fn an_error_without_its_name_is_the_one_of_its_group() {
-        let qjs = of_pattern(r"(?m)^(?P<type>\w+): |^(?P<Test262Error>\{ message: )");
+        let qjs = with_pattern(r"(?m)^(?P<type>\w+): |^(?P<Test262Error>\{ message: )");
         let mut output = Output::for_tests("", Exit::Code(1));
         output.stderr = Captured::whole("{ message: \"no\" }\n");
         let negative = |kind: &str| Negative {
@@ -521,7 +530,7 @@ mod tests {
     /// QuickJS exits with code 1 after an unhandled promise rejection, which is not an error of the language.
     #[test]
     fn an_unhandled_rejection_is_not_an_error() {
-        let qjs = of_pattern(r"(?m)^(?P<rejection>Possibly unhandled)|^(?P<type>\w+): ");
+        let qjs = with_pattern(r"(?m)^(?P<rejection>Possibly unhandled)|^(?P<type>\w+): ");
         let ended = |stdout: &str, exit: Exit| {
             let mut output = Output::for_tests(stdout, exit);
             output.stderr =
@@ -556,7 +565,7 @@ mod tests {
 
     #[test]
     fn an_invalid_pattern_fails_the_test_with_a_reason() {
-        let broken = of_pattern("(");
+        let broken = with_pattern("(");
         let why = failure(&Output::for_tests("", Exit::Code(1)), None, false, &broken).unwrap();
         assert!(why.starts_with("the host's pattern for errors: "), "{why}");
     }

@@ -50,6 +50,15 @@ pub(super) fn same_text(one: &[u8], other: &[u8]) -> bool {
     one == other || String::from_utf8_lossy(one) == String::from_utf8_lossy(other)
 }
 
+/// Compiles a regular expression that is written in this crate.
+#[expect(
+    clippy::expect_used,
+    reason = "the tests compile every constant pattern"
+)]
+pub(super) fn constant_regex(source: &str) -> regex::Regex {
+    regex::Regex::new(source).expect("a constant pattern")
+}
+
 const SHOWN_CHARS: usize = 120;
 
 /// A line as shown in a failure's explanation: quoted, and shortened to fit a terminal.

@@ -23,7 +23,8 @@ impl ComponentPattern {
                 is_any: false,
             });
         };
-        let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
+        let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))
+            .map_err(|error| error.to_string())?;
         // After other characters, what came before may be optional.
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {

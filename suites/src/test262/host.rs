@@ -215,7 +215,7 @@ impl Host {
             pattern: file.error,
             phases: file.syntax_error,
         };
-        flotilla_judge::check_uncaught(&uncaught).map_err(wrong)?;
+        flotilla_judge::check_uncaught(&uncaught).map_err(|error| wrong(error.to_string()))?;
         let script = Goal::read(&file.script).map_err(wrong)?;
         let raw = match &file.raw {
             Some(raw) => Goal::read(raw).map_err(wrong)?,

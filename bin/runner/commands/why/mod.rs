@@ -9,7 +9,6 @@ use std::io::{self, Write};
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
 use flotilla_messages::name::{PrintedName, unquote};
-use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::hint;
 use flotilla_messages::shell_words;
 use flotilla_report::printable::{for_stdout, printable_json};

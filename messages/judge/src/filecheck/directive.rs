@@ -1,10 +1,12 @@
-//! The CHECK lines of a test (filecheck 1.0.1 `parser.py`).
+//! The CHECK lines of a test, and the pieces of their patterns (filecheck 1.0.1 `parser.py` and `regex.py`).
 
+use std::fmt;
 use std::sync::LazyLock;
 
-use super::piece::{Piece, pieces};
-use super::re::{digit_value, is_space};
-use crate::text::quoted;
+use regex::Regex;
+
+use super::Failure;
+use crate::text::{constant_regex, quoted};
 
 /// The kinds of directives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,52 +33,66 @@ pub(super) enum DirectiveKind {
 #[derive(Clone, Debug)]
 pub(super) struct Directive {
     pub(super) kind: DirectiveKind,
-    /// Its line number in the test, from 1.
+    /// The line in the test, from 1.
     pub(super) line: usize,
     /// The text after the colon.
     pub(super) text: String,
     pub(super) pieces: Vec<Piece>,
 }
 
-impl Directive {
-    /// The directive's name as written in the test.
-    pub(super) fn name(&self) -> String {
-        match self.kind {
-            DirectiveKind::Check => "CHECK".into(),
-            DirectiveKind::Count(count) => format!("CHECK-COUNT-{count}"),
-            DirectiveKind::Next => "CHECK-NEXT".into(),
-            DirectiveKind::Same => "CHECK-SAME".into(),
-            DirectiveKind::Empty => "CHECK-EMPTY".into(),
-            DirectiveKind::Not => "CHECK-NOT".into(),
-            DirectiveKind::Dag => "CHECK-DAG".into(),
-            DirectiveKind::Label => "CHECK-LABEL".into(),
-        }
+/// Formats as `CHECK-NEXT in line 3 of the test`.
+impl fmt::Display for Directive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = match self.kind {
+            DirectiveKind::Check => "CHECK",
+            DirectiveKind::Count(count) => &format!("CHECK-COUNT-{count}"),
+            DirectiveKind::Next => "CHECK-NEXT",
+            DirectiveKind::Same => "CHECK-SAME",
+            DirectiveKind::Empty => "CHECK-EMPTY",
+            DirectiveKind::Not => "CHECK-NOT",
+            DirectiveKind::Dag => "CHECK-DAG",
+            DirectiveKind::Label => "CHECK-LABEL",
+        };
+        write!(f, "{name} in line {} of the test", self.line)
     }
 }
 
+/// Why a CHECK line cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SyntaxError {
+    #[error("CHECK-COUNT of 0")]
+    ZeroCount,
+    #[error("nothing to look for in {}", quoted(Some(.0)))]
+    Empty(String),
+    #[error("{} has no {closing}", quoted(Some(text)))]
+    Unclosed { text: String, closing: &'static str },
+    #[error("{} is no substitution that filecheck 1.0.1 knows", quoted(Some(.0)))]
+    Substitution(String),
+    #[error("filecheck 1.0.1 does not know {0}")]
+    PosixClass(String),
+}
+
 /// A directive in a line. It must not be preceded by a letter, `-` or `_`.
-#[expect(
-    clippy::expect_used,
-    reason = "a constant pattern, compiled by every test of this file"
-)]
-static DIRECTIVE: LazyLock<regex::Regex> = LazyLock::new(|| {
-    regex::Regex::new(
-        r"(?:^|[^a-zA-Z\-_])CHECK(?:-(DAG|COUNT-(\d+)|NOT|EMPTY|NEXT|SAME|LABEL))?(\{LITERAL\})?:[\s\x1c-\x1f]?([^\n]*)",
+static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(
+        r"(?:^|[^a-zA-Z\-_])CHECK(?:-(DAG|COUNT-([0-9]+)|NOT|EMPTY|NEXT|SAME|LABEL))?(\{LITERAL\})?:[\s\x1c-\x1f]?([^\n]*)",
     )
-    .expect("a constant pattern")
 });
 
-/// The directives of a test in order; the error names the line that cannot be read, and the reason.
-pub(super) fn directives(test: &str) -> Result<Vec<Directive>, String> {
+/// The directives of a test, in order.
+pub(super) fn directives(test: &str) -> Result<Vec<Directive>, Failure> {
     let mut found = Vec::new();
-    for (i, line) in test.split_inclusive('\n').enumerate() {
-        if line.contains("CHECK") && !is_comment(line) {
-            let number = i + 1;
-            let read = directive(line, number);
-            found.extend(read.map_err(|why| format!("line {number} of the test: {why}"))?);
+    for (line, text) in (1..).zip(test.split_inclusive('\n')) {
+        if text.contains("CHECK") && !is_comment(text) {
+            found.extend(directive(text, line).map_err(|source| Failure::Syntax { line, source })?);
         }
     }
     Ok(found)
+}
+
+/// Whitespace as Python's `str.strip` knows it.
+fn is_space(char: char) -> bool {
+    char.is_whitespace() || matches!(char, '\x1c'..='\x1f')
 }
 
 /// Whether `COM` or `RUN` occurs before a `CHECK`.
@@ -88,7 +104,7 @@ fn is_comment(line: &str) -> bool {
     marks.is_some_and(|at| line[at + 3..].contains("CHECK"))
 }
 
-fn directive(line: &str, number: usize) -> Result<Option<Directive>, String> {
+fn directive(line: &str, number: usize) -> Result<Option<Directive>, SyntaxError> {
     let Some(found) = DIRECTIVE.captures(line) else {
         return Ok(None);
     };
@@ -101,21 +117,15 @@ fn directive(line: &str, number: usize) -> Result<Option<Directive>, String> {
         Some("NEXT") => DirectiveKind::Next,
         Some("SAME") => DirectiveKind::Same,
         Some("LABEL") => DirectiveKind::Label,
-        Some(_) => {
-            DirectiveKind::Count(part(2).unwrap_or_default().chars().fold(0, |count, digit| {
-                u64::saturating_add(u64::saturating_mul(count, 10), digit_value(digit).into())
-            }))
-        }
+        // The digits fail to parse only if the count is larger than any output can satisfy.
+        Some(_) => DirectiveKind::Count(part(2).unwrap_or_default().parse().unwrap_or(u64::MAX)),
     };
     let text = part(4).unwrap_or_default();
     if kind == DirectiveKind::Count(0) {
-        return Err("CHECK-COUNT of 0".into());
+        return Err(SyntaxError::ZeroCount);
     }
     if text.is_empty() && kind != DirectiveKind::Empty {
-        return Err(format!(
-            "nothing to look for in {}",
-            quoted(Some(line.trim()))
-        ));
+        return Err(SyntaxError::Empty(line.trim().into()));
     }
     let text = text.trim_matches(is_space);
     let pieces = match part(3) {
@@ -128,4 +138,171 @@ fn directive(line: &str, number: usize) -> Result<Option<Directive>, String> {
         text: text.into(),
         pieces,
     }))
+}
+
+/// A piece of a directive's pattern.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Piece {
+    /// Text; a space matches any whitespace.
+    Literal(String),
+    /// `{{regex}}`
+    Regex(String),
+    /// `[[NAME:regex]]`, `[[#NAME:]]`: sets a variable. `[[#]]` has no name.
+    Capture {
+        /// The name of the variable.
+        name: Option<String>,
+        /// The values that it can capture.
+        regex: String,
+        /// How the captured text is converted.
+        value: ValueKind,
+    },
+    /// `[[NAME]]`, `[[#NAME]]`: the value of the variable.
+    Variable(String),
+    /// `[[#NAME+1]]`, which filecheck 1.0.1 does not support.
+    Expression(String),
+}
+
+/// How captured text is converted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ValueKind {
+    /// Not converted.
+    Text,
+    /// As a decimal number.
+    Decimal,
+    /// As a hexadecimal number.
+    Hex,
+}
+
+static SEPARATOR: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"\{\{|\[\[\$?[#a-zA-Z_]|\]|\}"));
+
+static CAPTURE: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"^\[\[(\$?[a-zA-Z_][a-zA-Z0-9_]*):([^\n]*)\]\]$"));
+
+static VARIABLE: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"^\[\[(\$?[a-zA-Z_][a-zA-Z0-9_]*)\]\]$"));
+
+static EXPRESSION: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"^\[\[#(\$?[a-zA-Z_][a-zA-Z0-9_]*)([a-z0-9 +\-()]*)\]\]$"));
+
+/// As in filecheck, the name of a number has at least two characters.
+static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(
+        r"^\[\[#(?:%(?:\.([0-9]+))?([udxX])?,)?(?:(\$?[a-zA-Z_][a-zA-Z0-9_]+):\d*)?\]\]$",
+    )
+});
+
+static NEGATED_SET: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"(?:^|[^\\])\[\^"));
+
+static POSIX: LazyLock<Regex> = LazyLock::new(|| {
+    constant_regex(
+        r"\[:(alpha|upper|lower|digit|alnum|xdigit|space|blank|print|punct|graph|word|ascii|cntrl):\]",
+    )
+});
+
+/// The pieces of the text after the colon.
+fn pieces(text: &str) -> Result<Vec<Piece>, SyntaxError> {
+    let unclosed = |text: &str, closing| SyntaxError::Unclosed {
+        text: text.into(),
+        closing,
+    };
+    let mut parts = split_at_separators(text).into_iter();
+    let mut pieces = Vec::new();
+    while let Some(part) = parts.next() {
+        let mut whole = part.to_owned();
+        if part.starts_with("[[") {
+            // The regular expression of a capture may have sets of its own, as in `[[X:[a-z]]]`. So the block ends where as
+            // many brackets have closed as have opened. As in filecheck, an escaped `]` counts, but an escaped `[` does not.
+            let mut open = 2_i64;
+            while open > 0 {
+                let part = parts.next().ok_or_else(|| unclosed(&whole, "]]"))?;
+                let count = |what: &str| part.matches(what).count() as i64;
+                open += count("[") - count("\\[") - count("]");
+                whole.push_str(part);
+            }
+            pieces.push(substitution(&whole)?);
+        } else if part == "{{" {
+            while !whole.ends_with("}}") {
+                let part = parts.next().ok_or_else(|| unclosed(&whole, "}}"))?;
+                whole.push_str(part);
+            }
+            pieces.push(Piece::Regex(to_python_regex(&whole[2..whole.len() - 2])?));
+        } else if !part.is_empty() {
+            pieces.push(Piece::Literal(whole));
+        }
+    }
+    Ok(pieces)
+}
+
+/// Python's `re.split` keeping the separators: text and separators alternate.
+fn split_at_separators(text: &str) -> Vec<&str> {
+    let mut parts = Vec::new();
+    let mut rest = 0;
+    for separator in SEPARATOR.find_iter(text) {
+        parts.extend([&text[rest..separator.start()], separator.as_str()]);
+        rest = separator.end();
+    }
+    parts.push(&text[rest..]);
+    parts
+}
+
+fn substitution(block: &str) -> Result<Piece, SyntaxError> {
+    if let Some((_, [name, regex])) = CAPTURE.captures(block).map(|found| found.extract()) {
+        return Ok(Piece::Capture {
+            name: Some(name.into()),
+            regex: to_python_regex(regex)?,
+            value: ValueKind::Text,
+        });
+    }
+    if let Some((_, [name])) = VARIABLE.captures(block).map(|found| found.extract()) {
+        return Ok(Piece::Variable(name.into()));
+    }
+    if let Some((_, [name, rest])) = EXPRESSION.captures(block).map(|found| found.extract()) {
+        return Ok(match rest.trim() {
+            "" => Piece::Variable(name.into()),
+            _ => Piece::Expression(block.into()),
+        });
+    }
+    let Some(found) = NUMBER.captures(block) else {
+        return Err(SyntaxError::Substitution(block.into()));
+    };
+    let part = |group| found.get(group).map(|part| part.as_str());
+    let (digit, value) = match part(2) {
+        None | Some("u") => (r"\d", ValueKind::Decimal),
+        Some("d") => (r"[+-]?\d", ValueKind::Decimal),
+        Some("x") => ("[a-f0-9]", ValueKind::Hex),
+        Some(_) => ("[A-F0-9]", ValueKind::Hex),
+    };
+    let regex = match part(1) {
+        Some(digits) => format!("{digit}{{{digits}}}"),
+        None => format!("{digit}+"),
+    };
+    Ok(Piece::Capture {
+        name: part(3).map(Into::into),
+        regex,
+        value,
+    })
+}
+
+/// Translates POSIX classes, `[^...]` (which excludes newlines) and `\V` (a value of MLIR) into Python's regular
+/// expressions.
+fn to_python_regex(regex: &str) -> Result<String, SyntaxError> {
+    let mut out = regex.to_owned();
+    while let Some((whole, [class])) = POSIX.captures(&out).map(|found| found.extract()) {
+        let set = match class {
+            "alpha" => "A-Za-z",
+            "upper" => "A-Z",
+            "lower" => "a-z",
+            "digit" => "0-9",
+            "alnum" => "A-Za-z0-9",
+            "xdigit" => "A-Fa-f0-9",
+            "space" => r"\s",
+            "blank" => r" \t",
+            _ => return Err(SyntaxError::PosixClass(whole.into())),
+        };
+        out = out.replace(whole, set);
+    }
+    // filecheck 1.0.1 intends to make this optional, but always does it.
+    let out = NEGATED_SET.replace_all(&out, r"$0\n");
+    Ok(out.replace(r"\V", r"%([0-9]+|[A-Za-z_.$-][A-Za-z_.$0-9-]*)(#\d+)?"))
 }

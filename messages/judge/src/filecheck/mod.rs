@@ -1,32 +1,533 @@
 //! V8's suite `filecheck` (13.7 and later): judges the output by the CHECK lines of the test.
 //!
-//! V8's `outproc/filecheck.py` pipes stdout into `python -m filecheck TEST`, which is the package of that name on
-//! PyPI, version 1.0.1. This module re-creates that package with its default options: its verdicts, its differences
-//! from LLVM's FileCheck, and its Python exceptions, since any exit code other than 0 fails the test. What fails
-//! there with a traceback fails here with an explanation.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `directive` | the CHECK lines of a test |
-//! | `piece` | the pieces of a CHECK line |
-//! | `pattern` | from pieces and variables to a regular expression |
-//! | `re` | Python's regular expressions |
-//! | `input` | the output, and the part of it being searched |
-//! | `matcher` | matches the directives against the output in order |
-//! | `failure` | a directive that does not match |
-//! | `report` | explains why a directive does not match |
+//! V8's `outproc/filecheck.py` pipes stdout into `python -m filecheck TEST`, which is the package of that name on PyPI,
+//! version 1.0.1. This module follows that package with its default options (`matcher.py`, `preprocess.py`, `finput.py`),
+//! also where it differs from LLVM's FileCheck. A test that ends there with one of Python's exceptions cannot be in V8's
+//! tree, so it may get another verdict here.
 
 mod directive;
-mod failure;
-mod input;
-mod matcher;
 mod pattern;
-mod piece;
-mod python_pattern;
-mod re;
-mod report;
 #[cfg(test)]
 mod tests;
 
-pub(super) use matcher::failure;
-pub use python_pattern::PythonPattern;
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use flotilla_messages::Captured;
+
+use self::directive::{Directive, DirectiveKind, Piece, SyntaxError, directives};
+use self::pattern::{Anchor, Budget, CheckError, Found, Pattern, Variables};
+use crate::text::quoted;
+
+/// The prefix of CHECK-NEXT's pattern: the rest of the current line, if there is one, and any start of the next.
+const NEXT_LINE: &str = r"\n?[^\n]*";
+
+/// Why the output does not satisfy the test's CHECK lines, if it does not. Of an output that was cut, only the beginning
+/// counts.
+pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
+    let failure = check(stdout, test, Budget::FULL).err()?;
+    if stdout.cut() > 0
+        && matches!(
+            failure,
+            Failure::Mismatch { .. } | Failure::Unchecked { .. }
+        )
+    {
+        let (checked, _) = stdout.parts();
+        return Some(format!(
+            "{failure} (only the first {} bytes were checked: --max-output=0 keeps all)",
+            checked.len()
+        ));
+    }
+    Some(failure.to_string())
+}
+
+fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> {
+    let (beginning, _) = stdout.parts();
+    let text = String::from_utf8_lossy(beginning);
+    let text = with_newlines(&text);
+    if matches!(&*text, "" | "\n") {
+        return Err(Failure::NoOutput);
+    }
+    let test = std::str::from_utf8(test).map_err(|error| {
+        let valid = &test[..error.valid_up_to()];
+        Failure::NotUtf8 {
+            line: valid.split(|byte| *byte == b'\n').count(),
+        }
+    })?;
+    let directives = directives(&with_newlines(test))?;
+    if directives.is_empty() {
+        return Err(Failure::NoDirectives);
+    }
+    Matcher::new(&text, budget).run(&directives, stdout.cut() > 0)
+}
+
+/// Why a test fails, as text for users.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("the output is empty, which no CHECK line can hold for")]
+    NoOutput,
+    #[error("line {line} of the test is not UTF-8")]
+    NotUtf8 { line: usize },
+    #[error("the test has no CHECK lines")]
+    NoDirectives,
+    #[error("line {line} of the test: {source}")]
+    Syntax { line: usize, source: SyntaxError },
+    #[error("{directive} {why}")]
+    Mismatch { directive: String, why: String },
+    #[error("{directive} cannot be checked: {source}")]
+    Unchecked {
+        directive: String,
+        source: CheckError,
+    },
+}
+
+impl Failure {
+    fn mismatch(directive: &Directive, why: String) -> Self {
+        Self::Mismatch {
+            directive: directive.to_string(),
+            why,
+        }
+    }
+
+    fn unchecked(directive: &Directive, source: CheckError) -> Self {
+        Self::Unchecked {
+            directive: directive.to_string(),
+            source,
+        }
+    }
+}
+
+/// The state between two directives.
+struct Matcher<'t, 'd> {
+    text: &'t str,
+    /// The rest of the output up to the next label.
+    rest: Span,
+    /// The matches in `rest` of the current sequence of CHECK-DAGs.
+    holes: Holes,
+    /// The parts of the output after the labels not reached yet.
+    labels: VecDeque<Span>,
+    variables: Variables,
+    /// Pending CHECK-NOTs; the range that they exclude begins at `excluded_from`.
+    excluded: Vec<&'d Directive>,
+    excluded_from: usize,
+    budget: Budget,
+}
+
+impl<'t, 'd> Matcher<'t, 'd> {
+    fn new(text: &'t str, budget: Budget) -> Self {
+        Self {
+            text,
+            rest: Span {
+                start: 0,
+                end: Span::OPEN,
+            },
+            holes: Holes::default(),
+            labels: VecDeque::new(),
+            variables: Variables::new(),
+            excluded: Vec::new(),
+            excluded_from: 0,
+            budget,
+        }
+    }
+
+    /// Matches all directives. With `cut`, the text is only the beginning of the output.
+    fn run(mut self, directives: &'d [Directive], cut: bool) -> Result<(), Failure> {
+        self.find_labels(directives)?;
+        for directive in directives {
+            self.apply(directive)?;
+        }
+        // A CHECK-NOT that matches in the kept part is a certain failure, and is reported before a doubtful one.
+        let undecided = self.undecided(directives);
+        // filecheck 1.0.1 leaves out the last character.
+        let last = self.text.char_indices().next_back().map_or(0, |(at, _)| at);
+        self.check_excluded(last)?;
+        if cut && let Some(directive) = undecided {
+            return Err(Failure::unchecked(directive, CheckError::OutputCut));
+        }
+        Ok(())
+    }
+
+    /// Divides the output at all labels before any other directive is matched. Variables have no values yet.
+    fn find_labels(&mut self, directives: &[Directive]) -> Result<(), Failure> {
+        for directive in directives
+            .iter()
+            .filter(|directive| directive.kind == DirectiveKind::Label)
+        {
+            let pattern = self.compile(directive)?;
+            let within = *self.labels.back().unwrap_or(&self.rest);
+            let Some(found) = self.search(directive, &pattern, within)? else {
+                return Err(self.missing(directive, within));
+            };
+            // The label's match splits the last part in two.
+            self.labels.back_mut().unwrap_or(&mut self.rest).end = found.range.start;
+            self.labels.push_back(Span {
+                start: found.range.end,
+                end: within.end,
+            });
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, directive: &'d Directive) -> Result<(), Failure> {
+        // The CHECK-DAGs of a sequence all search from the same position. The first other directive ends the sequence, and
+        // continues after the last of its matches.
+        if directive.kind != DirectiveKind::Dag
+            && let Some(end) = std::mem::take(&mut self.holes).last_end()
+        {
+            self.move_to(directive, end.max(self.rest.start))?;
+        }
+        match directive.kind {
+            DirectiveKind::Check | DirectiveKind::Same => self.find(directive)?,
+            DirectiveKind::Count(count) => {
+                for _ in 0..count {
+                    self.find(directive)?;
+                }
+            }
+            DirectiveKind::Next => self.next(directive)?,
+            DirectiveKind::Empty => self.empty(directive)?,
+            DirectiveKind::Dag => self.dag(directive)?,
+            DirectiveKind::Label => {
+                self.check_excluded(self.rest.end)?;
+                // There is one for each label: all of them were found.
+                self.rest = self.labels.pop_front().unwrap_or(self.rest);
+            }
+            DirectiveKind::Not => {
+                // The range that a CHECK-NOT excludes ends at the next match, so it is checked only then.
+                if self.excluded.is_empty() {
+                    self.excluded_from = self.rest.start;
+                }
+                self.excluded.push(directive);
+                return Ok(());
+            }
+        }
+        // As in filecheck, that range includes the match itself, unless the match is a CHECK-DAG's.
+        let until = match self.holes.first_start() {
+            Some(start) => start.min(self.rest.end),
+            None => self.rest.start,
+        };
+        self.check_excluded(until)
+    }
+
+    fn compile(&mut self, directive: &Directive) -> Result<Pattern, Failure> {
+        let start = if directive.kind == DirectiveKind::Next {
+            NEXT_LINE
+        } else {
+            ""
+        };
+        Pattern::new(start, &directive.pieces, &self.variables, &mut self.budget)
+            .map_err(|error| Failure::unchecked(directive, error))
+    }
+
+    fn search(
+        &mut self,
+        directive: &Directive,
+        pattern: &Pattern,
+        within: Span,
+    ) -> Result<Option<Found<'t>>, Failure> {
+        let anchor = if directive.kind == DirectiveKind::Next {
+            Anchor::Start
+        } else {
+            Anchor::Anywhere
+        };
+        pattern
+            .search(
+                self.text,
+                within.start..within.end,
+                anchor,
+                &mut self.budget,
+            )
+            .map_err(|error| Failure::unchecked(directive, error))
+    }
+
+    /// Searches from the current position, or in the rest of the current line.
+    fn find(&mut self, directive: &Directive) -> Result<(), Failure> {
+        let pattern = self.compile(directive)?;
+        let mut within = self.rest;
+        if directive.kind == DirectiveKind::Same
+            && let Some(end) = self.end_of_line()
+        {
+            within.end = within.end.min(end);
+        }
+        let Some(found) = self.search(directive, &pattern, within)? else {
+            return Err(self.missing(directive, within));
+        };
+        self.move_to(directive, found.range.end)?;
+        self.set(directive, &pattern, &found)
+    }
+
+    fn next(&mut self, directive: &Directive) -> Result<(), Failure> {
+        self.skip_line(directive)?;
+        let pattern = self.compile(directive)?;
+        let Some(found) = self.search(directive, &pattern, self.rest)? else {
+            return Err(self.not_next(directive));
+        };
+        self.move_to(directive, found.range.end)?;
+        self.set(directive, &pattern, &found)
+    }
+
+    fn empty(&mut self, directive: &Directive) -> Result<(), Failure> {
+        self.skip_line(directive)?;
+        let rest = &self.text[self.rest.start..];
+        if !rest.starts_with("\n\n") && rest.contains(|c| c != '\n') {
+            return Err(self.not_next(directive));
+        }
+        self.move_to(directive, self.rest.start + 1)
+    }
+
+    /// Searches what the other CHECK-DAGs of the sequence have not matched.
+    fn dag(&mut self, directive: &Directive) -> Result<(), Failure> {
+        let pattern = self.compile(directive)?;
+        for gap in self.holes.gaps(self.rest) {
+            if let Some(found) = self.search(directive, &pattern, gap)? {
+                self.holes.add(Span {
+                    start: found.range.start,
+                    end: found.range.end,
+                });
+                return self.set(directive, &pattern, &found);
+            }
+        }
+        Err(self.missing(directive, self.rest))
+    }
+
+    /// Fails if a pending CHECK-NOT matches before `end`; none is pending afterwards.
+    fn check_excluded(&mut self, end: usize) -> Result<(), Failure> {
+        let within = Span {
+            start: self.excluded_from,
+            end,
+        };
+        for directive in std::mem::take(&mut self.excluded) {
+            let pattern = self.compile(directive)?;
+            if let Some(found) = self.search(directive, &pattern, within)? {
+                let why = format!(
+                    "found {} in {}",
+                    quoted(Some(&directive.text)),
+                    shown(self.text, found.range.start)
+                );
+                return Err(Failure::mismatch(directive, why));
+            }
+        }
+        Ok(())
+    }
+
+    /// A directive that holds so far, but might not if the output went on.
+    fn undecided(&self, directives: &'d [Directive]) -> Option<&'d Directive> {
+        let reached = self.holes.last_end().unwrap_or(self.rest.start);
+        match self.excluded.first() {
+            None if reached >= self.text.len() => directives.last(),
+            first => first.copied(),
+        }
+    }
+
+    fn set(
+        &mut self,
+        directive: &Directive,
+        pattern: &Pattern,
+        found: &Found<'_>,
+    ) -> Result<(), Failure> {
+        pattern
+            .set(found, &mut self.variables)
+            .map_err(|error| Failure::unchecked(directive, error))
+    }
+
+    /// The position of the newline that ends the current line.
+    fn end_of_line(&self) -> Option<usize> {
+        let length = self.text.get(self.rest.start..)?.find('\n')?;
+        Some(self.rest.start + length)
+    }
+
+    /// Moves to the end of the current line, except at the very start of the output.
+    fn skip_line(&mut self, directive: &Directive) -> Result<(), Failure> {
+        if self.rest.start == 0 {
+            return Ok(());
+        }
+        let Some(end) = self.end_of_line() else {
+            let why = format!(
+                "found no line after {}, the last one",
+                shown(self.text, self.rest.start)
+            );
+            return Err(Failure::mismatch(directive, why));
+        };
+        self.move_to(directive, end)
+    }
+
+    fn move_to(&mut self, directive: &Directive, at: usize) -> Result<(), Failure> {
+        if at > self.rest.end {
+            let label = shown(self.text, self.rest.end);
+            let why = format!("goes past the match of the next CHECK-LABEL in {label}");
+            return Err(Failure::mismatch(directive, why));
+        }
+        self.rest.start = at;
+        Ok(())
+    }
+}
+
+/// The minimum number of characters of a possible match, as in filecheck.
+const HINT_CHARS: usize = 5;
+
+/// The explanations of failures.
+impl Matcher<'_, '_> {
+    fn missing(&self, directive: &Directive, within: Span) -> Failure {
+        let wanted = quoted(Some(&directive.text));
+        let (first, line) = line_at(self.text, within.start);
+        let place = match directive.kind {
+            DirectiveKind::Same => format!("the rest of line {first} of the output"),
+            DirectiveKind::Label => format!("the output from line {first} on"),
+            _ if within.end == Span::OPEN => format!("the output from line {first} on"),
+            _ => {
+                let (last, _) = line_at(self.text, within.end);
+                format!(
+                    "the output from line {first} on, up to the next CHECK-LABEL's match in line {last}"
+                )
+            }
+        };
+        let why = format!(
+            "found no {wanted} in {place}; line {first} is {}",
+            quoted(Some(line))
+        );
+        Failure::mismatch(directive, why + &self.hint(directive))
+    }
+
+    /// The next line is not the wanted one.
+    fn not_next(&self, directive: &Directive) -> Failure {
+        let at = self.rest.start;
+        let next = at + usize::from(self.text[at..].starts_with('\n'));
+        let wanted = match directive.kind {
+            DirectiveKind::Empty => "an empty line".into(),
+            _ => quoted(Some(&directive.text)),
+        };
+        let why = format!("expected {wanted}, but found {}", shown(self.text, next));
+        Failure::mismatch(directive, why + &self.hint(directive))
+    }
+
+    /// Names a possible match: the first place where a shortened form of the directive matches.
+    fn hint(&self, directive: &Directive) -> String {
+        let mut budget = self.budget;
+        let mut pieces = directive.pieces.clone();
+        // A text that is missing in one line may occur whole in another. Other directives have searched for it already.
+        if !matches!(directive.kind, DirectiveKind::Next | DirectiveKind::Same) {
+            shorten(&mut pieces);
+        }
+        while approximate_chars(&pieces) >= HINT_CHARS {
+            let found =
+                Pattern::new("", &pieces, &self.variables, &mut budget).and_then(|pattern| {
+                    pattern.search(
+                        self.text,
+                        self.rest.start..Span::OPEN,
+                        Anchor::Anywhere,
+                        &mut budget,
+                    )
+                });
+            match found {
+                Ok(Some(found)) => {
+                    return format!(
+                        "; a possible match is {}",
+                        shown(self.text, found.range.start)
+                    );
+                }
+                Err(CheckError::TooManySteps(_)) => break,
+                // A part of a pattern may be malformed although the whole is not.
+                Ok(None) | Err(_) => shorten(&mut pieces),
+            }
+        }
+        String::new()
+    }
+}
+
+/// Halves the last piece if it is a long text, and removes it otherwise.
+fn shorten(pieces: &mut Vec<Piece>) {
+    if let Some(Piece::Literal(text)) = pieces.pop()
+        && text.chars().count() > HINT_CHARS
+    {
+        let half = text.chars().count() / 2;
+        pieces.push(Piece::Literal(text.chars().take(half).collect()));
+    }
+}
+
+/// The approximate number of characters that pieces ask for.
+fn approximate_chars(pieces: &[Piece]) -> usize {
+    let chars = |piece: &Piece| match piece {
+        Piece::Literal(text) | Piece::Regex(text) | Piece::Capture { regex: text, .. } => {
+            text.chars().count()
+        }
+        Piece::Variable(_) | Piece::Expression(_) => 0,
+    };
+    pieces.iter().map(chars).sum()
+}
+
+/// Newlines as in Python's text files: `\r\n` and `\r` become `\n`.
+fn with_newlines(text: &str) -> Cow<'_, str> {
+    if text.contains('\r') {
+        Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
+    } else {
+        Cow::Borrowed(text)
+    }
+}
+
+/// A range of the output in bytes. The last range ends at [`Span::OPEN`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Span {
+    start: usize,
+    end: usize,
+}
+
+impl Span {
+    /// The end of a range that extends to the end of the output, whatever its length.
+    const OPEN: usize = usize::MAX;
+}
+
+/// The matches of CHECK-DAGs, sorted and with gaps between them.
+#[derive(Clone, Debug, Default)]
+struct Holes {
+    spans: Vec<Span>,
+}
+
+impl Holes {
+    fn add(&mut self, added: Span) {
+        // Merges it with the spans that it overlaps or touches.
+        let first = self.spans.partition_point(|span| span.end < added.start);
+        let after = self.spans.partition_point(|span| span.start <= added.end);
+        let merged = self.spans[first..after]
+            .iter()
+            .fold(added, |all, one| Span {
+                start: all.start.min(one.start),
+                end: all.end.max(one.end),
+            });
+        self.spans.splice(first..after, [merged]);
+    }
+
+    /// The parts of `within` that these matches do not cover.
+    fn gaps(&self, within: Span) -> Vec<Span> {
+        let starts = std::iter::once(within.start).chain(self.spans.iter().map(|span| span.end));
+        let ends = self.spans.iter().map(|span| span.start).chain([within.end]);
+        starts
+            .zip(ends)
+            .filter(|(start, end)| start < end)
+            .map(|(start, end)| Span { start, end })
+            .collect()
+    }
+
+    fn first_start(&self) -> Option<usize> {
+        self.spans.first().map(|span| span.start)
+    }
+
+    fn last_end(&self) -> Option<usize> {
+        self.spans.last().map(|span| span.end)
+    }
+}
+
+/// The line of the output that contains this position, with its number from 1.
+fn line_at(text: &str, at: usize) -> (usize, &str) {
+    let at = at.min(text.len());
+    let before = &text[..at];
+    let start = before.rfind('\n').map_or(0, |newline| newline + 1);
+    let end = text[at..]
+        .find('\n')
+        .map_or(text.len(), |newline| at + newline);
+    (before.matches('\n').count() + 1, &text[start..end])
+}
+
+/// That line with its number, as text for users.
+fn shown(text: &str, at: usize) -> String {
+    let (number, line) = line_at(text, at);
+    format!("line {number} of the output, {}", quoted(Some(line)))
+}

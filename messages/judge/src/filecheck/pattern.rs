@@ -1,298 +1,229 @@
-//! From pieces and variables to a regular expression (filecheck 1.0.1 `compiler.py`).
+//! From the pieces of a CHECK line and the values of variables to a search (filecheck 1.0.1 `compiler.py`).
 
 use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::LazyLock;
 
-use super::piece::{Piece, ValueKind};
-use super::re::{Budget, Exhausted, Found, Regex, digit_value, is_digit, is_space};
-use crate::text::quoted;
+use fancy_regex::{Captures, RegexInput};
+use regex::Regex;
+
+use super::directive::{Piece, ValueKind};
+use crate::python_regex::{PythonPattern, PythonPatternError, TooManySteps};
+use crate::text::{constant_regex, quoted};
 
 /// The maximum size of a regular expression in bytes. A variable can hold any part of the output and occur many
 /// times.
 const MAX_BYTES: usize = 1 << 20;
 
-/// The cost, in steps, of parsing one byte of a regular expression.
-const STEPS_PER_BYTE: usize = 8;
+/// What a space in the text of a CHECK line matches.
+const ANY_SPACE: &str = r"\s+";
 
-/// The maximum number of digits that Python converts to text.
-const MAX_DIGITS: usize = 4300;
+/// What filecheck takes for the start of a group.
+static GROUP: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^\(|[^\\]\("));
 
-/// The values of variables. A numeric capture without a name sets the key `None`, which is never read.
-pub(super) type Variables = HashMap<Option<String>, Value>;
+/// The values of variables, by name. Numbers are in decimal.
+pub(super) type Variables = HashMap<String, String>;
 
-/// The value of a variable.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Value {
-    /// Text, or a number in decimal.
-    Text(String),
-    /// A number with more digits than Python converts.
-    TooLong,
+/// Why a directive cannot be checked.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CheckError {
+    #[error("the variable {0} is not set")]
+    Unset(String),
+    #[error("filecheck 1.0.1 cannot compute {}", quoted(Some(.0)))]
+    Expression(String),
+    #[error("its regular expression has more than 1 MiB, which is not supported")]
+    TooLarge,
+    #[error("the regular expression {}: {source}", quoted(Some(regex)))]
+    Regex {
+        regex: String,
+        source: PythonPatternError,
+    },
+    #[error("filecheck 1.0.1 miscounts the groups of its regular expression")]
+    Miscounted,
+    #[error("it captures {}, which is no number", quoted(Some(.0)))]
+    NoNumber(String),
+    #[error(transparent)]
+    TooManySteps(#[from] TooManySteps),
+    #[error("the end of the output is missing")]
+    OutputCut,
 }
 
-/// Why a directive cannot be matched.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Problem {
-    /// Its pattern is unusable.
-    Unusable(String),
-    /// Matching takes too long.
-    Exhausted,
-}
+/// The work that is left for judging one output. One step is about the time to search one byte.
+///
+/// The budget ends a test with endless or countless CHECK lines. Backtracking has a limit for each search, since
+/// `fancy-regex` does not tell how much of it a search has needed.
+#[derive(Clone, Copy)]
+pub(super) struct Budget(pub(super) usize);
 
-impl From<Exhausted> for Problem {
-    fn from(Exhausted: Exhausted) -> Self {
-        Self::Exhausted
+impl Budget {
+    /// A few seconds. V8's tests need less than a hundredth of it.
+    pub(super) const FULL: Self = Self(1_000_000_000);
+    /// The steps to compile any pattern, and those for each of its bytes.
+    const COMPILING: usize = 50_000;
+    const COMPILING_A_BYTE: usize = 100;
+    /// The steps to backtrack once.
+    const BACKTRACKING: usize = 50;
+
+    fn spend(&mut self, steps: usize) -> Result<(), TooManySteps> {
+        self.0 = self.0.checked_sub(steps).ok_or(TooManySteps)?;
+        Ok(())
     }
 }
 
-fn unusable<T>(why: impl Into<String>) -> Result<T, Problem> {
-    Err(Problem::Unusable(why.into()))
-}
-
 /// A directive's regular expression, and the groups that set variables.
-#[derive(Debug)]
 pub(super) struct Pattern {
-    pub(super) regex: Regex,
+    regex: PythonPattern,
     captures: Vec<Capture>,
 }
 
-#[derive(Clone, Debug)]
 struct Capture {
-    name: Option<String>,
+    name: String,
     group: usize,
     value: ValueKind,
 }
 
-/// Compiles pieces. `start`, a regular expression without groups, precedes them.
-pub(super) fn compile(
-    start: &str,
-    pieces: &[Piece],
-    variables: &Variables,
-    budget: &mut Budget,
-) -> Result<Pattern, Problem> {
-    let mut source = String::from(start);
-    let mut captures: Vec<Capture> = Vec::new();
-    // As counted by filecheck, which is not always the true number.
-    let mut groups = 0;
-    for piece in pieces {
-        match piece {
-            Piece::Literal(text) => source.push_str(&with_any_space(text)),
-            Piece::Regex(regex) => {
-                groups += count_groups(regex);
-                if regex.contains('|') {
-                    source.extend(["(", regex, ")"]);
-                    groups += 1;
-                } else {
-                    source.push_str(regex);
-                }
-            }
-            Piece::Capture { name, regex, value } => {
-                let capture = Capture {
-                    name: name.clone(),
-                    group: groups + 1,
-                    value: *value,
-                };
-                match captures.iter_mut().find(|before| before.name == *name) {
-                    Some(before) => *before = capture,
-                    None => captures.push(capture),
-                }
-                source.extend(["(", regex, ")"]);
-                groups += count_groups(regex) + 1;
-            }
-            Piece::Variable(name) => {
-                let name = Some(name.clone());
-                if let Some(here) = captures.iter().find(|capture| capture.name == name) {
-                    source.push_str(&format!("\\{}", here.group));
-                    continue;
-                }
-                match (variables.get(&name), name) {
-                    (Some(Value::Text(text)), _) => source.push_str(&escape(text)),
-                    (Some(Value::TooLong), name) => {
-                        return unusable(format!(
-                            "the number {} has too many digits",
-                            name.unwrap_or_default()
-                        ));
-                    }
-                    (None, name) => {
-                        return unusable(format!(
-                            "the variable {} is not set",
-                            name.unwrap_or_default()
-                        ));
-                    }
-                }
-            }
-            Piece::Expression(block) => {
-                return unusable(format!(
-                    "filecheck 1.0.1 cannot compute {}",
-                    quoted(Some(block))
-                ));
-            }
-        }
-        if source.len() > MAX_BYTES {
-            return unusable("its regular expression has more than 1 MiB, which is not supported");
-        }
-    }
-    budget.spend(source.len() * STEPS_PER_BYTE)?;
-    match Regex::new(&source) {
-        Ok(regex) => Ok(Pattern { regex, captures }),
-        Err(why) => unusable(format!(
-            "the regular expression {}: {why}",
-            quoted(Some(&source))
-        )),
-    }
+/// A match in the output.
+pub(super) struct Found<'t> {
+    pub(super) range: Range<usize>,
+    groups: Captures<'t, str>,
 }
 
 impl Pattern {
-    /// Sets the variables captured by a match.
+    /// Compiles pieces. `start`, a regular expression without groups, precedes them.
+    pub(super) fn new(
+        start: &str,
+        pieces: &[Piece],
+        variables: &Variables,
+        budget: &mut Budget,
+    ) -> Result<Self, CheckError> {
+        let mut source = String::from(start);
+        let mut captures: Vec<Capture> = Vec::new();
+        // filecheck counts `(?:` as a group, and `((` as only one. Its count decides what a variable holds, so this is
+        // the same count, and not the true one.
+        let count_groups = |regex| GROUP.find_iter(regex).count();
+        let mut groups = 0;
+        for piece in pieces {
+            match piece {
+                Piece::Literal(text) => source.push_str(&with_any_space(text)),
+                Piece::Regex(regex) if regex.contains('|') => {
+                    source.extend(["(", regex, ")"]);
+                    groups += count_groups(regex) + 1;
+                }
+                Piece::Regex(regex) => {
+                    source.push_str(regex);
+                    groups += count_groups(regex);
+                }
+                Piece::Capture { name, regex, value } => {
+                    if let Some(name) = name {
+                        captures.retain(|earlier| earlier.name != *name);
+                        captures.push(Capture {
+                            name: name.clone(),
+                            group: groups + 1,
+                            value: *value,
+                        });
+                    }
+                    source.extend(["(", regex, ")"]);
+                    groups += count_groups(regex) + 1;
+                }
+                Piece::Variable(name) => {
+                    // A variable that this very line captures has no value yet, and becomes a back reference.
+                    if let Some(capture) = captures.iter().find(|capture| capture.name == *name) {
+                        source.push_str(&format!(r"\{}", capture.group));
+                    } else {
+                        let value = variables
+                            .get(name)
+                            .ok_or_else(|| CheckError::Unset(name.clone()))?;
+                        source.push_str(&regex::escape(value));
+                    }
+                }
+                Piece::Expression(block) => return Err(CheckError::Expression(block.clone())),
+            }
+            if source.len() > MAX_BYTES {
+                return Err(CheckError::TooLarge);
+            }
+        }
+        budget.spend(Budget::COMPILING + source.len() * Budget::COMPILING_A_BYTE)?;
+        match PythonPattern::with_limit(&source, budget.0 / Budget::BACKTRACKING) {
+            Ok(regex) => Ok(Self { regex, captures }),
+            Err(error) => Err(CheckError::Regex {
+                regex: source,
+                source: error,
+            }),
+        }
+    }
+
+    /// The first match within this range of the text, which may extend beyond the end. The pattern sees what precedes
+    /// the range, but not what follows it, as with `pos` and `endpos` in Python.
+    pub(super) fn search<'t>(
+        &self,
+        text: &'t str,
+        within: Range<usize>,
+        anchor: Anchor,
+        budget: &mut Budget,
+    ) -> Result<Option<Found<'t>>, CheckError> {
+        let text = text.get(..within.end).unwrap_or(text);
+        if within.start > text.len() {
+            return Ok(None);
+        }
+        let input = RegexInput::new(text)
+            .from_pos(within.start)
+            .anchored(anchor == Anchor::Start);
+        let found = self.regex.search(input)?.and_then(|groups| {
+            Some(Found {
+                range: groups.get(0)?.range(),
+                groups,
+            })
+        });
+        let searched_to = found.as_ref().map_or(text.len(), |found| found.range.end);
+        budget.spend(searched_to - within.start)?;
+        Ok(found)
+    }
+
+    /// Sets the variables that a match has captured.
     pub(super) fn set(
         &self,
-        found: &Found,
-        text: &str,
+        found: &Found<'_>,
         variables: &mut Variables,
-    ) -> Result<(), Problem> {
-        for Capture { name, group, value } in &self.captures {
-            let Some(held) = found.group(text, *group) else {
-                return unusable("filecheck 1.0.1 miscounts the groups of its regular expression");
+    ) -> Result<(), CheckError> {
+        for capture in &self.captures {
+            if capture.group >= found.groups.len() {
+                return Err(CheckError::Miscounted);
+            }
+            let Some(text) = found.groups.get(capture.group).map(|group| group.as_str()) else {
+                // The group is in an alternative that did not match.
+                variables.remove(&capture.name);
+                continue;
             };
-            let value = match (value, held) {
-                // Python's `None`, as text.
-                (ValueKind::Text, held) => Some(Value::Text(held.unwrap_or("None").into())),
-                (ValueKind::Decimal, held) => held.and_then(decimal),
-                (ValueKind::Hex, held) => held.and_then(hex),
+            let in_decimal = |radix| match i128::from_str_radix(text, radix) {
+                Ok(number) => Ok(number.to_string()),
+                Err(_) => Err(CheckError::NoNumber(text.into())),
             };
-            match value {
-                Some(value) => variables.insert(name.clone(), value),
-                None => {
-                    return unusable(format!("it captures {}, which is no number", quoted(held)));
-                }
+            let value = match capture.value {
+                ValueKind::Text => text.to_owned(),
+                ValueKind::Decimal => in_decimal(10)?,
+                ValueKind::Hex => in_decimal(16)?,
             };
+            variables.insert(capture.name.clone(), value);
         }
         Ok(())
     }
 }
 
-/// Python's `int(text)`, converted to decimal.
-fn decimal(text: &str) -> Option<Value> {
-    let (minus, digits) = digits(text, 10)?;
-    if digits.len() > MAX_DIGITS {
-        return None;
-    }
-    let written: String = digits
-        .iter()
-        .map(|digit| char::from(b'0' + digit))
-        .collect();
-    Some(Value::Text(signed(minus, written.trim_start_matches('0'))))
+/// Where in a range a match may begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Anchor {
+    Anywhere,
+    Start,
 }
 
-/// Python's `int(text, 16)`, converted to decimal.
-fn hex(text: &str) -> Option<Value> {
-    const BILLION: u64 = 1_000_000_000;
-    let (minus, digits) = digits(text, 16)?;
-    let zeros = digits.iter().take_while(|&&digit| digit == 0).count();
-    if digits.len() - zeros > MAX_DIGITS {
-        return Some(Value::TooLong);
-    }
-    // Nine digits in each, least significant first.
-    let mut parts: Vec<u64> = vec![0];
-    for digit in &digits[zeros..] {
-        let mut carry = u64::from(*digit);
-        for part in &mut parts {
-            let value = *part * 16 + carry;
-            *part = value % BILLION;
-            carry = value / BILLION;
-        }
-        if carry > 0 {
-            parts.push(carry);
-        }
-    }
-    let written: String = parts
-        .iter()
-        .rev()
-        .map(|part| format!("{part:09}"))
-        .collect();
-    let written = written.trim_start_matches('0');
-    Some(if written.len() > MAX_DIGITS {
-        Value::TooLong
-    } else {
-        Value::Text(signed(minus, written))
-    })
-}
-
-fn signed(minus: bool, digits: &str) -> String {
-    match digits {
-        "" => "0".into(),
-        digits if minus => format!("-{digits}"),
-        digits => digits.into(),
-    }
-}
-
-/// The sign (true: negative) and the digits of a number in Python's syntax: surrounding whitespace, a sign, `0x`
-/// before hexadecimal digits, and `_` between two digits.
-fn digits(text: &str, radix: u32) -> Option<(bool, Vec<u8>)> {
-    let text = text.trim_matches(is_space);
-    let (minus, text) = match text.strip_prefix('-') {
-        Some(text) => (true, text),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
-    let text = match text
-        .strip_prefix("0x")
-        .or_else(|| text.strip_prefix("0X"))
-        .filter(|_| radix == 16)
-    {
-        Some(text) => text.strip_prefix('_').unwrap_or(text),
-        None => text,
-    };
-    let digit = |c: char| match c.to_digit(radix) {
-        Some(digit) => u8::try_from(digit).ok(),
-        None => is_digit(c).then(|| digit_value(c)),
-    };
-    let mut found = Vec::new();
-    for part in text.split('_') {
-        let before = found.len();
-        for c in part.chars() {
-            found.push(digit(c)?);
-        }
-        if found.len() == before {
-            return None;
-        }
-    }
-    Some((minus, found))
-}
-
-/// The number of groups by filecheck's count: non-overlapping matches of `^\(|[^\\]\(`.
-fn count_groups(regex: &str) -> usize {
-    let mut count = 0;
-    let mut taken = 0;
-    for (at, _) in regex.match_indices('(') {
-        if at == 0 || at > taken && !regex[..at].ends_with('\\') {
-            count += 1;
-            taken = at + 1;
-        }
-    }
-    count
-}
-
-/// Escaped text in which a space matches any whitespace.
+/// Escapes a text, in which a run of spaces matches any whitespace.
 fn with_any_space(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
+    let mut escaped = String::with_capacity(text.len());
     for (i, part) in text.split(' ').enumerate() {
-        if i > 0 && !out.ends_with(ANY_SPACE) {
-            out.push_str(ANY_SPACE);
+        if i > 0 && !escaped.ends_with(ANY_SPACE) {
+            escaped.push_str(ANY_SPACE);
         }
-        out.push_str(&escape(part));
+        escaped.push_str(&regex::escape(part));
     }
-    out
-}
-
-const ANY_SPACE: &str = r"\s+";
-
-/// Python's `re.escape`.
-fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        if matches!(c, '\t'..='\r' | ' ' | '#' | '$' | '&' | '('..='+' | '-' | '.' | '?' | '['..='^' | '{'..='~')
-        {
-            out.push('\\');
-        }
-        out.push(c);
-    }
-    out
+    escaped
 }

@@ -1,15 +1,13 @@
-//! From an output to a judgement: what all judges do.
+//! From an output to a judgement: what all judges do, and the choice between them.
 
 use flotilla_messages::judge::{Compare, HarnessReport, Judge, Judgement, NodeJudge, Stream};
+use flotilla_messages::{Exit, Outcome, Output};
 
-use super::allocations::Allocations;
-use super::checks::{self};
-use super::exit::exit_failure;
-use super::printed::Printed;
-use super::too_long::TooLong;
-use super::watcher::{Watcher, line_reader};
-use super::{exception, filecheck, grokdump, node, phrases, skipping, template, test262};
-use flotilla_messages::outcome::{Exit, Outcome, Output};
+use crate::allocations::Allocations;
+use crate::checks::{self};
+use crate::printed::{Printed, TooLong, Watcher, line_reader};
+use crate::text::quoted;
+use crate::{exception, filecheck, grokdump, node, template, test262};
 
 /// Judges a test by all that it prints, even if only a part of that is kept.
 ///
@@ -40,7 +38,9 @@ impl LongStream<'_> {
         const PIECE: usize = 64 << 10;
         let new = || Box::new(Watcher::new(self.judge, self.expected, self.stream));
         let watcher = self.watcher.get_or_insert_with(new);
-        bytes.chunks(PIECE).for_each(|piece| watcher.read(piece));
+        for piece in bytes.chunks(PIECE) {
+            watcher.read(piece);
+        }
     }
 }
 
@@ -77,78 +77,73 @@ impl<'a> Judging<'a> {
             let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
             return self.allocations.next(output, hash);
         }
+        let judgement = self.judge_streams(output, &stdout, &stderr);
+        // An output that cannot be judged fails even a test that must fail.
+        Some(judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string())))
+    }
+
+    fn judge_streams<'t>(
+        &self,
+        output: &'t Output,
+        stdout: &Printed<'t>,
+        stderr: &Printed<'t>,
+    ) -> Result<Judgement, TooLong> {
+        // The order matters. A crash or a timeout stands whatever was printed, and even in a test that must fail. A test
+        // that skips itself has not printed what it should, so it is not asked for that.
         if self.judge.crashed(output) {
-            let why = Some(format!("ended by {}", output.exit));
-            return Some(Judgement {
-                outcome: Outcome::Crash,
-                why,
-            });
+            return Ok(because(Outcome::Crash, format!("ended by {}", output.exit)));
         }
         if output.timed_out {
-            return Some(Judgement {
-                outcome: Outcome::Timeout,
-                why: Some("exceeded the time limit".into()),
-            });
+            return Ok(because(Outcome::Timeout, "exceeded the time limit"));
         }
-        if let Judge::Checks(checks) = self.judge {
-            match skipping::reason(output, &stdout, &stderr, checks) {
-                Ok(None) => {}
-                Ok(why) => {
-                    return Some(Judgement {
-                        outcome: Outcome::Skip,
-                        why,
-                    });
-                }
-                Err(too_long) => {
-                    return Some(Judgement {
-                        outcome: Outcome::Fail,
-                        why: Some(too_long.to_string()),
-                    });
-                }
-            }
-        }
-        if let Judge::Node(node) = self.judge
-            && let Some(reason) = node::skip_reason(node, output.exit, &stdout)
-        {
-            return Some(Judgement {
-                outcome: Outcome::Skip,
-                why: Some(reason),
-            });
-        }
-        let negative = matches!(
-            self.judge,
-            Judge::Exception { negative: true, .. }
-                | Judge::Phrases { negative: true, .. }
-                | Judge::Node(NodeJudge { negative: true, .. })
-        );
-        let (outcome, why) = match failure(self.judge, self.expected, output, &stdout, &stderr) {
-            Err(too_long) => (Outcome::Fail, Some(too_long.to_string())),
-            Ok(None) if negative => {
-                let why = match self.judge {
-                    Judge::Node(_) => {
-                        "ended with exit code 0, but must fail (a known issue, or --expect-fail)"
-                    }
-                    _ => "it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)",
-                };
-                (Outcome::Fail, Some(why.into()))
-            }
-            Ok(Some(_)) if negative => (Outcome::Pass, None),
-            Ok(None) => (Outcome::Pass, None),
-            Ok(why) => (Outcome::Fail, why),
+        let skip_reason = match self.judge {
+            Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks)?,
+            Judge::Node(node) => node::skip_reason(node, output.exit, stdout),
+            _ => None,
         };
-        Some(Judgement { outcome, why })
+        if let Some(reason) = skip_reason {
+            return Ok(because(Outcome::Skip, reason));
+        }
+        let failure = failure(self.judge, self.expected, output, stdout, stderr)?;
+        Ok(match (failure, must_fail(self.judge)) {
+            (None, None) | (Some(_), Some(_)) => PASS,
+            (Some(why), None) => because(Outcome::Fail, why),
+            (None, Some(why)) => because(Outcome::Fail, why),
+        })
+    }
+}
+
+/// The judgement of a plain pass.
+pub(super) const PASS: Judgement = Judgement {
+    outcome: Outcome::Pass,
+    why: None,
+};
+
+/// A judgement with its explanation.
+pub(super) fn because(outcome: Outcome, why: impl Into<String>) -> Judgement {
+    Judgement {
+        outcome,
+        why: Some(why.into()),
+    }
+}
+
+/// If the test must fail, returns the explanation for the case that it does not.
+fn must_fail(judge: &Judge) -> Option<&'static str> {
+    match judge {
+        Judge::Exception { negative: true, .. } | Judge::Phrases { negative: true, .. } => {
+            Some("it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)")
+        }
+        Judge::Node(NodeJudge { negative: true, .. }) => {
+            Some("ended with exit code 0, but must fail (a known issue, or --expect-fail)")
+        }
+        _ => None,
     }
 }
 
 /// Judges one output. `expected` has the bytes of the expected file, for judges that compare.
 pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
     // Predictable builds would need a second output to compare with.
-    Judging::new(judge, expected)
-        .judge(output)
-        .unwrap_or(Judgement {
-            outcome: Outcome::Pass,
-            why: None,
-        })
+    Judging::new(judge, expected).judge(output).unwrap_or(PASS)
 }
 
 /// Removes what was printed for the judge alone from an output that has been judged.
@@ -175,26 +170,26 @@ fn failure<'t>(
     let stdout_lines = || lines(Stream::Stdout, stdout);
     match judge {
         Judge::ExitCode => Ok(exit_failure(exit)),
-        Judge::ExitCodes(codes) => {
-            let passes = matches!(exit, Exit::Code(code) if codes.contains(&code));
-            Ok(exit_failure(exit).filter(|_| !passes))
-        }
+        Judge::ExitCodes(codes) => match exit {
+            Exit::Code(code) if codes.contains(&code) => Ok(None),
+            _ => Ok(exit_failure(exit)),
+        },
         Judge::Template {
             fails,
             exit_code_counts,
             ..
-        } => match template::wrong_exit(exit, *fails).filter(|_| *exit_code_counts) {
-            None => stdout_lines(),
-            why => Ok(why),
+        } => match template::wrong_exit(exit, *fails) {
+            Some(why) if *exit_code_counts => Ok(Some(why)),
+            _ => stdout_lines(),
         },
         Judge::Lines {
             blank_passes: true, ..
         } if exit.success() && stdout.is_blank()? => Ok(None),
         Judge::Lines {
             exit_code_counts, ..
-        } => match exit_failure(exit).filter(|_| *exit_code_counts) {
-            None => stdout_lines(),
-            why => Ok(why),
+        } => match exit_failure(exit) {
+            Some(why) if *exit_code_counts => Ok(Some(why)),
+            _ => stdout_lines(),
         },
         Judge::FileCheck { fails, with_stderr } => {
             if let Some(why) = fails.and_then(|fails| template::wrong_exit(exit, fails)) {
@@ -218,7 +213,7 @@ fn failure<'t>(
             required,
             forbidden,
             ..
-        } => phrases::failure(exit, stdout, required, forbidden),
+        } => phrase_failure(exit, stdout, required, forbidden),
         Judge::Checks(checks) => {
             let difference = || match checks.compare {
                 Some(Compare {
@@ -271,15 +266,42 @@ fn judge_lines(
     }
 }
 
+/// Why stdout lacks a required text or has a forbidden one (V8 5.4 `test/promises-aplus/testcfg.py`).
+fn phrase_failure(
+    exit: Exit,
+    stdout: &Printed<'_>,
+    required: &[String],
+    forbidden: &[String],
+) -> Result<Option<String>, TooLong> {
+    if let Some(why) = exit_failure(exit) {
+        return Ok(Some(why));
+    }
+    for phrase in required {
+        if !stdout.says(phrase)? {
+            return Ok(Some(format!("the output lacks {}", quoted(Some(phrase)))));
+        }
+    }
+    for phrase in forbidden {
+        if stdout.says(phrase)? {
+            return Ok(Some(format!("the output says {}", quoted(Some(phrase)))));
+        }
+    }
+    Ok(None)
+}
+
+/// A description of this exit, unless it is code 0.
+pub(super) fn exit_failure(exit: Exit) -> Option<String> {
+    (!exit.success()).then(|| format!("ended with {exit}"))
+}
+
 #[cfg(test)]
-#[path = "judging_tests.rs"]
-mod judging_tests;
+mod long_stream_tests;
 
 #[cfg(test)]
 mod tests {
+    use flotilla_messages::{Captured, Exit};
 
     use super::*;
-    use flotilla_messages::outcome::Exit;
 
     #[test]
     fn filecheck_does_not_look_at_the_exit_code() {
@@ -388,7 +410,7 @@ mod tests {
             every_block: false,
             blank_passes,
         };
-        let of = |blank_passes, stdout, code| {
+        let outcome = |blank_passes, stdout, code| {
             judge(
                 &lines(blank_passes),
                 &Output::for_tests(stdout, Exit::Code(code)),
@@ -396,10 +418,10 @@ mod tests {
             )
             .outcome
         };
-        assert_eq!(of(true, " \n\n", 0), Outcome::Pass);
-        assert_eq!(of(true, "", 1), Outcome::Fail);
-        assert_eq!(of(true, "b\n", 0), Outcome::Fail);
-        assert_eq!(of(false, "", 0), Outcome::Fail);
+        assert_eq!(outcome(true, " \n\n", 0), Outcome::Pass);
+        assert_eq!(outcome(true, "", 1), Outcome::Fail);
+        assert_eq!(outcome(true, "b\n", 0), Outcome::Fail);
+        assert_eq!(outcome(false, "", 0), Outcome::Fail);
     }
 
     #[test]
@@ -417,5 +439,28 @@ mod tests {
                 "{exit}"
             );
         }
+    }
+
+    #[test]
+    fn what_is_said_decides() {
+        let why = |stdout: &str, code| {
+            let stdout = Captured::whole(stdout);
+            let required = ["All run.".into()];
+            let forbidden = ["FAIL:".into()];
+            phrase_failure(
+                Exit::Code(code),
+                &Printed::new(&stdout, None),
+                &required,
+                &forbidden,
+            )
+            .unwrap()
+        };
+        assert_eq!(why("x\nAll run.\n", 0), None);
+        assert_eq!(why("x\n", 0).unwrap(), "the output lacks \"All run.\"");
+        assert_eq!(
+            why("FAIL: x\nAll run.", 0).unwrap(),
+            "the output says \"FAIL:\""
+        );
+        assert!(why("All run.", 1).is_some());
     }
 }

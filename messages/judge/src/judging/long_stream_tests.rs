@@ -1,14 +1,13 @@
 //! A stream that goes by gets the judgement that it would get if it were kept.
 
+use flotilla_messages::judge::{HarnessReport, PhaseSigns};
+use flotilla_messages::{
+    Captured, Checks, Compare, ExitRule, Judge, Negative, Patterns, Phase, SkipRule, Stream,
+    TemplateRules, Uncaught,
+};
 use proptest::prelude::*;
 
-use flotilla_messages::judge::{
-    Checks, Compare, ExitRule, HarnessReport, Judge, Negative, Patterns, Phase, PhaseSigns,
-    SkipRule, Stream, TemplateRules, Uncaught,
-};
-
 use super::*;
-use flotilla_messages::outcome::Captured;
 
 /// What tests print, and what is expected of them.
 const PARTS: [&[u8]; 29] = [
