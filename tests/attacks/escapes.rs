@@ -1,19 +1,21 @@
-//! A client's tests try to reach what is outside their job, and to outlive it.
+//! A client's tests try to reach what is outside their job, and to outlive it. Real engines still work in that
+//! confinement.
 
 use std::fs::{self, Permissions};
 use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use flotilla_messages::for_tests::{processes_in, skipped};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
+use support::Ran;
+use support::machine::{Machine, until};
 
 use crate::guest::{
     EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results,
 };
-use support::machine::{Machine, until};
 
 /// Tries attacks on a peer with full confinement and on one with partial confinement; each has a result for either.
 fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
@@ -151,7 +153,7 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
         return skipped("root");
     }
     for extent in ["full", "partial"] {
-        let Some(guest) = Guest::on(Machine::of_user(0), extent, "") else {
+        let Some(guest) = Guest::on(Machine::for_user(0), extent, "") else {
             continue;
         };
         let ran = guest.run(
@@ -267,4 +269,65 @@ fn no_process_outlives_its_job() {
             runner.wait().unwrap();
         }
     }
+}
+
+#[test]
+fn node_works_with_the_default_settings() {
+    const SCRIPT: &str = r#"
+        const { once } = require('events'), net = require('net'), assert = require('assert');
+        process.exitCode = 1;
+        (async () => {
+          for (const at of [{ host: 'localhost', port: 4000 }, { path: '/tmp/socket' }]) {
+            await once(net.createServer(socket => socket.end('hello')).listen(at), 'listening');
+            assert.equal(await once(net.connect(at), 'data'), 'hello');
+          }
+          const udp = require('dgram').createSocket('udp4').bind(4000, () => udp.send('hello', 4000));
+          assert.equal((await once(udp, 'message'))[0], 'hello');
+          const { Worker } = require('worker_threads');
+          assert.equal(await once(new Worker('process.exit(7)', { eval: true }), 'exit'), 7);
+          assert.equal(require('child_process').execFileSync(process.execPath, ['-p', '6 * 7']), 42);
+          // Each reserves some GiB of address space.
+          Array.from({ length: 20 }, () => new WebAssembly.Memory({ initial: 1 })).forEach(it => it.grow(1));
+          process.exit(0);
+        })();
+    "#;
+    let Ok(found) = Command::new("node")
+        .args(["-p", "process.execPath"])
+        .output()
+    else {
+        return skipped("node");
+    };
+    let node = Ran(found).stdout();
+    if !["/usr/", "/opt/"]
+        .iter()
+        .any(|installed| node.starts_with(installed))
+    {
+        return skipped("node in /usr or /opt");
+    }
+    let Some(guest) = Guest::of("full", "") else {
+        return;
+    };
+    guest.tree.file("script.cjs", SCRIPT);
+    let ran = guest.run(&format!("{} script.cjs", node.trim_end()));
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
+}
+
+/// Regression: hosts were tried only on the client, so a shell that runs nothing passed all tests on a peer.
+#[test]
+fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {
+    let Some(guest) = Guest::of("full", "") else {
+        return;
+    };
+    let tree = support::test262::checkout();
+    let args = [
+        "--shell=/bin/true",
+        "--host=d8",
+        "test262/built-ins/Array/pass",
+    ];
+    let ran = Ran(guest.runner_in(&tree).args(args).output().unwrap());
+    assert!(
+        ran.code() == Some(5) && ran.all().contains("the host d8 does not load"),
+        "{}",
+        ran.all()
+    );
 }

@@ -9,7 +9,6 @@
     reason = "a test that cannot go on has failed"
 )]
 
-mod engines;
 mod escapes;
 mod guest;
 mod keys;
@@ -19,6 +18,5 @@ mod neighbours;
 mod page;
 mod planted;
 mod ports;
-mod revocations;
 mod sandbox;
 mod trees;

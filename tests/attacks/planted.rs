@@ -16,7 +16,7 @@ use flotilla_net::link::{
 };
 use flotilla_net::trust::TrustedKeys;
 use support::machine::{Machine, failed};
-use support::{Fixture, Ran, runner_path};
+use support::{Fixture, Ran, runner_path, says};
 
 /// The uid of another user.
 const EVE: u32 = 54_321;
@@ -24,12 +24,7 @@ const EVE: u32 = 54_321;
 /// Runs the runner in a directory below the root, so that it has to find the root and the configuration.
 fn inside(tree: &Fixture, args: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("project/src")).unwrap();
-    let mut command = Command::new(runner_path());
-    command.envs(
-        tree.command(&[])
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
+    let mut command = tree.in_environment(runner_path());
     command
         .env("XDG_CONFIG_HOME", tree.path("config"))
         .env_remove("GITHUB_ACTIONS");
@@ -39,15 +34,6 @@ fn inside(tree: &Fixture, args: &[&str]) -> Ran {
         .args(args)
         .output()
         .unwrap())
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    let all = ran.all();
-    assert!(
-        ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)),
-        "{parts:?}: {all}"
-    );
 }
 
 fn set_mode(tree: &Fixture, path: &str, mode: u32) {
@@ -167,7 +153,7 @@ fn a_planted_key_file_is_not_approved() {
 
 #[test]
 fn a_trees_configuration_writes_nothing_outside_the_root() {
-    let tree = Fixture::of_version((12, 4), &[("a", "exit 0")]);
+    let tree = Fixture::with_version((12, 4), &[("a", "exit 0")]);
     let home = tempfile::tempdir().unwrap();
     let victim = home.path().join(".bashrc");
     fs::write(&victim, "mine").unwrap();

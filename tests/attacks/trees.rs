@@ -107,24 +107,18 @@ pub fn below(dir: &Path) -> Vec<PathBuf> {
 
 /// Returns a tree with nothing but the suite `s`, whose test `a` is this script.
 pub fn scripts(more_toml: &str, script: &str) -> Fixture {
-    let tree = Fixture::new();
-    for dir in ["out", "test"] {
-        fs::remove_dir_all(tree.path(dir)).unwrap();
-    }
+    let tree = Fixture::empty();
     let toml = format!("kind = 'files'\nfiles = '*.sh'\ncommand = '/bin/sh {{file}}'\n{more_toml}");
     tree.file("test/s/suite.toml", toml);
     tree.file("test/s/a.sh", script);
     tree
 }
 
+/// Asserts what [`support::says`] does, and that the canary was not printed.
 #[track_caller]
 fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    let all = ran.all();
-    assert!(
-        ran.code() == Some(code) && parts.iter().all(|part| all.contains(part)),
-        "{parts:?}: {all}"
-    );
-    assert!(!all.contains(CANARY), "{all}");
+    support::says(ran, code, parts);
+    assert!(!ran.all().contains(CANARY), "{}", ran.all());
 }
 
 #[test]

@@ -4,5 +4,4 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "likewise")]
 
 mod browser;
-mod devtools;
 mod pages;

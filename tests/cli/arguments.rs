@@ -1,5 +1,6 @@
 //! The command line: invalid input gets a clear error with its place, and nothing runs.
 
+use insta::assert_snapshot;
 use support::{BUILD_CONFIG, Fixture, Ran, runner_path};
 
 /// Creates a tree whose only test leaves a mark when it runs.
@@ -258,15 +259,7 @@ fn expectations_and_unused_rules_are_printed_on_request() {
     let tree = Fixture::with(&[("a", ""), ("b", ""), ("c", "exit 1")]);
     tree.status("[\n[ALWAYS, {\n'a': [SKIP],\n'c': [FAIL],\n'nobody': [SKIP],\n}],\n]");
     let ran = tree.run(&["--report", "--warn-unused"]);
-    let out = ran.stdout();
-    assert_eq!(ran.code(), Some(0));
-    assert!(out.contains("Total: 3 tests"), "{out}");
-    assert!(out.contains("1 tests will be skipped"), "{out}");
-    assert!(out.contains("1 tests are expected to fail"), "{out}");
-    assert!(
-        out.contains("nobody") && out.contains("mjsunit.status:5"),
-        "{out}"
-    );
+    assert_snapshot!("report_and_unused_rules", tree.transcript(&ran));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use support::{Fixture, Ran, runner_path};
+use support::{Fixture, Ran, runner_path, says};
 
 const FILES: &str = "kind = 'files'\nfiles = '**/*.sh'\ncommand = 'sh {file}'\n";
 
@@ -26,14 +26,6 @@ fn tree() -> Fixture {
         tree.file(&format!("test/own/{name}.sh"), "exit 0\n");
     }
     tree
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 /// Returns the listed tests without the variant `default`, sorted.

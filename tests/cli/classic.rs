@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use insta::assert_snapshot;
 use support::{Fixture, Ran};
 
 /// Creates a tree of V8 5 on the built-in shell.
@@ -41,20 +42,9 @@ fn listed(ran: &Ran) -> BTreeSet<String> {
 
 #[test]
 fn a_classic_tree_runs_green_on_the_built_in_shell() {
-    let ran = classic().run(&["-p", "verbose", "--shell", "builtin"]);
-    assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    for name in [
-        "mjsunit/fails",
-        "message/throws",
-        "preparser/t/right-2",
-        "preparser/t/wrong",
-    ] {
-        assert!(
-            ran.stdout().contains(name),
-            "{name} is not in {}",
-            ran.stdout()
-        );
-    }
+    let tree = classic();
+    let ran = tree.run(&["-j1", "-p", "verbose", "--shell", "builtin"]);
+    assert_snapshot!("classic_run", tree.transcript(&ran));
 }
 
 #[test]

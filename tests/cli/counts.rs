@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use insta::assert_snapshot;
 use rustix::process::{Pid, Signal, kill_process};
 use support::{Fixture, Ran, json, until};
 
@@ -35,6 +36,7 @@ fn every_test_is_counted_and_named_for_what_it_is() {
     let junit = tree.path("r.xml");
     let ran = tree.run(&[
         "--no-network",
+        "-j1",
         "--json-test-results",
         results.to_str().unwrap(),
         "--junitout",
@@ -69,33 +71,12 @@ fn every_test_is_counted_and_named_for_what_it_is() {
         (&1.into(), &serde_json::Value::Null)
     );
     let xml = fs::read_to_string(&junit).unwrap();
-    assert!(
-        xml.contains("tests=\"6\" skipped=\"1\" errors=\"0\" failures=\"2\""),
-        "{xml}"
-    );
-    let rule =
-        "<skipped message=\"rule &apos;skip*&apos; (ALWAYS), test/mjsunit/mjsunit.status:6\"/>";
-    assert!(
-        xml.contains(rule) && xml.contains("type=\"XPASS\"") && xml.contains("value=\"XFAIL\""),
-        "{xml}"
-    );
-    let verbose = tree.run(&["--no-network", "-p", "verbose"]).stdout();
-    for line in [
-        "passes default: pass",
-        "known default: XFAIL",
-        "fixed default: XPASS",
-    ] {
-        assert!(
-            verbose.contains(&format!("\nmjsunit/{line}\n")),
-            "{verbose}"
-        );
+    assert_snapshot!("each_kind_in_junit", tree.redact(&xml));
+    // `stream` is V8's own style, with V8's own words.
+    for style in ["verbose", "stream"] {
+        let ran = tree.run(&["--no-network", "--no-history", "-j1", "-p", style]);
+        assert_snapshot!(format!("each_kind_in_{style}"), tree.transcript(&ran));
     }
-    // V8's own words in V8's own style.
-    let stream = tree.run(&["--no-network", "-p", "stream"]).stdout();
-    assert!(
-        stream.contains("PASS: mjsunit/known\n")
-            && stream.contains("UNEXPECTED PASS: mjsunit/fixed\n")
-    );
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use support::{Fixture, Ran};
+use insta::assert_snapshot;
+use support::{Fixture, Ran, says};
 
 fn tree() -> Fixture {
     let tree = Fixture::with(&[
@@ -23,14 +24,6 @@ fn run(tree: &Fixture, files: &[&str], more: &[&str]) -> Ran {
         .chain(more.iter().map(|arg| (*arg).to_owned()))
         .collect();
     tree.run(&args.iter().map(String::as_str).collect::<Vec<_>>())
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 /// All three have the same content: each test as it really ends.
@@ -123,20 +116,8 @@ fn entries_that_match_nothing_are_named() {
         "mjsunit/good PASS\nmjsunit/god\nmjsunit/x/*\nwebkit/any\nmjsnit/bad\nmjsunit/*/bad SKIP\n",
     );
     let ran = run(&tree, &["known.txt"], &["--warn-unused", "mjsunit/good"]);
-    says(
-        &ran,
-        0,
-        &[
-            "Unused rule: known.txt:2: 'mjsunit/god' matches no test",
-            "Unused rule: known.txt:3: 'mjsunit/x/*' matches no test",
-            "Unused rule: known.txt:5: 'mjsnit/bad' matches no test",
-        ],
-    );
-    assert!(
-        !ran.all().contains("webkit"),
-        "a suite that was not asked for: {}",
-        ran.all()
-    );
+    // Not named are the entries that match, and the one for webkit, which was not asked for.
+    assert_snapshot!("unused_entries", tree.transcript(&ran));
     // A file named after a suite applies only to that suite.
     tree.file(
         "more/webkit.status",
@@ -147,17 +128,7 @@ fn entries_that_match_nothing_are_named() {
         &["more/webkit.status"],
         &["--warn-unused", "mjsunit/good", "--run-skipped"],
     );
-    says(
-        &own,
-        1,
-        &["mjsunit/good (default): expected FAIL, got PASS"],
-    );
-    assert!(!own.all().contains("Unused"), "{}", own.all());
-    assert!(
-        !ran.all().contains("known.txt:6") && !ran.all().contains("known.txt:1:"),
-        "{}",
-        ran.all()
-    );
+    assert_snapshot!("entries_of_another_suite", tree.transcript(&own));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use std::fs;
 use std::process::Command;
 
+use insta::assert_snapshot;
 use support::terminal::Terminal;
 use support::{Fixture, Ran, json};
 
@@ -191,16 +192,10 @@ fn github_gets_annotations_and_a_summary() {
             .unwrap())
     };
     fs::write(&summary, "before\n").unwrap();
-    let ran = run(&[]);
-    let annotation = "\n::error file=test/mjsunit/a.js,line=3,title=mjsunit/a (default)::FAIL: ended with exit code 1\n";
-    assert!(ran.stdout().contains(annotation), "{}", ran.all());
+    let ran = run(&["-j1"]);
+    assert_snapshot!("github_annotation", tree.transcript(&ran));
     let text = fs::read_to_string(&summary).unwrap();
-    assert!(text.starts_with("before\n### Tests\n\n2 tests"), "{text}");
-    assert!(
-        text.contains("| <code>mjsunit/a (default)</code> | FAIL"),
-        "{text}"
-    );
-
+    assert_snapshot!("github_summary", tree.redact(&text));
     for n in 0..20 {
         tree.test(&format!("more-{n}"), "exit 1");
     }

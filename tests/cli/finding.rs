@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::for_tests::skipped;
-use support::{Fixture, Ran, until};
+use support::{Fixture, Ran, says, until};
 
 const FILES: &str = "kind = 'files'\nfiles = '**/*.sh'\ncommand = 'sh {file}'\n";
 
@@ -31,14 +31,6 @@ fn listed_by(script: &str) -> Fixture {
     );
     tree.file("test/own/list.sh", script);
     tree
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 /// Runs the runner as a user who cannot read everything, or returns `None` after a message if that is not possible.
@@ -227,12 +219,7 @@ fn only_tests_of_googletest_are_tests_and_one_of_them_must_run() {
     let units = "#!/bin/sh\ncase $1 in\n--gtest_list_tests) printf 'Loading modules.\\nA.\\n  one\\n  [debug] x\\n  two\\n';;\n\
                  *one) echo '[       OK ] A.one';;\n\
                  *) echo '[==========] Running 0 tests from 0 test suites.';;\nesac\n";
-    tree.file("test/own/units", units);
-    fs::set_permissions(
-        tree.path("test/own/units"),
-        fs::Permissions::from_mode(0o755),
-    )
-    .unwrap();
+    tree.program("test/own/units", units);
     assert_eq!(
         tree.run(&["own", "--list"]).stdout(),
         "own/A.one (default)\nown/A.two (default)\n"

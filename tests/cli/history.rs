@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use flotilla_messages::for_tests::skipped;
+use insta::assert_snapshot;
 use support::{Fixture, Ran, json};
 
 /// Creates a tree with tests of these durations, in the order in which they are listed.
@@ -444,19 +445,8 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
     let ran = run(&tree);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let changed = recall(&tree, &["changed"]);
-    assert_eq!(told(&changed), ["a"], "{}", changed.all());
-    assert!(
-        changed
-            .stdout()
-            .contains("mjsunit/a (default): PASS -> FAIL, unexpected\n"),
-        "{}",
-        changed.all()
-    );
-    let flaky = recall(&tree, &["flaky"]);
-    assert_eq!(told(&flaky), ["b"], "{}", flaky.all());
-    let said =
-        "mjsunit/b (default): failed, then passed in the same run once; 2 runs, 0 unexpected\n";
-    assert!(flaky.stdout().contains(said), "{}", flaky.all());
+    assert_snapshot!("changed_outcomes", tree.transcript(&changed));
+    assert_snapshot!("flaky_tests", tree.transcript(&recall(&tree, &["flaky"])));
     let flaky = recall(&tree, &["flaky", "--json"]);
     let value: serde_json::Value = serde_json::from_slice(&flaky.0.stdout).unwrap();
     let b = &value.as_array().unwrap()[0];

@@ -10,7 +10,6 @@
 mod arguments;
 mod checkout;
 mod choosing;
-mod ci_recipe;
 mod classic;
 mod counts;
 mod demo;
@@ -23,7 +22,6 @@ mod live;
 mod node;
 mod options;
 mod output;
-mod predictable;
 mod reruns;
 mod residents;
 mod results;

@@ -1,10 +1,12 @@
-//! V8's options through the real binary: several builds, repeats, sanitizers, expected files, old spellings.
+//! V8's options and kinds of build: several builds, repeats, sanitizers, predictable builds, expected files, old
+//! spellings.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use flotilla_messages::for_tests::skipped;
+use insta::assert_snapshot;
 use support::{BUILD_CONFIG, Fixture, Ran, json};
 
 /// Returns an engine that runs the test's file as a shell script, and exports its build as `BUILD`.
@@ -26,8 +28,7 @@ fn classic(builds: &[&str]) -> Fixture {
     );
     for build in builds {
         let d8 = format!("out/{build}/d8");
-        tree.file(&d8, engine(build));
-        fs::set_permissions(tree.path(&d8), fs::Permissions::from_mode(0o755)).unwrap();
+        tree.program(&d8, engine(build));
     }
     tree
 }
@@ -121,43 +122,14 @@ fn a_build_that_is_missing_is_named_and_nothing_runs() {
     let tree = classic(&["x64.release", "x64.debug", "ia32.release"]);
     tree.test("a", "exit 0");
     let ran = tree.run(&["--arch=ia32,x64", "--mode=release,debug"]);
-    assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    assert!(
-        ran.stderr()
-            .contains("cannot test ia32.debug: there is no build"),
-        "{}",
-        ran.stderr()
-    );
-    assert!(
-        ran.stderr()
-            .contains("builds here: ia32.release x64.debug x64.release"),
-        "{}",
-        ran.stderr()
-    );
-    assert!(ran.stdout().is_empty());
+    assert_snapshot!("one_build_is_missing", tree.transcript(&ran));
     let none = classic(&[]);
     none.test("a", "exit 0");
     let ran = none.run(&["--arch-and-mode=x64.release,x64.debug"]);
-    assert_eq!(
-        ran.code(),
-        Some(5),
-        "the built-in shell stands in for no product: {}",
-        ran.all()
-    );
-    assert!(
-        ran.stderr().contains("no build for x64.release"),
-        "{}",
-        ran.stderr()
-    );
+    // The built-in shell stands in for no product.
+    assert_snapshot!("all_builds_are_missing", none.transcript(&ran));
     let twice = tree.run(&["--arch=x64,x64", "--mode=release"]);
-    assert_eq!(twice.code(), Some(2));
-    assert!(
-        twice
-            .stderr()
-            .contains("x64.release out/x64.release is named twice"),
-        "{}",
-        twice.stderr()
-    );
+    assert_snapshot!("build_named_twice", tree.transcript(&twice));
 }
 
 #[test]
@@ -613,4 +585,85 @@ fn what_cannot_work_is_refused_before_the_run() {
         );
         assert!(ran.stderr().contains(reason), "{}", ran.all());
     }
+}
+
+/// A script that counts its runs in a file.
+const COUNTED: &str =
+    "n=$(cat $FIXTURE/$0.runs 2>/dev/null || echo 0); echo $((n + 1)) > $FIXTURE/$0.runs";
+
+fn predictable() -> Fixture {
+    let tree = Fixture::new();
+    let config = BUILD_CONFIG.replace(
+        "\"v8_enable_verify_predictable\": false",
+        "\"v8_enable_verify_predictable\": true",
+    );
+    assert_ne!(config, BUILD_CONFIG);
+    tree.file("out/v8_build_config.json", config);
+    let counted = |name: &str| COUNTED.replace("$0", name);
+    tree.test(
+        "same",
+        &format!("{}\necho '### Allocations = 1'; exit 1", counted("same")),
+    );
+    tree.test(
+        "other",
+        &format!(
+            "{}\necho \"### Allocations = $((n / 2))\"",
+            counted("other")
+        ),
+    );
+    tree.test("silent", &counted("silent"));
+    tree.test("fails", &counted("fails"));
+    tree.status("[[ALWAYS, {'fails': [FAIL]}]]");
+    tree
+}
+
+#[test]
+fn a_test_that_allocates_otherwise_the_third_time_fails_with_both_hashes() {
+    let tree = predictable();
+    let report = tree.path("report.json");
+    let ran = tree.run(&["mjsunit", "--json-test-results", &report.to_string_lossy()]);
+    assert_eq!(ran.code(), Some(1), "{}", ran.all());
+    let runs = |name: &str| {
+        std::fs::read_to_string(tree.path(&format!("{name}.runs"))).map(|n| n.trim().to_owned())
+    };
+    assert_eq!(
+        runs("same").unwrap(),
+        "3",
+        "what fails each time in the same way is predictable"
+    );
+    assert_eq!(runs("other").unwrap(), "3");
+    assert_eq!(runs("silent").unwrap(), "1");
+    assert!(
+        runs("fails").is_err(),
+        "what is expected to fail is left out"
+    );
+    let results = json(&report);
+    let mut names: Vec<&str> = results["results"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|result| result["name"].as_str().unwrap())
+        .collect();
+    names.sort_unstable();
+    assert_eq!(names, ["mjsunit/other", "mjsunit/silent"]);
+    assert!(
+        ran.stdout().contains(
+            "run 3 printed \"### Allocations = 1\", the one before \"### Allocations = 0\""
+        )
+    );
+    assert!(!ran.all().contains("not checked"));
+}
+
+#[test]
+fn all_runs_of_a_test_have_its_time_together() {
+    let tree = predictable();
+    tree.test("slow", "echo '### Allocations = 1'; sleep 2");
+    // Predictable builds get four times the time limit: four seconds, in which two runs end.
+    let ran = tree.run(&["mjsunit/slow", "-t", "1"]);
+    assert_eq!(ran.code(), Some(1), "{}", ran.all());
+    assert!(
+        ran.stdout().contains("exceeded the time limit in run "),
+        "{}",
+        ran.stdout()
+    );
 }

@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use insta::assert_snapshot;
 use serde_json::Value;
 use support::{Fixture, Ran, json};
 
@@ -44,39 +45,8 @@ fn a_flaky_test_is_reported_but_only_a_constant_failure_fails_the_run() {
         (count(&tree, "a"), count(&tree, "b"), count(&tree, "c")),
         (1, 2, 3)
     );
-    let out = ran.stdout();
-    assert!(
-        out.contains("\n  mjsunit/b (default): flaky: FAIL, then PASS\n"),
-        "{out}"
-    );
-    assert!(
-        out.contains(
-            "\n  mjsunit/c (default): FAIL: ended with exit code 1 (FAIL, then FAIL, then FAIL)\n"
-        ),
-        "{out}"
-    );
-    assert!(
-        out.contains("3 tests: 1 passed, 1 failed, 1 flaky ("),
-        "{out}"
-    );
     // Every failed attempt is shown with its output.
-    assert_eq!(
-        out.matches("=== mjsunit/b (default) ===").count(),
-        1,
-        "{out}"
-    );
-    assert_eq!(
-        out.matches("=== mjsunit/c (default) ===").count(),
-        3,
-        "{out}"
-    );
-    for time in ["time 1", "time 2", "time 3"] {
-        assert!(
-            out.contains(&format!("--- stdout ---\n{time}\n")),
-            "{time}: {out}"
-        );
-    }
-    assert_eq!(out.matches("\nRerunning it.\n").count(), 3, "{out}");
+    assert_snapshot!("flaky_and_failing", tree.transcript(&ran));
 }
 
 #[test]
@@ -218,36 +188,7 @@ fn junit_is_as_surefires() {
     let file = tree.path("r.xml");
     run(&tree, &[TWICE, "--junitout", file.to_str().unwrap()]);
     let xml = fs::read_to_string(&file).unwrap();
-    assert!(
-        xml.contains("tests=\"3\"")
-            && xml.contains("failures=\"1\"")
-            && xml.contains("errors=\"0\""),
-        "{xml}"
-    );
-    assert_eq!(
-        (
-            xml.matches("<flakyFailure ").count(),
-            xml.matches("<failure ").count()
-        ),
-        (1, 1),
-        "{xml}"
-    );
-    assert_eq!(xml.matches("<rerunFailure ").count(), 2, "{xml}");
-    let flaky = xml
-        .split("<flakyFailure ")
-        .nth(1)
-        .unwrap()
-        .split("</flakyFailure>")
-        .next()
-        .unwrap();
-    assert!(
-        flaky.contains("<stackTrace>expected PASS, got FAIL") && flaky.contains("time 1"),
-        "{flaky}"
-    );
-    assert!(
-        flaky.contains("type=\"FAIL\"") && flaky.contains("Command: "),
-        "{flaky}"
-    );
+    assert_snapshot!("reruns_in_junit", tree.redact(&xml));
 }
 
 #[test]
@@ -375,17 +316,7 @@ fn rounds_go_on_until_a_test_fails() {
         "{}",
         ran.all()
     );
-    let out = ran.stdout();
-    for line in [
-        "Round 1:\n",
-        "Round 2:\n",
-        "Round 3:\n",
-        "3 rounds: the last one failed.\n",
-    ] {
-        assert!(out.contains(line), "{line}: {out}");
-    }
-    assert_eq!(out.matches("Running tests for ").count(), 1, "{out}");
-    assert!(!out.contains("Round 4"), "{out}");
+    assert_snapshot!("three_rounds", tree.transcript(&ran));
     let none = run(&tree, &["--until-fail", "--slow-tests=run"]);
     assert_eq!(none.code(), Some(2), "{}", none.all());
 }
@@ -616,26 +547,7 @@ fn a_run_ends_when_its_time_is_over_and_says_what_did_not_run() {
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exec sleep 60"), ("c", "exit 0")]);
     let ran = run(&tree, &["--total-timeout-sec=3", "--no-history"]);
     // As in V8: every test that ran was as expected.
-    assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    let out = ran.stdout();
-    assert!(
-        out.contains("Total timeout reached (--total-timeout-sec)"),
-        "{out}"
-    );
-    assert!(
-        out.contains("\n  mjsunit/b (default)\n  mjsunit/c (default)\n"),
-        "{out}"
-    );
-    assert!(
-        out.contains(
-            "do not count as failures in V8's trees, or once --until-fail has run every test.\n"
-        ),
-        "{out}"
-    );
-    assert!(
-        out.contains("1 test: 1 passed, 2 not run (total timeout: --total-timeout-sec) ("),
-        "{out}"
-    );
+    assert_snapshot!("total_timeout", tree.transcript(&ran));
     support::until("nothing is left behind", || tree.processes().is_empty());
 }
 

@@ -186,11 +186,10 @@ fn a_killed_server_is_no_verdict_and_a_killed_runner_leaves_no_fork() {
 
 /// An engine whose tests are shell scripts. `$WARM` is set in a warm one.
 fn shell_host(tree: &Fixture) -> [&'static str; 4] {
-    tree.file(
+    tree.program(
         "engine",
         "#!/bin/sh\necho Test262:HarnessLoaded\nexec /bin/sh \"$@\"\n",
     );
-    fs::set_permissions(tree.path("engine"), fs::Permissions::from_mode(0o755)).unwrap();
     tree.file(
         "host.toml",
         r#"can-block = true

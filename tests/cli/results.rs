@@ -311,7 +311,7 @@ const FLAKY: &str =
 #[test]
 fn a_tree_of_today_ends_tests_by_sigterm_and_counts_flaky_ones_and_has_logs() {
     let late = "trap 'echo got TERM; exit 0' TERM; echo started; while :; do sleep 0.01; done";
-    let tree = Fixture::of_version((12, 0), &[("late", late), ("flaky", FLAKY)]);
+    let tree = Fixture::with_version((12, 0), &[("late", late), ("flaky", FLAKY)]);
     let (ran, value) = results(&tree, &["-t1", "--rerun-failures-count=1", "mjsunit/flaky"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert!(

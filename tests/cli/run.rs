@@ -1,5 +1,6 @@
 //! Running tests through the real binary: verdicts, reports, output, deadlines.
 
+use insta::assert_snapshot;
 use serde_json::json;
 use support::{Fixture, json};
 
@@ -44,15 +45,7 @@ fn a_failure_shows_streams_outcomes_and_a_command_to_paste() {
         ": // Environment Variables: TZ=Asia/Tokyo\necho \"[$TZ]\"; exit 1\n",
     );
     let ran = tree.run(&["mjsunit/it's"]);
-    let out = ran.stdout();
-    for part in [
-        "=== mjsunit/it's (default) ===",
-        "expected PASS, got FAIL: ended with exit code 3",
-        "--- stdout ---\nto stdout",
-        "--- stderr ---\nto stderr",
-    ] {
-        assert!(out.contains(part), "{part:?} is not in {out}");
-    }
+    assert_snapshot!("failure", tree.transcript(&ran));
     let out = tree.run(&["mjsunit/env"]).stdout();
     let command = out
         .lines()

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use insta::assert_snapshot;
 use rustix::process::{Pid, Signal, kill_process};
 use support::{Fixture, Ran, json, until};
 
@@ -246,15 +247,9 @@ fn reports_say_why_tests_could_not_be_listed() {
         .env("GITHUB_ACTIONS", "true")
         .env("GITHUB_STEP_SUMMARY", tree.path("summary.md"));
     let ran = Ran(command.output().unwrap());
-    assert_eq!(ran.code(), Some(5), "{}", ran.all());
-    let annotation =
-        "::error title=The run could not start::cannot list the tests of the suite 'mine'";
-    assert!(ran.stdout().contains(annotation), "{}", ran.all());
+    assert_snapshot!("failed_listing", tree.transcript(&ran));
     let summary = fs::read_to_string(tree.path("summary.md")).unwrap();
-    assert!(
-        summary.contains("### Tests") && summary.contains("cannot list the tests"),
-        "{summary}"
-    );
+    assert_snapshot!("failed_listing_in_the_summary", tree.redact(&summary));
     let report = json(&results);
     let stopped = report["stopped"].as_str().unwrap();
     assert!(

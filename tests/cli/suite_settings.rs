@@ -4,8 +4,9 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
+use insta::assert_snapshot;
 use rustix::fs::{CWD, Mode, mkfifoat};
-use support::{Fixture, Ran, json};
+use support::{Fixture, Ran, json, says};
 
 /// Each file is a shell script.
 const SCRIPTS: &str = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n";
@@ -18,14 +19,6 @@ fn own(toml: &str, tests: &[(&str, &str)]) -> Fixture {
         fixture.file(&format!("test/own/{name}.sh"), format!("{text}\n"));
     }
     fixture
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 const SKIPS: &str = "[judge]\nskip-exit-code = 77\nskip-stdout = '^SKIP: (.*)'\n\
@@ -52,18 +45,8 @@ fn a_test_that_skips_itself_neither_passes_nor_fails() {
         "--junitout",
         junit.to_str().unwrap(),
     ];
-    let ran = tree.run(&[&["own", "-p", "verbose"][..], &files].concat());
-    says(
-        &ran,
-        1,
-        &[
-            "own/code default: SKIP: exit code 77: needs root\n",
-            "own/known default: SKIP: exit code 77\n",
-            "own/text default: SKIP: no network\n",
-            "own/wrong (default): FAIL: ",
-            "2 tests: 1 passed, 1 failed, 3 skipped (",
-        ],
-    );
+    let ran = tree.run(&[&["own", "-j1", "-p", "verbose"][..], &files].concat());
+    assert_snapshot!("tests_that_skip_themselves", tree.transcript(&ran));
     let results = json(&results);
     assert_eq!(results["counts"]["skipped"], 3);
     let skipped = results["skipped"].as_array().unwrap();
@@ -141,12 +124,7 @@ fn a_googletest_that_skips_itself_is_skipped() {
     let program = "#!/bin/sh\ncase $1 in --gtest_list_tests) printf 'A.\\n  b\\n'; exit;; esac\n\
                    printf '[ RUN      ] A.b\\na.cc:7: Skipped\\nneeds a GPU\\n\\n[  SKIPPED ] A.b (0 ms)\\n'\n\
                    printf '[  PASSED  ] 0 tests.\\n[  SKIPPED ] 1 test, listed below:\\n[  SKIPPED ] A.b\\n'\n";
-    tree.file("test/units/units", program);
-    fs::set_permissions(
-        tree.path("test/units/units"),
-        fs::Permissions::from_mode(0o755),
-    )
-    .unwrap();
+    tree.program("test/units/units", program);
     says(
         &tree.run(&["units"]),
         0,

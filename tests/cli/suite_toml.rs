@@ -4,8 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use insta::assert_snapshot;
 use serde_json::Value;
-use support::{Fixture, Ran};
+use support::{Fixture, Ran, says};
 
 /// Creates a tree with the content of `conf/suites` below `test`.
 fn examples() -> Fixture {
@@ -22,8 +23,7 @@ fn own(toml: &str) -> Fixture {
 }
 
 fn script(fixture: &Fixture, path: &str, text: &str) {
-    fixture.file(path, format!("#!/bin/sh\n{text}\n"));
-    fs::set_permissions(fixture.path(path), fs::Permissions::from_mode(0o755)).unwrap();
+    fixture.program(path, format!("#!/bin/sh\n{text}\n"));
 }
 
 fn listed(ran: &Ran) -> Vec<Value> {
@@ -31,14 +31,6 @@ fn listed(ran: &Ran) -> Vec<Value> {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 #[test]
@@ -72,16 +64,8 @@ fn files_are_run_by_the_built_in_shell_and_compared() {
         "test/files/errors/status.js",
         "print('before');\n// Exit-Code: 4\nquit(3);\n",
     );
-    says(
-        &tree.run(&["files", "--shell=builtin"]),
-        1,
-        &[
-            "line 1 of stdout is \"hello, world\", expected \"hello, you\"",
-            "known-bug (default): expected FAIL, got PASS",
-            "Reason: an example of a known bug",
-            "ended with exit code 3, expected exit code 4",
-        ],
-    );
+    let ran = tree.run(&["files", "--shell=builtin", "-j1", "--no-history"]);
+    assert_snapshot!("each_part_of_the_judge_fails", tree.transcript(&ran));
     fs::remove_file(tree.path("test/files/greet.out")).unwrap();
     says(
         &tree.run(&["files/greet", "--shell=builtin"]),
@@ -198,7 +182,7 @@ fn own_suites_are_selected_listed_divided_and_shown_like_all_others() {
 fn a_tree_with_only_custom_suites_is_found_from_within() {
     let dir = tempfile::tempdir().unwrap();
     support::copy(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"),
+        &support::repository("conf/suites"),
         &dir.path().join("test"),
     );
     let run = |args: &[&str]| {
@@ -231,7 +215,7 @@ fn a_tree_with_only_custom_suites_is_found_from_within() {
 fn a_directory_of_suites_may_have_any_name() {
     let dir = tempfile::tempdir().unwrap();
     support::copy(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/suites"),
+        &support::repository("conf/suites"),
         &dir.path().join("checks"),
     );
     let run = |args: &[&str]| {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use flotilla_messages::for_tests::skipped;
+use insta::assert_snapshot;
 use support::test262::{LEFT_OUT, checkout, verdicts};
 use support::{Fixture, Ran, json, runner_path, until};
 
@@ -290,8 +291,7 @@ fn no_test_passes_on_a_shell_that_runs_nothing() {
         ("d8", "exit 0", "built-ins/Array/pass"),
     ] {
         // A file that is called like the kind is no host file.
-        tree.file(host, format!("#!/bin/sh\n{script}\n"));
-        fs::set_permissions(tree.path(host), fs::Permissions::from_mode(0o755)).unwrap();
+        tree.program(host, format!("#!/bin/sh\n{script}\n"));
         let mut command = tree.command(&["--no-history", "--shell", host, "--host", host, test]);
         let ran = Ran(command.current_dir(tree.root()).output().unwrap());
         assert_eq!(ran.code(), Some(5), "{}", ran.all());
@@ -440,19 +440,15 @@ fn a_run_is_summed_up_by_area_and_edition() {
     let file = tree.path("summary.json");
     let ran = tree.run(&["--conformance", markdown.to_str().unwrap()]);
     // A test that passes in only one half does not pass. A test whose frontmatter cannot be read counts.
-    for row in [
-        "| built-ins |      8 |     13 |  61.5 % |",
-        "| language  |      7 |      9 |  77.7 % |",
-        "| all       |     15 |     22 |  68.1 % |",
-        "| ES2020    |      1 |      1 | 100.0 % |",
-        "| proposals |      1 |      1 | 100.0 % |",
-    ] {
-        assert!(ran.stdout().contains(row), "{row} is not in {}", ran.all());
-    }
-    let written = fs::read_to_string(markdown).unwrap();
-    assert!(
-        written.contains("| language/module |      3 |      3 | 100.0 % |"),
-        "{written}"
+    let printed = ran.stdout();
+    let rows: Vec<&str> = printed
+        .lines()
+        .filter(|line| line.starts_with('|'))
+        .collect();
+    assert_snapshot!("conformance_on_the_console", rows.join("\n"));
+    assert_snapshot!(
+        "conformance_in_markdown",
+        tree.redact(&fs::read_to_string(markdown).unwrap())
     );
     tree.run(&["--conformance", file.to_str().unwrap(), "built-ins"]);
     let summary = json(&file);
@@ -636,43 +632,16 @@ fn an_unknown_shell_needs_its_kind() {
     let shell = fake_shell(&tree);
     let shell = shell.to_str().unwrap();
     let ran = tree.run(&["--shell", shell]);
-    assert_eq!(ran.code(), Some(2), "{}", ran.all());
-    assert!(
-        ran.stderr()
-            .contains("unknown kind of shell 'fake': set it with --host"),
-        "{}",
-        ran.stderr()
-    );
-    assert!(
-        ran.stderr()
-            .contains("boa builtin d8 hermes jsc node qjs sm"),
-        "{}",
-        ran.stderr()
-    );
+    assert_snapshot!("unknown_shell", tree.transcript(&ran));
     let odd = tree.run(&["--shell", shell, "--host", "nodejs"]);
-    assert_eq!(odd.code(), Some(2));
-    assert!(
-        odd.stderr().contains("unknown host 'nodejs'"),
-        "{}",
-        odd.stderr()
-    );
+    assert_snapshot!("unknown_host", tree.transcript(&odd));
     tree.file("broken.toml", "can-block = 3\n");
     let broken = tree.path("broken.toml");
     let broken = tree.run(&["--shell", shell, "--host", broken.to_str().unwrap()]);
-    assert_eq!(broken.code(), Some(2));
-    assert!(
-        broken.stderr().contains("broken.toml: ") && broken.stderr().contains("line 1"),
-        "{}",
-        broken.stderr()
-    );
+    assert_snapshot!("broken_host_file", tree.transcript(&broken));
     fs::set_permissions(shell, fs::Permissions::from_mode(0o644)).unwrap();
     let unusable = tree.run(&["--shell", shell, "--host", "d8"]);
-    assert_eq!(unusable.code(), Some(5), "{}", unusable.all());
-    assert!(
-        unusable.stderr().contains("is not executable"),
-        "{}",
-        unusable.stderr()
-    );
+    assert_snapshot!("shell_that_is_not_executable", tree.transcript(&unusable));
 }
 
 #[test]

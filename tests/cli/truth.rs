@@ -7,7 +7,7 @@ use std::process::Command;
 
 use flotilla_messages::for_tests::skipped;
 use proptest::prelude::*;
-use support::{Fixture, Ran, runner_path};
+use support::{Fixture, Ran, runner_path, says};
 
 /// A GoogleTest binary with the tests `A.Good` and `A.Exits`, which obeys variables as the real one does.
 const UNITS: &str = r#"#!/bin/sh
@@ -22,17 +22,9 @@ echo "[ RUN      ] $only"
 [ -n "$GTEST_BRIEF" ] || echo "[       OK ] $only"
 "#;
 
-fn program(tree: &Fixture, path: &str, text: &str) {
-    tree.file(path, text);
-    fs::set_permissions(tree.path(path), fs::Permissions::from_mode(0o755)).unwrap();
-}
-
 /// Returns a tree with nothing but the suite `s` of shell scripts.
 fn scripts(more_toml: &str, tests: &[(&str, &str)]) -> Fixture {
-    let tree = Fixture::new();
-    for dir in ["out", "test"] {
-        fs::remove_dir_all(tree.path(dir)).unwrap();
-    }
+    let tree = Fixture::empty();
     tree.file(
         "test/s/suite.toml",
         format!("kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {{file}}'\n{more_toml}"),
@@ -41,14 +33,6 @@ fn scripts(more_toml: &str, tests: &[(&str, &str)]) -> Fixture {
         tree.file(&format!("test/s/{name}.sh"), script);
     }
     tree
-}
-
-#[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part:?} is not in {}", ran.all());
-    }
 }
 
 /// Runs a shell script in a mount namespace of its own; `None` if that needs root. `$RUNNER` runs the tree.
@@ -61,12 +45,7 @@ fn with_mounts(tree: &Fixture, script: &str) -> Option<Ran> {
         skipped("root, for mounts");
         return None;
     }
-    let mut command = Command::new("unshare");
-    command.envs(
-        tree.command(&[])
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
+    let mut command = tree.in_environment("unshare");
     command
         .args(["--mount", "sh", "-ec", script])
         .current_dir(tree.root())
@@ -90,7 +69,7 @@ fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
         ("GTEST_BRIEF", "1"),
     ];
     for tree in [own, of_v8] {
-        program(&tree, "out/unittests", UNITS);
+        tree.program("out/unittests", UNITS);
         for (name, value) in variables {
             let ran = Ran(tree
                 .command(&["--no-variants", "unittests"])
@@ -292,12 +271,7 @@ fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
 fn the_limit_on_threads_is_named_without_a_panic() {
     // Stacks that do not fit into the address space have the same effect, and need no root.
     let tree = scripts("", &[("a", "")]);
-    let mut command = Command::new("sh");
-    command.envs(
-        tree.command(&[])
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
+    let mut command = tree.in_environment("sh");
     command
         .args([
             "-c",
@@ -348,8 +322,7 @@ fn tree_of(kind: Kind, fates: &[u8]) -> Fixture {
         Kind::Node => Fixture::node(&[("parallel/test-t0.js", "")]),
         Kind::Custom => scripts("", &[]),
         Kind::Test262 => {
-            let tree = scripts("", &[]);
-            fs::remove_dir_all(tree.path("test")).unwrap();
+            let tree = Fixture::empty();
             ["features.txt", "harness/assert.js", "harness/sta.js"]
                 .iter()
                 .for_each(|file| tree.file(file, ""));
@@ -510,7 +483,7 @@ fn no_report_of_an_earlier_run_survives_a_wrong_option_or_a_kill_while_tests_are
         "test/g/suite.toml",
         "kind = 'gtest'\nprogram = '{root}/units'\n",
     );
-    program(&tree, "units", "#!/bin/sh\nkill -KILL $PPID\n");
+    tree.program("units", "#!/bin/sh\nkill -KILL $PPID\n");
     assert_eq!((run(&["g"]), is_green()), (None, false));
 }
 

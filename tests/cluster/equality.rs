@@ -192,7 +192,7 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
 
 #[actix_rt::test]
 async fn the_demo_tree_is_the_same_on_one_three_and_eight_peers() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/demo");
+    let root = support::repository("tests/demo");
     let text = Command::new(runner_path())
         .args([
             "--list",

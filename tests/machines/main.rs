@@ -9,11 +9,9 @@
     reason = "a test that cannot go on has failed"
 )]
 
+mod discovery;
 mod elsewhere;
 mod faults;
-mod home;
-mod ipv6;
 mod pairing;
 mod peerd;
 mod runs;
-mod trust_chain;

@@ -244,7 +244,7 @@ fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {
         peer["reason"] == "no longer trusts this machine" && peer["trusts_me"] == false
     });
     let mut person = Person::types(beta, &["pair"]);
-    let said = ["not trust this machine: ", "Already paired"];
+    let said = ["does not trust this machine: ", "Already paired"];
     until("it is told", || {
         said.iter().any(|text| person.screen().contains(text))
     });

@@ -1,6 +1,55 @@
-//! The tests, one file for each page. `.ci/full` tells them from other ignored tests by this module's name.
+//! The tests, in one module for each page, and here a page with faults: the harness must see what the others rule out.
+//! `.ci/full` tells them from other ignored tests by this module's name.
 
 mod cluster;
-mod faulty;
 mod perfetto;
 mod report;
+
+use crate::browser::Browser;
+
+const PAGE: &str = r#"<!doctype html>
+<meta http-equiv="Content-Security-Policy" content="style-src 'none'">
+<p style="color: red">without scripts</p> <input> <img src="http://elsewhere.invalid/a.png">
+<button onclick="throw new Error('thrown')">throw</button>
+<script>document.querySelector("p").textContent = "with scripts"; console.error("logged")</script>"#;
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_harness_sees_errors_requests_and_input() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let page = dir.path().join("page.html");
+    std::fs::write(&page, PAGE).unwrap();
+    browser.open_file(&page);
+    assert_eq!(browser.text("p"), "with scripts");
+    browser.press("Tab");
+    browser.type_text("ab");
+    browser.press("c");
+    assert_eq!(browser.eval("document.querySelector('input').value"), "abc");
+    browser.click("button");
+    let errors = browser.errors().join("\n");
+    for error in ["logged", "thrown", "Content Security Policy"] {
+        assert!(errors.contains(error), "{error}: {errors}");
+    }
+    assert!(
+        browser
+            .requests()
+            .contains(&"http://elsewhere.invalid/a.png".to_owned())
+    );
+
+    browser.viewport(400, 300);
+    browser.dark(true);
+    browser.wait_for("innerWidth == 400 && matchMedia('(prefers-color-scheme: dark)').matches");
+    assert!(!browser.scrolls_sideways());
+    assert!(
+        std::fs::read(browser.screenshot("faulty"))
+            .unwrap()
+            .starts_with(b"\x89PNG")
+    );
+
+    browser.javascript(false);
+    browser.open_file(&page);
+    assert_eq!(browser.text("p"), "without scripts");
+}

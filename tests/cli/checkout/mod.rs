@@ -2,20 +2,19 @@
 //! completes them, and files newer than the known versions.
 
 mod newest;
-mod quiet;
+mod options;
 mod rules;
 mod tables;
-mod test_list;
 mod verify;
 
 use std::fs;
 use std::path::Path;
 
-use support::{Fixture, Ran, json};
+use support::{Fixture, Ran, json, says};
 
 /// Creates a tree of V8 13.8 with its own runner, two tests that record that they ran, and a build where gm.py puts it.
 fn checkout() -> Fixture {
-    let tree = Fixture::of_version((13, 8), &[("a", "echo a >>ran"), ("sub/b", "echo b >>ran")]);
+    let tree = Fixture::with_version((13, 8), &[("a", "echo a >>ran"), ("sub/b", "echo b >>ran")]);
     tree.file("tools/run-tests.py", "");
     tree.file(
         "tools/testrunner/base_runner.py",
@@ -37,18 +36,10 @@ fn ran_tests(tree: &Fixture) -> Vec<String> {
     names
 }
 
-#[track_caller]
-fn ends(ran: &Ran, code: i32, parts: &[&str]) {
-    assert_eq!(ran.code(), Some(code), "{}", ran.all());
-    for part in parts {
-        assert!(ran.all().contains(part), "{part}: {}", ran.all());
-    }
-}
-
 #[test]
 fn the_build_of_gm_is_found_without_options() {
     let tree = checkout();
-    ends(&tree.run(&["mjsunit"]), 0, &[]);
+    says(&tree.run(&["mjsunit"]), 0, &[]);
     assert_eq!(ran_tests(&tree), ["a", "b"]);
 }
 
@@ -59,7 +50,7 @@ fn with_several_builds_one_must_be_chosen() {
         support::copy(&tree.path("out/x64.release"), &tree.path(name));
     }
     let ran = tree.run(&["mjsunit"]);
-    ends(
+    says(
         &ran,
         2,
         &[
@@ -70,7 +61,7 @@ fn with_several_builds_one_must_be_chosen() {
         ],
     );
     assert!(ran_tests(&tree).is_empty(), "{}", ran.all());
-    ends(&tree.run(&["--outdir=out/x64.old", "mjsunit"]), 0, &[]);
+    says(&tree.run(&["--outdir=out/x64.old", "mjsunit"]), 0, &[]);
     assert_eq!(ran_tests(&tree), ["a", "b"]);
 }
 
@@ -78,8 +69,8 @@ fn with_several_builds_one_must_be_chosen() {
 fn without_a_build_no_other_engine_runs_the_trees_tests() {
     let tree = checkout();
     fs::remove_dir_all(tree.path("out")).unwrap();
-    ends(&tree.run(&["mjsunit"]), 5, &["no build", "--shell builtin"]);
-    ends(
+    says(&tree.run(&["mjsunit"]), 5, &["no build", "--shell builtin"]);
+    says(
         &tree.run(&["--shell=builtin", "--list", "mjsunit"]),
         0,
         &["mjsunit/a", "mjsunit/sub/b"],
@@ -89,23 +80,23 @@ fn without_a_build_no_other_engine_runs_the_trees_tests() {
 #[test]
 fn a_suite_whose_program_is_not_built_is_named_with_its_target_and_makes_exit_code_1() {
     let tree = checkout();
-    ends(
+    says(
         &tree.run(&[]),
         1,
         &["cctest: out/x64.release/cctest is not built (ninja -C out/x64.release cctest)"],
     );
     assert_eq!(ran_tests(&tree), ["a", "b"], "the suites that can run do");
-    ends(
+    says(
         &tree.run(&["--missing=skip"]),
         0,
         &["ninja -C out/x64.release cctest"],
     );
     assert_eq!(ran_tests(&tree), ["a", "b"]);
-    ends(&tree.run(&["mjsunit/a"]), 0, &[]);
-    ends(&tree.run(&["cctest"]), 5, &["cctest"]);
+    says(&tree.run(&["mjsunit/a"]), 0, &[]);
+    says(&tree.run(&["cctest"]), 5, &["cctest"]);
     // Regression: a pattern that found its tests ended with 1 because suites that nobody had named were not built.
     let ran = tree.run(&["*/b"]);
-    ends(
+    says(
         &ran,
         0,
         &[
@@ -113,7 +104,7 @@ fn a_suite_whose_program_is_not_built_is_named_with_its_target_and_makes_exit_co
             "skipped, because their programs are not built: cctest\n",
         ],
     );
-    ends(
+    says(
         &tree.run(&["sub"]),
         2,
         &["unknown suite 'sub'; to select the tests of any suite by that name: '*sub*'"],
@@ -136,7 +127,7 @@ fn paths_select_tests_and_directories() {
     ] {
         let mut command = tree.command(&[path]);
         let ran = Ran(command.current_dir(tree.path(directory)).output().unwrap());
-        ends(&ran, 0, &[]);
+        says(&ran, 0, &[]);
         assert_eq!(
             ran_tests(&tree),
             names,
@@ -145,7 +136,7 @@ fn paths_select_tests_and_directories() {
         );
     }
     let mut command = tree.command(&["nothing.js"]);
-    ends(
+    says(
         &Ran(command
             .current_dir(tree.path("test/mjsunit"))
             .output()
@@ -162,7 +153,7 @@ fn only_the_suites_of_selected_tests_are_read() {
     tree.status("[[ALWAYS, {'failing': [PASS]}]]");
     let results = tree.path("results.json");
     let name = format!("--json-test-results={}", results.display());
-    ends(&tree.run(&[&name, "mjsunit"]), 1, &["mjsunit/failing"]);
+    says(&tree.run(&[&name, "mjsunit"]), 1, &["mjsunit/failing"]);
     // If the runner opened this suite, which cannot be read, the run would end with exit code 5.
     tree.file("test/webkit/webkit.status", "[");
     fs::write(
@@ -170,8 +161,8 @@ fn only_the_suites_of_selected_tests_are_read() {
         "TEST_MAP = {'default': ['mjsunit', 'cctest', 'webkit']}\n",
     )
     .unwrap();
-    ends(&tree.run(&["--rerun-failed"]), 1, &["mjsunit/failing"]);
-    ends(&tree.run(&["webkit"]), 5, &["webkit.status:1"]);
+    says(&tree.run(&["--rerun-failed"]), 1, &["mjsunit/failing"]);
+    says(&tree.run(&["webkit"]), 5, &["webkit.status:1"]);
 }
 
 #[test]
@@ -199,7 +190,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
     let results = tree.path("results.json");
     let ran = tree.run(&["-t1", &format!("--json-test-results={}", results.display())]);
     let rule = "test/mjsunit/mjsunit.status:2";
-    ends(
+    says(
         &ran,
         1,
         &[
@@ -249,7 +240,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
         "#define V8_MAJOR_VERSION 13\n#define V8_MINOR_VERSION 8\n",
     );
     tree.file(newest::VARIANTS, "");
-    ends(
+    says(
         &tree.run(&[]),
         5,
         &["mjsunit.status:2", "unknown name 'has_new_thing'"],
@@ -270,7 +261,7 @@ fn an_invalid_build_configuration_names_file_and_key() {
         (config[..40].into(), "object"),
     ] {
         tree.file("out/x64.release/v8_build_config.json", &text);
-        ends(
+        says(
             &tree.run(&["mjsunit"]),
             5,
             &["out/x64.release/v8_build_config.json", part],
@@ -291,14 +282,14 @@ fn missing_data_of_a_suite_is_reported_with_the_command_that_fetches_it() {
         &["test262", "mjsunit"],
         &["mjsunit", "test262/mine"],
     ] {
-        ends(
+        says(
             &tree.run(args),
             5,
             &["the suite test262 lacks test/test262/data; to fetch it: git clone"],
         );
         assert!(ran_tests(&tree).is_empty());
     }
-    ends(
+    says(
         &tree.run(&["mozilla"]),
         2,
         &["no test matches 'mozilla'", "lacks test/mozilla/data"],
@@ -311,13 +302,13 @@ fn a_requested_program_that_is_not_built_is_reported_with_its_target() {
     tree.file("test/inspector/inspector.status", "[]");
     tree.file("test/inspector/a.js", "");
     for (suite, target) in [("cctest", "cctest"), ("inspector", "inspector-test")] {
-        ends(
+        says(
             &tree.run(&[suite]),
             5,
             &[target, &format!("(ninja -C out/x64.release {target})")],
         );
     }
-    ends(
+    says(
         &tree.run(&["--outdir=out/x64.relase", "mjsunit"]),
         5,
         &["builds here: out/x64.release"],
@@ -334,7 +325,7 @@ fn the_directory_of_all_suites_selects_all_of_them() {
         ("test/mjsunit", ".."),
     ] {
         let mut command = tree.command(&["--missing=skip", path]);
-        ends(
+        says(
             &Ran(command.current_dir(tree.path(directory)).output().unwrap()),
             0,
             &[],
@@ -347,9 +338,9 @@ fn the_directory_of_all_suites_selects_all_of_them() {
 fn rerun_failed_says_if_no_selected_test_had_failed() {
     let tree = checkout();
     tree.test("failing", "exit 1");
-    ends(&tree.run(&["mjsunit"]), 1, &["mjsunit/failing"]);
+    says(&tree.run(&["mjsunit"]), 1, &["mjsunit/failing"]);
     tree.file("test/message/message.status", "[]");
-    ends(
+    says(
         &tree.run(&["--rerun-failed", "message"]),
         2,
         &["none of the selected tests failed"],
@@ -359,13 +350,13 @@ fn rerun_failed_says_if_no_selected_test_had_failed() {
 #[test]
 fn options_can_be_abbreviated_as_in_v8() {
     let tree = checkout();
-    ends(
+    says(
         &tree.run(&["--variant=default", "--timeo=5", "mjsunit/a"]),
         0,
         &[],
     );
     let ran = tree.run(&["--varia", "default", "mjsunit/a"]);
-    ends(&ran, 0, &["variants: default"]);
+    says(&ran, 0, &["variants: default"]);
 }
 
 #[test]
@@ -408,7 +399,7 @@ fn an_unsupported_suite_of_the_default_group_makes_exit_code_1() {
         "TEST_MAP = {'default': ['brand-new', 'mjsunit']}\n",
     );
     tree.file("test/brand-new/brand-new.status", "[]");
-    ends(
+    says(
         &tree.run(&[]),
         1,
         &[
@@ -417,13 +408,13 @@ fn an_unsupported_suite_of_the_default_group_makes_exit_code_1() {
         ],
     );
     assert_eq!(ran_tests(&tree), ["a", "b"]);
-    ends(&tree.run(&["--missing=skip"]), 0, &["brand-new"]);
+    says(&tree.run(&["--missing=skip"]), 0, &["brand-new"]);
 }
 
 #[test]
 fn history_accepts_paths_and_reports_unknown_tests() {
     let tree = checkout();
-    ends(&tree.run(&["mjsunit"]), 0, &[]);
+    says(&tree.run(&["mjsunit"]), 0, &[]);
     let history = |test: &str| {
         let mut command = std::process::Command::new(support::runner_path());
         command
@@ -441,7 +432,7 @@ fn history_accepts_paths_and_reports_unknown_tests() {
         "mjsunit/a*",
     ] {
         let told = history(test);
-        ends(&told, 0, &["mjsunit/a"]);
+        says(&told, 0, &["mjsunit/a"]);
         assert!(
             !told.stdout().contains("mjsunit/sub/b"),
             "{test}: {}",
@@ -449,16 +440,16 @@ fn history_accepts_paths_and_reports_unknown_tests() {
         );
     }
     for test in ["mjsunit", "test/mjsunit/", "default", "test/mjsunit/sub"] {
-        ends(&history(test), 0, &["mjsunit/sub/b"]);
+        says(&history(test), 0, &["mjsunit/sub/b"]);
     }
-    ends(
+    says(
         &history("mjsunit/gone"),
         2,
         &["no test in the history matches mjsunit/gone"],
     );
-    ends(&history("mjsunitt"), 2, &["matches mjsunitt"]);
+    says(&history("mjsunitt"), 2, &["matches mjsunitt"]);
     fs::remove_file(tree.path("test/mjsunit/a.js")).unwrap();
-    ends(&history("test/mjsunit/a.js"), 0, &["mjsunit/a"]);
+    says(&history("test/mjsunit/a.js"), 0, &["mjsunit/a"]);
 }
 
 #[test]
@@ -466,13 +457,13 @@ fn a_failed_test_that_no_longer_exists_is_reported() {
     let tree = checkout();
     tree.test("failing", "exit 1");
     tree.test("gone", "exit 1");
-    ends(
+    says(
         &tree.run(&["mjsunit"]),
         1,
         &["mjsunit/failing", "mjsunit/gone"],
     );
     fs::remove_file(tree.path("test/mjsunit/gone.js")).unwrap();
-    ends(
+    says(
         &tree.run(&["--rerun-failed"]),
         1,
         &["warning: mjsunit/gone failed last time, but is no longer among the tests"],
@@ -493,7 +484,7 @@ fn a_predictable_build_says_why_custom_suites_do_not_run() {
         "kind = 'files'\nfiles = '*.js'\ncommand = ['{shell}', '{file}']\n",
     );
     tree.file("test/mine/a.js", "");
-    ends(
+    says(
         &tree.run(&["mine"]),
         2,
         &["skipped: 1 test: predictable builds"],

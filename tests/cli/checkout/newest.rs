@@ -6,8 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use flotilla_messages::for_tests::skipped;
 use serde_json::Value;
 
-use super::ends;
-use support::{Fixture, Ran};
+use support::{Fixture, Ran, says};
 
 pub const VARIANTS: &str = "tools/testrunner/local/variants.py";
 pub const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
@@ -16,7 +15,7 @@ pub const TESTCASE: &str = "tools/testrunner/objects/testcase.py";
 
 /// Creates the tree. Its test `refused` has a flag that only a loop in `variants.py` forbids, and fails as d8 would.
 pub fn tree() -> Fixture {
-    let tree = Fixture::of_version(
+    let tree = Fixture::with_version(
         (15, 6),
         &[("plain", ""), ("refused", "# // Flags: --never\nexit 1")],
     );
@@ -52,11 +51,10 @@ pub fn replace(tree: &Fixture, file: &str, from: &str, to: &str) {
 /// Returns a value for PATH in which `python3` is this shell script. The script gets the usual PATH.
 pub fn path_with_python(tree: &Fixture, script: &str) -> String {
     let usual = std::env::var("PATH").unwrap();
-    tree.file(
+    tree.program(
         "fake/python3",
         format!("#!/bin/sh\nPATH='{usual}'\n{script}\n"),
     );
-    fs::set_permissions(tree.path("fake/python3"), fs::Permissions::from_mode(0o755)).unwrap();
     format!("{}:{usual}", tree.path("fake").display())
 }
 
@@ -74,6 +72,6 @@ pub fn listed(tree: &Fixture, args: &[&str]) -> Value {
 /// Returns the first test of a listing in JSON.
 #[track_caller]
 pub fn first(ran: &Ran) -> Value {
-    ends(ran, 0, &[]);
+    says(ran, 0, &[]);
     serde_json::from_str(ran.stdout().lines().next().unwrap()).unwrap()
 }

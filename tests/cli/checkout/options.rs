@@ -1,8 +1,9 @@
-//! `--quiet`, `--no-quiet` and `-p none`.
+//! The options of recent versions of V8's runner: `--quiet`, `--no-quiet`, `-p none` and `--test-list`.
+
+use support::{Fixture, Ran, says};
 
 use super::newest::{run_with, tree};
-use super::{checkout, ends};
-use support::Fixture;
+use super::{checkout, ran_tests};
 
 const HEADER: &str = "Running tests";
 
@@ -14,15 +15,15 @@ fn a_quiet_run_prints_only_failures_and_the_summary() {
         quiet.starts_with("2 tests: 2 passed") && quiet.lines().count() == 1,
         "{quiet}"
     );
-    ends(&tree.run(&["--quiet", "--no-quiet"]), 0, &[HEADER]);
-    ends(&tree.run(&["-p", "none"]), 0, &[HEADER, "2 passed"]);
-    ends(
+    says(&tree.run(&["--quiet", "--no-quiet"]), 0, &[HEADER]);
+    says(&tree.run(&["-p", "none"]), 0, &[HEADER, "2 passed"]);
+    says(
         &tree.run(&["--quiet", "-p", "stream"]),
         0,
         &["PASS: mjsunit/a"],
     );
     tree.test("b", "echo because; exit 1");
-    ends(
+    says(
         &tree.run(&["--no-quiet", "--quiet"]),
         1,
         &["=== mjsunit/b", "because", "1 failed"],
@@ -39,7 +40,7 @@ fn the_variables_that_a_tree_names_make_a_run_quiet() {
             value,
             &[&["mjsunit/*a*"], more].concat(),
         );
-        ends(&ran, 0, &["1 passed"]);
+        says(&ran, 0, &["1 passed"]);
         assert_eq!(
             ran.stderr()
                 .contains("OTHER_AGENT is set, so --quiet is on"),
@@ -53,4 +54,63 @@ fn the_variables_that_a_tree_names_make_a_run_quiet() {
         assert!(!is_quiet(&tree, off, &[]), "{off}");
     }
     assert!(!is_quiet(&checkout(), "1", &[]), "V8 13.8 has no such rule");
+}
+
+fn run(tree: &Fixture, list: &str, more: &[&str]) -> Ran {
+    tree.file("list.txt", list);
+    Ran(tree
+        .command(&[&["--test-list=list.txt"], more].concat())
+        .current_dir(tree.root())
+        .output()
+        .unwrap())
+}
+
+#[test]
+fn the_lines_of_a_list_are_added_to_the_tests() {
+    let tree = checkout();
+    says(
+        &run(
+            &tree,
+            "# chosen\r\n\r\n  mjsunit/sub/*  # all of them\r\n",
+            &[],
+        ),
+        0,
+        &[],
+    );
+    assert_eq!(ran_tests(&tree), ["b"]);
+    says(&run(&tree, "test/mjsunit/sub/b.js", &["mjsunit/a"]), 0, &[]);
+    assert_eq!(ran_tests(&tree), ["a", "b"]);
+}
+
+#[test]
+fn a_list_that_is_missing_empty_or_wrong_runs_nothing() {
+    let tree = checkout();
+    says(
+        &tree.run(&["--test-list=/no/list.txt"]),
+        2,
+        &["--test-list: cannot read /no/list.txt"],
+    );
+    says(
+        &run(&tree, "# nothing\n\n", &[]),
+        2,
+        &["--test-list: list.txt names no test"],
+    );
+    let typo = run(&tree, "mjsunit/a\n\nmjsunit/aa\n", &[]);
+    says(
+        &typo,
+        2,
+        &["no test matches 'mjsunit/aa'", "list.txt:3: mjsunit/aa"],
+    );
+    assert!(!typo.all().contains("list.txt:1"), "{}", typo.all());
+    says(
+        &run(&tree, "mjsunit/a\nmjunit/a\n", &[]),
+        2,
+        &["unknown suite 'mjunit'", "list.txt:2: mjunit/a"],
+    );
+    assert!(ran_tests(&tree).is_empty());
+    says(
+        &run(&tree, "", &["mjsunit/a"]),
+        0,
+        &["warning: --test-list: list.txt names no test"],
+    );
 }

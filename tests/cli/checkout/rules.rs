@@ -6,9 +6,8 @@ use std::fs;
 
 use serde_json::json;
 
-use super::ends;
 use super::newest::*;
-use support::Fixture;
+use support::{Fixture, says};
 
 const AS_TEXT: &str = "--untrusted-tree";
 
@@ -28,9 +27,9 @@ fn build_with(tree: &Fixture, keys: &[&str]) {
 /// Checks that a test has one exit code without a piece of code in the runner, and the other one with it.
 #[track_caller]
 fn decides(tree: &Fixture, test: &str, (file, code): (&str, &str), [without, with]: [i32; 2]) {
-    ends(&tree.run(&[AS_TEXT, test]), without, &[]);
+    says(&tree.run(&[AS_TEXT, test]), without, &[]);
     add_code(tree, file, code);
-    ends(&tree.run(&[AS_TEXT, test]), with, &[]);
+    says(&tree.run(&[AS_TEXT, test]), with, &[]);
 }
 
 #[test]
@@ -154,8 +153,8 @@ fn files_are_passed_by_relative_paths() {
     );
     tree.test("plain", "exit 1");
     let command = "--test test/mjsunit/mjsunit.js test/mjsunit/plain.js";
-    ends(&tree.run(&[AS_TEXT, "mjsunit/plain"]), 1, &[command]);
-    ends(&tree.subcommand(&["runs", "replay"]), 1, &[command]);
+    says(&tree.run(&[AS_TEXT, "mjsunit/plain"]), 1, &[command]);
+    says(&tree.subcommand(&["runs", "replay"]), 1, &[command]);
 }
 
 /// Adds a suite with one test, which prints `output`.
@@ -199,9 +198,9 @@ fn expected_output_is_compared_as_the_runner_does() {
         "inspector/i",
         "printf '==\\nhello\\n==\\nwrong\\n==\\n'",
     );
-    ends(&tree.run(&[AS_TEXT, "inspector/i"]), 0, &[]);
+    says(&tree.run(&[AS_TEXT, "inspector/i"]), 0, &[]);
     replace(&tree, lines, "      return False", "\n    return False");
-    ends(&tree.run(&[AS_TEXT, "inspector/i"]), 1, &["wrong"]);
+    says(&tree.run(&[AS_TEXT, "inspector/i"]), 1, &["wrong"]);
 }
 
 #[test]
@@ -237,7 +236,7 @@ fn filecheck_has_stderr_and_the_exit_code() {
     );
     tree.file(config, "def later():\n  f(expect_d8_fails=self.is_odd)\n");
     let unknown = "test/filecheck/testcfg.py: cannot read which tests must crash";
-    ends(
+    says(
         &tree.run(&[AS_TEXT, "--list-format=json", "filecheck"]),
         0,
         &[&format!("\"doubt\":\"{unknown}")],

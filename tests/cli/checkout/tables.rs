@@ -2,9 +2,8 @@
 
 use serde_json::json;
 
-use super::ends;
 use super::newest::*;
-use support::{Fixture, Ran};
+use support::{Fixture, Ran, says};
 
 /// The first words of the warning that Python has not evaluated the tables.
 const WITHOUT_PYTHON: &str =
@@ -13,7 +12,7 @@ const WITHOUT_PYTHON: &str =
 /// Checks that a listing of `mjsunit` has both tests, doubts them, and says why.
 #[track_caller]
 fn is_whole_and_doubted(ran: &Ran, why: &[&str]) {
-    ends(ran, 0, why);
+    says(ran, 0, why);
     assert_eq!(
         ran.stdout()
             .matches("\"doubt\":\"tools/testrunner/")
@@ -41,10 +40,10 @@ fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
         .env_remove("PYTHONDONTWRITEBYTECODE")
         .output()
         .unwrap());
-    ends(&ran, 0, &["2 tests: 1 passed, 1 failed as expected"]);
+    says(&ran, 0, &["2 tests: 1 passed, 1 failed as expected"]);
     assert_eq!(ran.stderr(), "");
     assert!(!tree.path("tools/testrunner/__pycache__").exists());
-    ends(
+    says(
         &tree.run(&["-v", "mjsunit"]),
         0,
         &["python3 -B -c", "reads the tables of tools/testrunner"],
@@ -107,7 +106,7 @@ fn an_untrusted_tree_runs_no_python_and_is_doubted() {
     );
     let path = path_with_python(&tree, "touch ran");
     let run = run_with(&tree, "PATH", &path, &["--untrusted-tree", "mjsunit"]);
-    ends(&run, 1, &[&format!("Doubtful: {WITHOUT_PYTHON}")]);
+    says(&run, 1, &[&format!("Doubtful: {WITHOUT_PYTHON}")]);
     assert!(!tree.path("ran").exists());
 }
 
@@ -128,7 +127,7 @@ fn without_python_the_literal_part_of_a_table_still_counts() {
         "globals()['ALL_VARIANT_FLAGS']['late'] = []",
     );
     let unknown = run_with(&tree, "PATH", "/nonexistent", &["--variants=late"]);
-    ends(&unknown, 5, &["unknown variant 'late'", WITHOUT_PYTHON]);
+    says(&unknown, 5, &["unknown variant 'late'", WITHOUT_PYTHON]);
 }
 
 #[test]
@@ -171,7 +170,7 @@ fn noise_before_the_answer_is_named_and_ignored() {
     let Some(tree) = with_python() else { return };
     append(&tree, VARIANTS, "print('{\"half\": ', end='')");
     let ran = list_with_python(&tree, r#"echo Welcome; exec python3 "$@""#, &[]);
-    ends(
+    says(
         &ran,
         0,
         &[
@@ -227,13 +226,13 @@ fn a_table_that_decides_which_tests_run_is_never_guessed() {
         BASE_RUNNER,
         "for more in ['webkit']:\n  TEST_MAP['default'].append(more)",
     );
-    ends(
+    says(
         &tree.run(&["--untrusted-tree"]),
         5,
         &["cannot tell which tests to run", "base_runner.py:12:3"],
     );
     append(&tree, VARIANTS, "ALL_VARIANT_FLAGS = {'default': object()}");
-    ends(
+    says(
         &tree.run(&[]),
         5,
         &["variants.py: ALL_VARIANT_FLAGS should be a dictionary from variants"],
@@ -243,7 +242,7 @@ fn a_table_that_decides_which_tests_run_is_never_guessed() {
 #[test]
 fn python_runs_neither_for_other_commands_nor_in_older_trees() {
     let Some(tree) = with_python() else { return };
-    ends(&tree.run(&["mjsunit"]), 0, &[]);
+    says(&tree.run(&["mjsunit"]), 0, &[]);
     // These commands work even if the tables cannot be read as text.
     replace(
         &tree,
@@ -277,6 +276,6 @@ fn python_runs_neither_for_other_commands_nor_in_older_trees() {
         "#define V8_MAJOR_VERSION 13\n#define V8_MINOR_VERSION 8\n",
     );
     tree.file(VARIANTS, "");
-    ends(&Ran(runner("--list mjsunit")), 0, &["mjsunit/plain"]);
+    says(&Ran(runner("--list mjsunit")), 0, &["mjsunit/plain"]);
     assert!(!tree.path("ran").exists());
 }

@@ -2,9 +2,9 @@
 
 use insta::assert_snapshot;
 
+use super::checkout;
 use super::newest::*;
-use super::{checkout, ends};
-use support::{Fixture, Ran};
+use support::{Fixture, Ran, says};
 
 fn verify(tree: &Fixture, args: &[&str]) -> Ran {
     tree.subcommand(&[&["verify"], args].concat())
@@ -21,7 +21,7 @@ fn runners_that_agree_need_one_line_and_run_no_test() {
         "mjsunit",
     ];
     let ran = verify(&tree, &options);
-    ends(&ran, 0, &[]);
+    says(&ran, 0, &[]);
     assert_eq!(ran.stdout(), "4 tests: the same as tools/run-tests.py\n");
     for selector in [
         "mjsunit/plain",
@@ -29,9 +29,9 @@ fn runners_that_agree_need_one_line_and_run_no_test() {
         "*/pl*",
         "mjsunit/p*",
     ] {
-        ends(&verify(&tree, &[selector]), 0, &["1 test: the same"]);
+        says(&verify(&tree, &[selector]), 0, &["1 test: the same"]);
     }
-    ends(
+    says(
         &verify(&tree, &[]),
         0,
         &[
@@ -56,7 +56,7 @@ fn differences_are_grouped_by_cause() {
         "env={'NEW': '1'}, timeout=2 * ",
     );
     let ran = verify(&tree, &["--random-seed=1", "mjsunit"]);
-    ends(&ran, 1, &[]);
+    says(&ran, 1, &[]);
     assert_snapshot!(ran.stdout().replace(tree.root().to_str().unwrap(), "/v8"));
 }
 
@@ -65,7 +65,7 @@ fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named(
     let Some(tree) = with_python() else { return };
     let judge = "output_proc = types.SimpleNamespace(negative=True, _expected_filename='a.txt')";
     replace(&tree, TESTCASE, "output_proc = None", judge);
-    ends(
+    says(
         &verify(&tree, &["mjsunit"]),
         1,
         &[
@@ -79,7 +79,7 @@ fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named(
         judge,
         "output_proc = property(lambda: None)",
     );
-    ends(
+    says(
         &verify(&tree, &["mjsunit"]),
         0,
         &["Not compared: the judges of 2 tests"],
@@ -102,7 +102,7 @@ fn an_intended_difference_is_named_and_hides_no_other() {
         "env={}",
         &format!("env={{'MSAN_OPTIONS': '{symbolizer}'}}"),
     );
-    ends(
+    says(
         &verify(&tree, &["mjsunit"]),
         0,
         &[
@@ -111,7 +111,7 @@ fn an_intended_difference_is_named_and_hides_no_other() {
         ],
     );
     replace(&tree, TESTCASE, "/none", "/none:halt=1");
-    ends(
+    says(
         &verify(&tree, &["mjsunit"]),
         1,
         &["2 tests: another value of MSAN_OPTIONS"],
@@ -121,12 +121,12 @@ fn an_intended_difference_is_named_and_hides_no_other() {
 #[test]
 fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
     let Some(tree) = with_python() else { return };
-    ends(
+    says(
         &verify(&tree, &["--untrusted-tree", "mjsunit"]),
         5,
         &["--untrusted-tree forbids"],
     );
-    ends(
+    says(
         &verify(&tree, &["--exclude=mjsunit/plain"]),
         2,
         &["verify does not take --exclude"],
@@ -138,7 +138,7 @@ fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
         "execution.run()",
         "raise OSError('half way')",
     );
-    ends(
+    says(
         &verify(&tree, &["mjsunit"]),
         5,
         &["cannot ask tools/run-tests.py", "OSError: half way"],
@@ -153,12 +153,12 @@ fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
         "out/x64.release/v8_build_config.json",
         support::BUILD_CONFIG,
     );
-    ends(
+    says(
         &verify(&old, &["mjsunit"]),
         5,
         &["before V8 9.8 it needs Python 2"],
     );
-    ends(
+    says(
         &verify(&Fixture::with(&[("a", "")]), &[]),
         5,
         &["there is nothing to compare with"],

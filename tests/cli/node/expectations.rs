@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::kit::{ended, listed, names};
-use support::Fixture;
+use super::{listed, names};
+use support::{Fixture, says};
 
 fn twins(script: &str, module: &str) -> Fixture {
     Fixture::node(&[
@@ -50,7 +50,7 @@ fn an_entry_with_an_extension_is_about_that_file_alone() {
         );
     }
     let list = expecting(&tree, "list.txt", "parallel/test-b.js");
-    ended(
+    says(
         &tree.run(&[&list, "--warn-unused"]),
         0,
         &["'parallel/test-b.js' matches no test"],
@@ -66,13 +66,13 @@ fn a_written_list_tells_a_script_from_the_module_of_its_name() {
         let tree = twins(script, module);
         let list = tree.path("list.txt").display().to_string();
         tree.file("test/parallel/test-b.mjs", "exit 1");
-        ended(&tree.run(&["--write-expectations", &list]), 1, &[]);
+        says(&tree.run(&["--write-expectations", &list]), 1, &[]);
         let written = fs::read_to_string(&list).unwrap();
         assert_eq!(
             written.lines().skip(1).collect::<Vec<_>>(),
             [expected, "parallel/test-b FAIL"]
         );
-        ended(
+        says(
             &tree.run(&["--expectations", &list]),
             0,
             &["1 passed, 2 failed as expected"],
@@ -96,9 +96,9 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
         ),
     ] {
         let read = expecting(&tree, "list.txt", before);
-        ended(&tree.run(&[&read, &write]), 1, &[]);
+        says(&tree.run(&[&read, &write]), 1, &[]);
         assert_eq!(fs::read_to_string(&list).unwrap(), after);
-        ended(&tree.run(&[&read]), 0, &[]);
+        says(&tree.run(&[&read]), 0, &[]);
     }
 }
 
@@ -111,7 +111,7 @@ fn denos_time_limit_is_used_and_an_unknown_key_is_named() {
         listed(&tree, &[&list, "-t", "1", "parallel/test-b"])["timeout"],
         2.5
     );
-    ended(
+    says(
         &tree.run(&[&list]),
         0,
         &["deno.jsonc:1: unknown key 'memoryMb'"],
@@ -127,8 +127,8 @@ fn only_node_must_have_its_known_issues() {
          myContext.expect_fail = 1\n  return testpy.SimpleTestConfiguration(myContext, root, 'known_issues')\n",
     );
     tree.file("other.toml", "");
-    ended(&tree.run(&["known_issues"]), 1, &["1 failed"]);
-    ended(
+    says(&tree.run(&["known_issues"]), 1, &["1 failed"]);
+    says(
         &tree.run(&[
             "known_issues",
             "--host",

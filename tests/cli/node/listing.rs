@@ -1,9 +1,11 @@
-//! Which tests there are, and their commands.
+//! Which tests there are and their commands, also as `runner verify` compares them with the stand-in `test.py` of this
+//! directory.
 
+use flotilla_messages::for_tests::skipped;
 use serde_json::json;
+use support::{Fixture, Ran, says};
 
-use super::kit::{ended, listed, names, words};
-use support::{Fixture, Ran};
+use super::{listed, names, words};
 
 fn tree() -> Fixture {
     Fixture::node(&[
@@ -51,18 +53,18 @@ fn tests_are_selected_by_suite_path_subsystem_and_regular_expression() {
     ] {
         assert_eq!(names(&tree, args), expected, "{args:?}");
     }
-    ended(&tree.run(&["paralel"]), 2, &["did you mean 'parallel'"]);
-    ended(
+    says(&tree.run(&["paralel"]), 2, &["did you mean 'parallel'"]);
+    says(
         &tree.run(&["parallel/test-fs-raed"]),
         2,
         &["did you mean 'parallel/test-fs-read'"],
     );
-    ended(
+    says(
         &tree.run(&["test-os-eol"]),
         2,
         &["did you mean 'parallel/test-os-eol'"],
     );
-    ended(
+    says(
         &tree.run(&["parallel/test-(os"]),
         2,
         &["missing ), unterminated subpattern"],
@@ -87,7 +89,7 @@ fn a_test_whose_file_has_two_extensions_is_selected_by_its_printed_name() {
 fn entries_of_the_test_directory_that_are_not_suites_are_ignored_with_a_warning() {
     let tree = tree();
     let ran = tree.run(&["--list", "test/testpy", "testpy", "test/message"]);
-    ended(
+    says(
         &ran,
         0,
         &[
@@ -97,12 +99,12 @@ fn entries_of_the_test_directory_that_are_not_suites_are_ignored_with_a_warning(
         ],
     );
     let ran = tree.run(&["--list", "test/message/error.js", "test/message/testcfg.py"]);
-    ended(
+    says(
         &ran,
         0,
         &["testcfg.py is ignored: it is not a test", "message/error"],
     );
-    ended(
+    says(
         &tree.run(&["testpy"]),
         2,
         &["no suite selected", "testpy is ignored"],
@@ -115,7 +117,7 @@ fn runs_on_another_binary_are_recorded_with_those_of_the_build() {
     let tree = tree();
     let other = tree.path("other");
     std::fs::copy(tree.path("out/Release/node"), &other).unwrap();
-    ended(
+    says(
         &tree.run(&[
             "--shell",
             &other.display().to_string(),
@@ -160,7 +162,7 @@ fn a_binary_without_the_inspector_gets_none_of_the_flags_of_a_test_that_needs_it
         .env("INSPECTOR", "false")
         .output()
         .unwrap());
-    ended(
+    says(
         &ran,
         0,
         &[r#"["out/Release/node","test/parallel/test-fs-read.js"]"#],
@@ -209,9 +211,9 @@ fn rules_of_all_status_files_are_joined_and_unused_ones_have_their_place() {
         "parallel.status:3: 'gone' matches no test",
         "parallel.status:4: unknown outcome 'FLAKEY'; did you mean",
     ];
-    ended(&tree.run(&["--list", "--warn-unused"]), 0, &expected);
+    says(&tree.run(&["--list", "--warn-unused"]), 0, &expected);
     let why = tree.subcommand(&["why", "parallel/test-fs-read"]);
-    ended(
+    says(
         &why,
         0,
         &["test/root.status:2", "test/parallel/parallel.status:2"],
@@ -243,7 +245,7 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
         &tree.path("host.toml").display().to_string(),
         "parallel",
     ]);
-    ended(
+    says(
         &ran,
         0,
         &["skipped: 1 test: it has no inspector", "1 passed"],
@@ -255,5 +257,46 @@ fn a_suite_toml_in_a_checkout_runs_by_default_with_node_as_its_shell() {
     let tree = Fixture::node(&[("parallel/test-a.js", "")]);
     tree.file("test/mine/suite.toml", "kind = 'files'\nfiles = '*.js'\n");
     tree.file("test/mine/b.js", "exit 0");
-    ended(&tree.run(&[]), 0, &["2 passed"]);
+    says(&tree.run(&[]), 0, &["2 passed"]);
+}
+
+#[test]
+fn verify_compares_with_test_py() {
+    if which::which("python3").is_err() {
+        return skipped("python3");
+    }
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("parallel/test-a.mjs", ""),
+        ("sequential/test-b.js", ""),
+    ]);
+    tree.file("tools/test.py", include_str!("test.py"));
+    let verify = |args: &[&str]| tree.subcommand(&[&["verify"], args].concat());
+    let same = [
+        "Intended difference in 3 tests: runner always sets NODE_TEST_DIR",
+        "3 tests: the same as tools/test.py",
+    ];
+    says(&verify(&["--node-args=--more"]), 0, &same);
+    let twice = ["a test that is listed twice runs once", "1 test: the same"];
+    says(
+        &verify(&["sequential", "test/sequential/test-b.js"]),
+        0,
+        &twice,
+    );
+
+    says(
+        &verify(&["--type=unheard-of"]),
+        5,
+        &["cannot ask tools/test.py", "There is no such type."],
+    );
+
+    tree.file(
+        "test/parallel/parallel.status",
+        "prefix parallel\ntest-a: FAIL\n",
+    );
+    let differs = [
+        "2 tests: FAIL is expected instead of PASS",
+        "2 of 3 tests: different from tools/test.py",
+    ];
+    says(&verify(&[]), 1, &differs);
 }

@@ -1,11 +1,12 @@
-//! What the process of a test gets, and how it is judged.
+//! What the process of a test gets, which tests may share a network, and how a process is judged.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use super::kit::ended;
-use support::{Fixture, Ran, runner_path};
+use flotilla_actors::execution::preparation::check_isolation;
+use flotilla_messages::for_tests::skipped;
+use support::{Fixture, Ran, runner_path, says};
 
 #[test]
 fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its_output() {
@@ -20,7 +21,7 @@ fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its
         .env("NODE_TEST_DIR", temp.path().join("new"))
         .env("NODE_PATH", "x")
         .env("NODE_OPTIONS", "x");
-    ended(&Ran(command.output().unwrap()), 0, &["6 passed"]);
+    says(&Ran(command.output().unwrap()), 0, &["6 passed"]);
     let seen = fs::read_to_string(tree.path("seen")).unwrap();
     let lines: Vec<Vec<&str>> = seen.lines().map(|line| line.split(' ').collect()).collect();
     assert_eq!(
@@ -62,7 +63,7 @@ fn limits_and_the_umask_are_those_of_nodes_runner() {
         "--no-history",
         "--no-network",
     ]);
-    ended(
+    says(
         &Ran(command.current_dir(tree.root()).output().unwrap()),
         0,
         &["3 passed"],
@@ -72,7 +73,7 @@ fn limits_and_the_umask_are_those_of_nodes_runner() {
 #[test]
 fn a_test_that_cannot_be_started_does_not_pass_as_a_known_issue() {
     let tree = Fixture::node(&[("known_issues/test-a.js", "# // RLIMIT_AS: 1073741824")]);
-    ended(
+    says(
         &tree.run(&["--special-command=/nowhere@"]),
         1,
         &["cannot start /nowhere"],
@@ -98,7 +99,7 @@ fn signals_are_crashes_known_issues_must_fail_and_skips_have_their_reason() {
         "FAIL: known_issues/test-fixed",
         "no IPv6",
     ];
-    ended(&tree.run(&["-p", "stream"]), 1, &expected);
+    says(&tree.run(&["-p", "stream"]), 1, &expected);
 }
 
 /// nodejs/node#6989, #30824 and #31955.
@@ -110,7 +111,7 @@ fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
         ("pseudo-tty/a.js", script),
         ("pseudo-tty/a.out", ""),
     ]);
-    ended(&tree.run(&["-t1"]), 1, &["2 timed out", "begun"]);
+    says(&tree.run(&["-t1"]), 1, &["2 timed out", "begun"]);
     assert_eq!(tree.processes(), [0; 0]);
 }
 
@@ -118,7 +119,7 @@ fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
 #[test]
 fn an_orphan_that_has_ended_is_gone_while_its_test_still_runs() {
     let script = "pid=$(sh -c 'sleep 0.05 >/dev/null & echo $!'); while [ -e /proc/$pid ]; do sleep 0.01; done";
-    ended(
+    says(
         &Fixture::node(&[("parallel/test-a.js", script)]).run(&["-t30"]),
         0,
         &["1 passed"],
@@ -129,13 +130,13 @@ fn an_orphan_that_has_ended_is_gone_while_its_test_still_runs() {
 #[test]
 fn the_directory_of_a_test_has_a_short_path() {
     let tree = Fixture::node(&[("parallel/test-a.js", "test ${#NODE_TEST_DIR} -le 20")]);
-    ended(&tree.run(&["--temp-dir=/tmp"]), 0, &["1 passed"]);
+    says(&tree.run(&["--temp-dir=/tmp"]), 0, &["1 passed"]);
 }
 
 #[test]
 fn abort_on_timeout_sends_sigabrt() {
     let tree = Fixture::node(&[("parallel/test-a.js", "ulimit -c 0; exec sleep 600")]);
-    ended(
+    says(
         &tree.run(&["-t1", "--abort-on-timeout", "-p", "tap"]),
         1,
         &["exitcode: -6\n  stack: |\n    timeout"],
@@ -148,7 +149,7 @@ fn a_flood_of_output_is_cut_and_its_end_is_kept() {
         "parallel/test-a.js",
         "yes | head -c 30000000; echo the end; exit 1",
     )]);
-    ended(
+    says(
         &tree.run(&["--max-output=100"]),
         1,
         &["29999908 bytes cut", "the end"],
@@ -162,7 +163,7 @@ fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
         ("message/a.js", script),
         ("message/a.out", "out\n*%(basename)s:* 100%%\nold"),
     ]);
-    ended(
+    says(
         &tree.run(&[]),
         1,
         &[
@@ -175,7 +176,7 @@ fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
         fs::read_to_string(tree.path("test/message/a.out")).unwrap(),
         "out\n*%(basename)s:* 100%%\nnew\n"
     );
-    ended(&tree.run(&["--max-output=4"]), 0, &["1 passed"]);
+    says(&tree.run(&["--max-output=4"]), 0, &["1 passed"]);
 }
 
 #[test]
@@ -186,5 +187,87 @@ fn a_terminal_is_the_controlling_one_gets_the_input_and_hides_the_exit() {
         ("pseudo-tty/a.in", "hello"),
         ("pseudo-tty/a.out", "hello\ngot hello [0m"),
     ];
-    ended(&Fixture::node(&files).run(&[]), 0, &["1 passed"]);
+    says(&Fixture::node(&files).run(&[]), 0, &["1 passed"]);
+}
+
+/// Takes "the port" for a moment, and notes if it is taken.
+const USES_PORT: &str = "mkdir port || touch clash; sleep 0.1; rmdir port; test $TEST_PARALLEL = 0";
+
+#[test]
+fn serial_tests_overlap_neither_within_a_run_nor_between_two() {
+    let tree = Fixture::node(&[
+        ("sequential/test-a.js", USES_PORT),
+        ("abort/test-b.js", USES_PORT),
+    ]);
+    let start = || tree.start(&["-j4", "--repeat=3"]);
+    for run in [start(), start()] {
+        says(&Ran(run.wait_with_output().unwrap()), 0, &["6 passed"]);
+    }
+    assert!(!tree.path("clash").exists());
+}
+
+#[test]
+fn isolated_tests_run_side_by_side_each_in_a_namespace_but_not_those_that_need_the_network() {
+    if let Err(reason) = check_isolation(runner_path().as_ref()) {
+        return skipped(&format!("network namespaces ({reason})"));
+    }
+    // Each waits for the other.
+    let meets =
+        "readlink /proc/self/ns/net >> seen; until [ $(wc -l < seen) -ge 2 ]; do sleep 0.01; done";
+    let own = fs::read_link("/proc/self/ns/net")
+        .unwrap()
+        .display()
+        .to_string();
+    let outside = format!("test $(readlink /proc/self/ns/net) = '{own}'");
+    let tree = Fixture::node(&[
+        ("sequential/test-a.js", meets),
+        ("sequential/test-b.js", meets),
+        ("internet/test-c.js", &outside),
+    ]);
+    let ran = tree.run(&["-j2", "--isolate-network", "sequential", "internet"]);
+    says(&ran, 0, &["3 passed"]);
+    assert!(!ran.all().contains("alone"), "{}", ran.all());
+    let seen = fs::read_to_string(tree.path("seen")).unwrap();
+    let seen: Vec<&str> = seen.lines().collect();
+    assert!(
+        seen.len() == 2 && seen[0] != seen[1] && !seen.contains(&&*own),
+        "{seen:?}"
+    );
+
+    tree.file("test/sequential/test-a.js", outside);
+    let ran = tree.run(&["--isolate-network", "sequential/test-a"]);
+    says(
+        &ran,
+        0,
+        &[
+            "failed beside other tests, but not alone; that verdict counts",
+            "1 flaky",
+        ],
+    );
+}
+
+#[test]
+fn a_serial_test_that_fails_beside_another_gets_the_verdict_of_a_run_alone() {
+    let neighbour = "touch busy; until [ -e met ]; do sleep 0.01; done; rm -f busy";
+    let disturbed =
+        "[ -e met ] && exit 0; until [ -e busy ]; do sleep 0.01; done; touch met; exit 1";
+    let tree = Fixture::node(&[
+        ("parallel/test-a.js", neighbour),
+        ("sequential/test-b.js", disturbed),
+    ]);
+    let ran = tree.run(&["-j2"]);
+    says(
+        &ran,
+        0,
+        &[
+            "sequential/test-b (default) failed beside other tests, but not alone",
+            "1 flaky",
+        ],
+    );
+
+    // Regression: the attempt alone hid the failures that these options look for.
+    for option in ["--flaky=fail", "--stress=2", "--until-fail"] {
+        fs::remove_file(tree.path("met")).unwrap();
+        says(&tree.run(&["-j3", option]), 1, &[]);
+    }
 }

@@ -2,8 +2,7 @@
 
 use std::fs;
 
-use super::kit::ended;
-use support::Fixture;
+use support::{Fixture, says};
 
 /// Fails until it has run three times.
 const SHAKY: &str = "echo x >> runs; echo shaky; test $(wc -l < runs) -ge 3";
@@ -58,7 +57,7 @@ fn an_interrupted_run_bails_out_and_does_not_pass() {
         ("parallel/test-a.js", ""),
         ("parallel/test-b.js", "kill -INT $PPID; sleep 600"),
     ]);
-    ended(
+    says(
         &tree.run(&["-j1", "--no-sorting", "-p", "tap"]),
         3,
         &["\nok 1 parallel/test-a\n", "\nBail out! "],
@@ -68,7 +67,7 @@ fn an_interrupted_run_bails_out_and_does_not_pass() {
 #[test]
 fn actions_annotate_the_line_of_the_failure() {
     let tree = Fixture::node(&[("parallel/test-a.js", "echo \"    at f ($0:7:3)\"; exit 1")]);
-    ended(
+    says(
         &tree.run(&["-p", "actions"]),
         1,
         &["\nF\n", "::error file=test/parallel/test-a.js,line=7,"],
@@ -83,7 +82,7 @@ fn the_mark_flaky_counts_only_in_the_modes_that_ask_for_it() {
     ]);
     for (mode, code, runs) in [("run", 1, 1), ("dontcare", 0, 1), ("keep_retrying", 0, 3)] {
         tree.file("runs", "");
-        ended(&tree.run(&["--flaky-tests", mode]), code, &[]);
+        says(&tree.run(&["--flaky-tests", mode]), code, &[]);
         assert_eq!(
             fs::read_to_string(tree.path("runs"))
                 .unwrap()
@@ -98,12 +97,12 @@ fn the_mark_flaky_counts_only_in_the_modes_that_ask_for_it() {
 #[test]
 fn the_history_marks_tests_as_flaky_on_request() {
     let tree = Fixture::node(&[("parallel/test-a.js", SHAKY)]);
-    ended(&tree.run(&["--flaky-from-history"]), 1, &[]);
-    ended(&tree.run(&["--rerun-failures-count=1"]), 0, &["1 flaky"]);
+    says(&tree.run(&["--flaky-from-history"]), 1, &[]);
+    says(&tree.run(&["--rerun-failures-count=1"]), 0, &["1 flaky"]);
     tree.file("runs", "");
-    ended(&tree.run(&["--flaky-from-history"]), 0, &["1 flaky"]);
+    says(&tree.run(&["--flaky-from-history"]), 0, &["1 flaky"]);
     tree.file("runs", "");
-    ended(&tree.run(&[]), 1, &[]);
+    says(&tree.run(&[]), 1, &[]);
 }
 
 #[test]
@@ -119,8 +118,8 @@ fn conformance_is_by_module_without_skips() {
     let ran = tree.run(&["--conformance", &file]);
     let table = fs::read_to_string(&file).unwrap();
     insta::assert_snapshot!(table);
-    ended(&ran, 1, &[&table]);
-    ended(&tree.subcommand(&["runs", "replay"]), 1, &[&table]);
+    says(&ran, 1, &[&table]);
+    says(&tree.subcommand(&["runs", "replay"]), 1, &[&table]);
     assert!(!tree.run(&[]).all().contains("module"));
 }
 
@@ -135,18 +134,18 @@ fn options_without_effect_say_so() {
         "--measure-flakiness=9",
     ];
     let ran = tree.run(&[&old[..], &["--arch=none", "--error-reporter"]].concat());
-    ended(
+    says(
         &ran,
         0,
         &["--measure-flakiness has no effect: use --rerun-failures-count"],
     );
     assert_eq!(ran.all().matches("has no effect").count(), 6);
-    ended(
+    says(
         &tree.run(&["-s", "elsewhere"]),
         2,
         &["link elsewhere into test/"],
     );
-    ended(
+    says(
         &Fixture::with(&[("a", "")]).run(&["--worker"]),
         0,
         &["--worker has no effect: it is for a checkout of Node.js"],

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use flotilla_report::record::{RecordStore, RunRef};
 
-use support::runs::{command, ended, listed, mixed, runner, says, text};
+use support::runs::{command, ended, listed, mixed, printed, runner, text};
 use support::{Fixture, json};
 
 #[test]
 fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
     let tree = mixed();
     runner(&tree, "--no-record mjsunit/passes", 0);
-    says(&runner(&tree, "runs list", 0), "No recorded runs.");
-    says(&runner(&tree, "runs replay", 2), "no recorded runs in ");
+    printed(&runner(&tree, "runs list", 0), "No recorded runs.");
+    printed(&runner(&tree, "runs replay", 2), "no recorded runs in ");
     runner(&tree, "mjsunit/passes", 0);
     let store = RecordStore::beside(&tree.path("out/.flotilla/history.sqlite"));
     for number in 2..=20 {
@@ -26,7 +26,7 @@ fn runs_are_recorded_unless_that_is_turned_off_and_old_ones_go() {
         [true, false]
     );
     let mut from_outside = command(&tree, "runs replay 1 --root");
-    says(
+    printed(
         &ended(
             from_outside
                 .arg(tree.root())
@@ -52,7 +52,7 @@ fn the_list_says_when_what_where_and_how() {
     for words in ["runs import whole", "runs import cut"] {
         runner(&tree, words, 0);
     }
-    says(
+    printed(
         &runner(&tree, "runs merge 1 other", 3),
         "which is incomplete: 24 not run (interrupted)",
     );
@@ -81,7 +81,7 @@ fn until_fail_keeps_its_last_round_and_logs_all() {
         ["failed"]
     );
     assert_eq!(text(&tree, "log").matches("run_finished").count(), 3);
-    says(
+    printed(
         &runner(&tree, "runs replay log", 2),
         "the file has more than one run",
     );
@@ -117,7 +117,7 @@ fn runs_are_compared_as_their_results_are_and_their_failures_run_again() {
             "mjsunit/crashes (default)\nmjsunit/fails (default)\n"
         );
     }
-    says(
+    printed(
         &runner(&tree, "--no-variants --rerun-failed 1", 1),
         "2 tests: 1 passed, 1 failed",
     );
@@ -135,15 +135,15 @@ fn merged_shards_are_the_whole_run() {
         .output()
         .unwrap();
     }
-    says(
+    printed(
         &runner(&tree, "runs merge 2", 2),
         "cannot merge: shard 2 of 2 is missing",
     );
-    says(
+    printed(
         &runner(&tree, "runs merge 1 1", 2),
         "is in both run 1 and run 1",
     );
-    says(
+    printed(
         &runner(&tree, "runs merge 2 2.ndjson", 0),
         "Merged into run 4.",
     );
@@ -169,7 +169,7 @@ fn one_file_has_the_whole_history() {
         fs::metadata(tree.path(&format!("{file}-wal"))).is_ok_and(|wal| wal.len() == 0)
     });
     fresh.file(file, fs::read(tree.path(file)).unwrap());
-    says(&runner(&fresh, "--rerun-failed --list", 0), "mjsunit/fails");
+    printed(&runner(&fresh, "--rerun-failed --list", 0), "mjsunit/fails");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_run_that_cannot_begin_is_the_last_run() {
     let tree = mixed();
     runner(&tree, "mjsunit/passes", 0);
     runner(&tree, "mjsunit/passes --shell /nope", 5);
-    says(
+    printed(
         &runner(&tree, "runs replay --junitout=xml", 5),
         "replaying run 2 of 20",
     );
@@ -200,11 +200,11 @@ fn shards_of_different_runs_are_not_merged() {
         ("a", "2 --variants=default,stress", "variants"),
     ] {
         shard(commit, words);
-        says(
+        printed(
             &runner(&tree, "runs merge 1 last", 2),
             &format!("the {what} differ"),
         );
     }
     runner(&tree, "mjsunit/passes", 0);
-    says(&runner(&tree, "runs merge last", 2), "at least two runs");
+    printed(&runner(&tree, "runs merge last", 2), "at least two runs");
 }

@@ -7,7 +7,7 @@ use flotilla_messages::for_tests::skipped;
 use quick_junit::{Report, TestCaseStatus};
 use serde_json::Value;
 
-use support::runs::{command, lines, listed, runner, says, text};
+use support::runs::{command, lines, listed, printed, runner, text};
 use support::{Fixture, Ran, json};
 
 /// A test that runs until it is killed.
@@ -83,7 +83,7 @@ fn node() -> Fixture {
 }
 
 fn v8(tests: &[(&str, &str)]) -> Fixture {
-    Fixture::of_version((13, 8), tests)
+    Fixture::with_version((13, 8), tests)
 }
 
 /// Runs a tree while it is green, has it changed, and runs it again with these options.
@@ -217,7 +217,7 @@ impl Ended {
     /// V8's trees have no scores, and get the answer of JSON.
     fn conformance(&self) -> Seen {
         if !self.has_scores {
-            says(
+            printed(
                 &runner(&self.tree, "runs replay r.ndjson --conformance c.md", 2),
                 "works only in",
             );
@@ -301,7 +301,7 @@ impl Ended {
         let merged = Ran(command(&self.tree, "runs merge r.ndjson other.ndjson")
             .output()
             .unwrap());
-        says(&merged, "Merged into run");
+        printed(&merged, "Merged into run");
         runner(
             &self.tree,
             "runs replay --json-test-results m.json",
@@ -492,7 +492,7 @@ fn a_run_that_is_killed_leaves_no_report_of_an_earlier_one() {
         assert!(!tree.path(report).exists(), "{report}");
     }
     assert!(!text(&tree, "r.tap").contains("ok 3"));
-    says(&runner(&tree, "runs replay r.ndjson", 5), "was killed");
+    printed(&runner(&tree, "runs replay r.ndjson", 5), "was killed");
 }
 
 #[test]
@@ -511,17 +511,17 @@ fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
             0,
         );
     }
-    says(
+    printed(
         &runner(&tree, "runs merge 1.ndjson less.ndjson", 2),
         "the selections of tests differ",
     );
     runner(&tree, "runs merge 1.ndjson 2.ndjson", 0);
-    says(
+    printed(
         &runner(&tree, "runs diff all.ndjson last", 0),
         "No differences.",
     );
     for words in ["diff all.json 1.json", "runs diff all.ndjson 1.ndjson"] {
-        says(
+        printed(
             &runner(&tree, words, 3),
             "2 ran only in the older one, and 0 only in the newer one",
         );
@@ -530,7 +530,7 @@ fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
     // A test that is deleted is a difference like any other.
     fs::remove_file(tree.path("test/parallel/test-d.js")).unwrap();
     runner(&tree, "--json-test-results later.json", 0);
-    says(
+    printed(
         &runner(&tree, "diff all.json later.json", 0),
         "1 no longer run",
     );

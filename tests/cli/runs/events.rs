@@ -4,7 +4,7 @@ use std::fs::File;
 
 use serde_json::json;
 
-use support::runs::{command, ended, held, lines, listed, mixed, runner, says, text};
+use support::runs::{command, ended, held, lines, listed, mixed, printed, runner, text};
 use support::{Fixture, until};
 
 fn record(tree: &Fixture) -> String {
@@ -61,7 +61,7 @@ fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
 
     let mut gone = start();
     drop(gone.stdout.take());
-    says(&ended(gone, 5), "cannot write the event log: Broken pipe");
+    printed(&ended(gone, 5), "cannot write the event log: Broken pipe");
     assert_eq!(listed(&tree)[1]["counts"]["passed"], 1);
 }
 
@@ -133,7 +133,7 @@ fn settings_reach_no_test_and_headers_are_in_no_log() {
             .unwrap(),
         1,
     );
-    says(&ran, "[] hush-1");
+    printed(&ran, "[] hush-1");
     for log in [text(&tree, "log"), record(&tree)] {
         assert!(log.contains("[] ${key}") && !log.contains("hush"), "{log}");
     }
@@ -176,10 +176,10 @@ fn logs_of_older_and_newer_versions_are_read() {
         "runs replay logs/1.99.ndjson -p verbose --explain",
         1,
     );
-    says(&new, "logs/1.99.ndjson is from a newer runner");
+    printed(&new, "logs/1.99.ndjson is from a newer runner");
     insta::assert_snapshot!("new_log", new.stdout());
     tree.file("next", "{\"format\":{\"major\":2,\"minor\":1}}\n");
-    says(
+    printed(
         &runner(&tree, "runs replay next", 2),
         "its format is 2.1, and this runner reads only 1.x",
     );
@@ -216,17 +216,17 @@ fn names_and_variants_are_not_redacted() {
             .unwrap(),
         1,
     );
-    says(
+    printed(
         &runner(&tree, "why mjsunit/broken", 0),
         "--variants default,stress, as in the run",
     );
-    says(
+    printed(
         &runner(&tree, "--rerun-failed 1 --variants default,stress", 1),
         "Rerunning 2 tests",
     );
     let one = runner(&tree, "--rerun-failed 1 --variants default", 1);
-    says(&one, "Rerunning 1 test");
-    says(
+    printed(&one, "Rerunning 1 test");
+    printed(
         &one,
         "broken (stress) failed last time, but its variant is not selected: add --variants default,stress",
     );
@@ -236,10 +236,10 @@ fn names_and_variants_are_not_redacted() {
 fn a_test_or_a_suite_is_not_mistaken_for_the_log() {
     let tree = mixed();
     let source = text(&tree, "test/mjsunit/passes.js");
-    says(
+    printed(
         &runner(&tree, "--events test/mjsunit/passes.js", 2),
         "only overwrites event logs",
     );
-    says(&runner(&tree, "--events mjsunit", 2), "it is a suite");
+    printed(&runner(&tree, "--events mjsunit", 2), "it is a suite");
     assert_eq!(text(&tree, "test/mjsunit/passes.js"), source);
 }

@@ -1,4 +1,4 @@
-//! Records that are cut, foreign or hostile, and disks that take none.
+//! Records that are cut, foreign or hostile, small ones that would take much memory or time, and disks that take none.
 
 use std::fs;
 use std::io::Write;
@@ -6,8 +6,8 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use flotilla_messages::for_tests::skipped;
-
-use support::runs::{listed, mixed, runner, says};
+use serde_json::{Value, json};
+use support::runs::{lines, listed, mixed, printed, runner};
 use support::{Fixture, Ran, runner_path};
 
 const LOG: &str = include_str!("logs/1.0.ndjson");
@@ -49,13 +49,13 @@ fn what_is_no_log_is_refused_with_the_place() {
         ),
     ] {
         tree.file("bad", bytes);
-        says(
+        printed(
             &runner(&tree, "runs import bad", 2),
             &format!("cannot read bad: {fault}"),
         );
     }
     tree.file(&format!("{STORE}/2.ndjson.zst"), "damaged");
-    says(&runner(&tree, "runs list", 0), "warning: cannot read ");
+    printed(&runner(&tree, "runs list", 0), "warning: cannot read ");
     assert_eq!(listed(&tree).len(), 1);
 }
 
@@ -74,12 +74,12 @@ fn a_cut_or_altered_record_never_passes_for_the_run() {
     for bytes in [&record[..], LOG.as_bytes()] {
         tree.file("cut", &bytes[..bytes.len() * 2 / 3]);
         let ran = runner(&tree, "runs replay cut", 5);
-        says(&ran, "=== mjsunit/fails (default) ===");
-        says(&ran, "not run (the run was aborted)");
+        printed(&ran, "=== mjsunit/fails (default) ===");
+        printed(&ran, "not run (the run was aborted)");
     }
     *record.last_mut().unwrap() ^= 1;
     tree.file("altered", record);
-    says(&runner(&tree, "runs replay altered", 2), "checksum");
+    printed(&runner(&tree, "runs replay altered", 2), "checksum");
 }
 
 #[test]
@@ -122,11 +122,11 @@ fn records_follow_no_planted_link() {
         fs::create_dir(tree.path(dir)).unwrap();
     }
     symlink(tree.path("private"), tree.path(STORE)).unwrap();
-    says(
+    printed(
         &runner(&tree, "mjsunit/passes", 0),
         "history.runs is a symbolic link",
     );
-    says(
+    printed(
         &runner(&tree, "runs list", 2),
         "history.runs is a symbolic link",
     );
@@ -149,11 +149,11 @@ fn a_record_that_cannot_be_written_does_not_fail_the_run() {
     let tree = Fixture::new();
     let ran = noisy_run(&tree, "ulimit -f 500 &&");
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    says(&ran, "the record of this run is incomplete: cannot write ");
+    printed(&ran, "the record of this run is incomplete: cannot write ");
 
     fs::remove_dir_all(tree.path(STORE)).unwrap();
     tree.file(STORE, "");
-    says(
+    printed(
         &runner(&tree, "--no-variants", 0),
         "this run is not recorded: ",
     );
@@ -179,7 +179,7 @@ fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
         &format!("unshare --mount sh -c '{mount} && exec \"$@\"' sh"),
     );
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    says(&ran, "1.ndjson.zst: No space left on device");
+    printed(&ran, "1.ndjson.zst: No space left on device");
 }
 
 #[test]
@@ -189,5 +189,143 @@ fn a_file_with_a_huge_number_hides_no_run() {
     runner(&tree, "mjsunit/passes", 0);
     runner(&tree, "runs replay", 0);
     tree.file(&format!("{STORE}/{}.ndjson.zst", u64::MAX), "");
-    says(&runner(&tree, "mjsunit/passes", 0), "no run number is left");
+    printed(&runner(&tree, "mjsunit/passes", 0), "no run number is left");
+}
+
+const REFUSAL: &str = "it expands too much for its size";
+
+/// Returns the first line of this type in a real log, with other values at these places.
+fn line(kind: &str, changes: &[(&str, Value)]) -> String {
+    let log = lines(include_str!("logs/1.0.ndjson"));
+    let mut line = log.into_iter().find(|line| line["type"] == kind).unwrap();
+    for (place, value) in changes {
+        *line.pointer_mut(place).unwrap() = value.clone();
+    }
+    format!("{line}\n")
+}
+
+fn long(length: usize) -> Value {
+    "x".repeat(length).into()
+}
+
+/// Returns logs that would be costly, each for its own reason. All but the first are short.
+fn bombs() -> [(&'static str, String); 6] {
+    let start = line("run_started", &[]);
+    let result = |place, value| line("test_finished", &[("/key", json!("1")), (place, value)]);
+    let words = |count| json!(vec![""; count]);
+    let started = line("test_started", &[("/key", json!("1"))]);
+    let paths = [
+        ("/case/argv", words(1000)),
+        ("/case/paths", json!(Vec::from_iter(0..1000))),
+    ];
+    [
+        (
+            "name",
+            start.clone() + &result("/test/name", long(20 << 20)),
+        ),
+        (
+            "values",
+            start.clone() + &result("/case/argv", words(300_000)),
+        ),
+        (
+            "root-in-each-path",
+            line("run_started", &[("/run/root", long(200_000))]) + &line("test_finished", &paths),
+        ),
+        (
+            "program-in-each-command",
+            line("run_started", &[("/run/again_argv/0", long(200_000))])
+                + &line("test_finished", &[]).repeat(50),
+        ),
+        (
+            "name-by-key",
+            start.clone() + &result("/test/name", long(100_000)) + &started.repeat(1000),
+        ),
+        (
+            "command-by-key",
+            start + &started.repeat(1000) + &result("/case/argv/1", long(100_000)),
+        ),
+    ]
+}
+
+#[test]
+fn every_command_refuses_a_record_that_is_too_costly_for_its_size() {
+    let tree = Fixture::new();
+    tree.file(
+        "empty",
+        line("run_started", &[]) + &line("run_finished", &[]),
+    );
+    for (name, log) in bombs() {
+        let record = zstd::encode_all((log + &line("run_finished", &[])).as_bytes(), 3).unwrap();
+        assert!(record.len() < 20_000, "{name}: {}", record.len());
+        tree.file(name, record);
+        for words in [
+            "replay F",
+            "import F",
+            "merge empty F",
+            "report F --html=html",
+            "trace F trace",
+            "diff empty F",
+        ] {
+            printed(
+                &runner(&tree, &format!("runs {}", words.replace('F', name)), 2),
+                REFUSAL,
+            );
+        }
+    }
+    assert_eq!(listed(&tree).len(), 0);
+}
+
+#[test]
+fn a_long_name_does_not_widen_the_table_of_scores() {
+    let tree = Fixture::new();
+    let start =
+        line("run_started", &[]).replacen(r#""root":"#, r#""proposed_features":[],"root":"#, 1);
+    let labels = format!(r#""labels":{{"area":{}}},"id":"#, long(70_000));
+    let result = line("test_finished", &[]).replacen(r#""id":"#, &labels, 1);
+    tree.file("log", start + &result + &line("run_finished", &[]));
+    assert!(runner(&tree, "runs replay log", 3).stdout().len() < 80_000);
+}
+
+#[test]
+fn the_plain_log_of_a_test_with_many_reruns_is_read() {
+    let tree = Fixture::with(&[("a", "yes | head -c 20000; exit 1")]);
+    runner(
+        &tree,
+        "--no-variants --rerun-failures-count=20 --events=log",
+        1,
+    );
+    runner(&tree, "runs import log", 0);
+}
+
+#[test]
+fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
+    let script = "yes | head -c 500000; exit 1";
+    let tree = Fixture::with(&[("a", script), ("b", script), ("c", script), ("d", script)]);
+    let flags = format!("--no-variants --extra-flags=--{}", "x".repeat(100_000));
+    runner(&tree, &format!("{flags} mjsunit/a mjsunit/b"), 1);
+    runner(&tree, &format!("{flags} mjsunit/c mjsunit/d"), 1);
+    let record = "out/.flotilla/history.runs/1.ndjson.zst";
+    printed(
+        &runner(&tree, &format!("runs replay {record}"), 1),
+        "2 failed",
+    );
+    runner(&tree, "runs export 1 1.zip", 0);
+    runner(&tree, "runs export 2 2.zip", 0);
+
+    let other = Fixture::new();
+    for (from, to) in [(record, "copy"), ("1.zip", "1.zip"), ("2.zip", "2.zip")] {
+        other.file(to, std::fs::read(tree.path(from)).unwrap());
+    }
+    runner(&other, "runs import 1.zip", 0);
+    runner(&other, "runs merge 1 2.zip", 0);
+    printed(&runner(&other, "runs replay 2", 1), "4 failed");
+
+    // A plain copy has no padding. The advice of the refusal works.
+    printed(&runner(&other, "runs import copy", 2), REFUSAL);
+    other.file(
+        "log",
+        zstd::decode_all(&std::fs::read(other.path("copy")).unwrap()[..]).unwrap(),
+    );
+    runner(&other, "runs import log", 0);
+    printed(&runner(&other, "runs replay 3", 1), "2 failed");
 }

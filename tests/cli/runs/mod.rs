@@ -2,7 +2,6 @@
 
 mod commands;
 mod conclusions;
-mod cost;
 mod events;
 mod faults;
 mod pictures;

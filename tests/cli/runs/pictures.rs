@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use support::runs::{command, runner, says};
+use support::runs::{command, printed, runner};
 use support::{Fixture, json, until};
 
 /// Writes a report. Returns its data, and what the command printed.
@@ -79,7 +79,7 @@ fn a_run_is_not_mistaken_for_the_output_file() {
     runner(&tree, "runs export run.zip", 0);
     for words in ["trace", "report --html", "export 1", "replay --junitout"] {
         for file in ["2", "last", "log", "run.zip", "-"] {
-            says(
+            printed(
                 &runner(&tree, &format!("runs {words} {file}"), 2),
                 "will not write to",
             );

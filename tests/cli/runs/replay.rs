@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::Child;
 
-use support::runs::{command, ended, held, listed, mixed, runner, says, text};
+use support::runs::{command, ended, held, listed, mixed, printed, runner, text};
 use support::{Fixture, Ran, test262, until};
 
 const FILES: [&str; 6] = [
@@ -39,7 +39,7 @@ fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran
     let root = tree.root();
     drop(tree);
 
-    says(
+    printed(
         &runner(&elsewhere, "runs import run.zip", 0),
         "Imported as run 1.",
     );
@@ -61,7 +61,7 @@ fn a_replay_gives_every_report_of_the_run_without_its_tree() {
     let tree = mixed();
     tree.test("flaky", "[ -e once ] || { touch once; exit 1; }");
     let shown = "-p verbose -v --explain --time --show-output=all";
-    says(
+    printed(
         &is_replayed(
             tree,
             "--no-variants --rerun-failures-count=1 --report",
@@ -74,11 +74,11 @@ fn a_replay_gives_every_report_of_the_run_without_its_tree() {
 
 #[test]
 fn repeated_tests_and_an_early_end_are_replayed() {
-    says(
+    printed(
         &is_replayed(mixed(), "--no-variants --stress=2", "-p dots", &FILES),
         "Runs per test:",
     );
-    says(
+    printed(
         &is_replayed(
             mixed(),
             "-j1 --no-sorting --exit-after-n-failures=1",
@@ -92,11 +92,11 @@ fn repeated_tests_and_an_early_end_are_replayed() {
 #[test]
 fn test262_is_replayed_with_its_scores_and_the_files_of_its_failures() {
     let files = ["junitout", "json-test-results", "conformance"];
-    says(
+    printed(
         &is_replayed(test262::checkout(), "", "-p verbose", &files),
         "/flotilla/failed/",
     );
-    says(
+    printed(
         &is_replayed(
             test262::checkout(),
             "--keep-compiled=kept built-ins/Array/fail",
@@ -134,9 +134,9 @@ fn a_run_that_goes_on_is_followed_and_never_taken_for_a_whole_one() {
         "runs merge 1 1",
         "--rerun-failed 1",
     ] {
-        says(&runner(&tree, words, 2), "run 1 is still running");
+        printed(&runner(&tree, words, 2), "run 1 is still running");
     }
-    says(
+    printed(
         &runner(&tree, "runs import log.ndjson", 2),
         "log.ndjson is still running",
     );
@@ -159,18 +159,18 @@ fn following_ends_when_the_run_is_killed() {
     assert_eq!(listed(&tree)[0]["status"], "running");
     run.kill().unwrap();
     run.wait().unwrap();
-    says(
+    printed(
         &ended(follower, 5),
         "run 1 was killed, or its log is truncated",
     );
     assert!(text(&tree, "followed.xml").contains("it was killed"));
     assert_eq!(listed(&tree)[0]["status"], "incomplete");
-    says(
+    printed(
         &runner(&tree, "runs merge 1 1", 2),
         "cannot merge: run 1 was killed",
     );
     tree.file("go", "");
     let rerun = runner(&tree, "--no-variants --rerun-failed 1", 1);
-    says(&rerun, "2 tests: 1 passed, 1 failed");
-    says(&rerun, "does not name all tests that did not run");
+    printed(&rerun, "2 tests: 1 passed, 1 failed");
+    printed(&rerun, "does not name all tests that did not run");
 }

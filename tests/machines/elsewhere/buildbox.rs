@@ -2,9 +2,9 @@
 
 use flotilla_messages::for_tests::skipped;
 
-use super::checks::{ends, is_as_here};
+use super::is_as_here;
 use super::site::Site;
-use support::Fixture;
+use support::{Fixture, says};
 
 const THERE: [&str; 3] = [
     "--remote=grpc://127.0.0.1:50061",
@@ -47,15 +47,15 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
     let tree = Fixture::with(&[("a", "exit 0")]);
     let junit = format!("--junitout={}", tree.path("junit.xml").display());
     let args = [&THERE[..], &["--remote-cache=on", &junit]].concat();
-    ends(&site.ran(&tree.root(), &args), 0, &["1 passed ("]);
-    ends(&site.ran(&tree.root(), &args), 0, &["1 passed, 1 cached"]);
+    says(&site.ran(&tree.root(), &args), 0, &["1 passed ("]);
+    says(&site.ran(&tree.root(), &args), 0, &["1 passed, 1 cached"]);
 }
 
 #[test]
 fn a_missing_loader_is_named() {
     let Some(site) = site(&[]) else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
-    ends(
+    says(
         &site.ran(&tree.root(), &THERE),
         5,
         &["its interpreter or loader does not"],

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
-use support::{Fixture, Ran, runner_path, until};
+use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
+use support::{Fixture, Ran, runner_path, says, until};
 
 /// Returns the option for a worker that notes its process id, and whose processes [`Fixture::processes`] finds.
 fn worker(home: &Fixture) -> String {
@@ -49,7 +49,7 @@ fn a_worker_that_is_killed_is_started_again() {
     };
     let first = pid();
     kill_process(Pid::from_raw(first).unwrap(), Signal::KILL).unwrap();
-    ends(&run.end(), 0, &[ALL_PASSED]);
+    says(&run.end(), 0, &[ALL_PASSED]);
     assert_ne!(pid(), first);
 }
 
@@ -66,7 +66,7 @@ fn a_worker_ends_with_a_runner_that_is_killed_and_keeps_only_its_store() {
     run.process.kill().unwrap();
     run.process.wait().unwrap();
     until("the worker has ended", || home.processes().is_empty());
-    ends(
+    says(
         &ran(
             &tree.root(),
             &home,
@@ -82,7 +82,7 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     let tree = Fixture::with(&[("a", "exit 0")]);
     let home = Fixture::new();
     let fails = "--launch=echo no such container >&2; exit 1";
-    ends(
+    says(
         &ran(&tree.root(), &home, &[fails, "--local-jobs=0"]),
         5,
         &["launch-1", "no such container"],
@@ -92,9 +92,9 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
         &home,
         &["--launch=echo exec failed", "--local-jobs=0"],
     );
-    ends(&says, 5, &["started no worker: exec failed"]);
+    says(&says, 5, &["started no worker: exec failed"]);
     let hangs = format!("--launch=FIXTURE={} exec sleep 1000", home.root().display());
-    ends(
+    says(
         &ran(&tree.root(), &home, &[&hangs, "--peer-timeout=1000"]),
         0,
         &["1 passed"],
@@ -102,7 +102,7 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     until("the launcher has ended", || home.processes().is_empty());
 
     let shown = ran(&tree.root(), &home, &["peers", fails, &worker(&home)]);
-    ends(
+    says(
         &shown,
         1,
         &[
@@ -130,7 +130,7 @@ fn what_a_run_writes_into_the_tree_is_no_input() {
             .current_dir(tree.root());
         command.env("XDG_CACHE_HOME", tree.path("cache"));
         command.stdout(std::fs::File::create(tree.path("printed")).unwrap());
-        ends(&Ran(command.output().unwrap()), 0, &[]);
+        says(&Ran(command.output().unwrap()), 0, &[]);
         std::fs::read_to_string(tree.path("printed")).unwrap()
     };
     assert!(!run().contains("(nothing sent)"));
@@ -153,7 +153,7 @@ fn a_worker_serves_one_runner_at_a_socket() {
     let mut worker = worker.stdin(Stdio::null()).spawn().unwrap();
     until("it listens", || socket.exists());
     let launch = format!("--launch=unix:{}", socket.display());
-    ends(
+    says(
         &ran(&tree.root(), &home, &[&launch, "--local-jobs=0"]),
         0,
         &["1 on launch-1"],
@@ -169,7 +169,7 @@ fn a_tree_from_a_stranger_cannot_name_a_launcher() {
         "runner.toml",
         format!("launch.commands = ['touch {}']", home.path("ran").display()),
     );
-    ends(
+    says(
         &ran(&tree.root(), &home, &["--local-jobs=0"]),
         2,
         &["runner.toml", "launch"],
@@ -192,7 +192,7 @@ fn credentials_reach_neither_a_worker_nor_a_message() {
         "FLOTILLA_RUNNER__LAUNCH__COMMANDS",
         format!("{runner} worker", runner = runner_path()),
     );
-    ends(&Ran(with_variable.output().unwrap()), 0, &["1 on launch-1"]);
+    says(&Ran(with_variable.output().unwrap()), 0, &["1 on launch-1"]);
     for line in [
         "headers = 'a: SECRET'",
         "headers = { a = 'SECRET' b = '' }",
@@ -200,7 +200,7 @@ fn credentials_reach_neither_a_worker_nor_a_message() {
     ] {
         tree.file("runner.toml", format!("[remote]\n{line}"));
         let refused = ran(&tree.root(), &home, &[]);
-        ends(&refused, 2, &["line 2"]);
+        says(&refused, 2, &["line 2"]);
         assert!(!refused.all().contains("SECRET"), "{}", refused.all());
     }
 }

@@ -3,9 +3,9 @@
 use flotilla_messages::for_tests::skipped;
 use serde_json::json;
 
-use super::checks::{ALL_PASSED, Running, command, ends, is_as_here, sleepers};
 use super::site::Site;
-use support::{self, Fixture, Ran};
+use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
+use support::{self, Fixture, Ran, says};
 
 const THERE: [&str; 3] = [
     "--remote=grpc://10.77.0.11:50051/main",
@@ -43,9 +43,9 @@ fn a_server_that_is_killed_gives_no_verdict() {
     // It comes back.
     let run = start(&mut site, &THERE);
     site.run("start_server");
-    ends(&run.end(), 0, &[ALL_PASSED]);
+    says(&run.end(), 0, &[ALL_PASSED]);
     // This machine takes over.
-    ends(
+    says(
         &start(&mut site, &[THERE[0], THERE[1], "--local-jobs=1"]).end(),
         0,
         &[ALL_PASSED],
@@ -53,7 +53,7 @@ fn a_server_that_is_killed_gives_no_verdict() {
     // Nothing does.
     site.run("start_server");
     let ran = start(&mut site, &[&THERE[..], &["--infra-wait=1"]].concat()).end();
-    ends(&ran, 5, &["not run"]);
+    says(&ran, 5, &["not run"]);
     assert!(!ran.stdout().contains("FAIL"), "{}", ran.all());
     site.until_idle();
 }
@@ -69,7 +69,7 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
             &tree.root(),
             &[&THERE[..], &["-pverbose", &json, "--remote-cache", mode]].concat(),
         );
-        ends(&ran, 1, &["1 passed, 1 failed"]);
+        says(&ran, 1, &["1 passed, 1 failed"]);
         let all = support::json(&reports.path("json"));
         assert_eq!(
             ran.stdout().contains("; cached"),
@@ -94,7 +94,7 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
 fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
     let Some(site) = site() else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
-    ends(
+    says(
         &site.ran(
             &tree.root(),
             &["--remote=grpc://10.77.0.11:50051/other", "--local-jobs=0"],
@@ -103,7 +103,7 @@ fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
         &["other"],
     );
     site.configure("remote.platform = { OSFamily = 'plan9' }");
-    ends(&site.ran(&tree.root(), &THERE[..1]), 0, &["1 passed"]);
+    says(&site.ran(&tree.root(), &THERE[..1]), 0, &["1 passed"]);
 }
 
 /// This needs no server. 0.0.0.0 is no address of loopback, but does not leave the machine either.
@@ -114,7 +114,7 @@ fn headers_that_others_could_read_on_their_way_get_a_warning() {
     let warns = |url: &str, variables: &[(&str, &str)]| {
         let mut run = command(&tree.root(), &home.root(), &["--remote", url]);
         let ran = Ran(run.envs(variables.iter().copied()).output().unwrap());
-        ends(&ran, 0, &["1 passed"]);
+        says(&ran, 0, &["1 passed"]);
         ran.stderr().contains("warning: remote.headers go to ")
     };
     let header = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret")];

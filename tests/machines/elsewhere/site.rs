@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use flotilla_messages::for_tests::skipped;
 
-use super::checks::command;
+use super::command;
 use support::{Ran, until};
 
 /// A running `site.sh`. All its processes end when it is dropped.
@@ -51,7 +51,7 @@ impl Site {
             return None;
         }
         let dir = tempfile::tempdir().unwrap();
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/machines/elsewhere/site.sh");
+        let script = support::repository("tests/machines/elsewhere/site.sh");
         let mut process = unshare();
         process
             .arg("bash")

@@ -1,8 +1,8 @@
 //! `--ssh`, with OpenSSH.
 
-use super::checks::{ALL_PASSED, Running, ends, is_as_here, sleepers};
 use super::site::Site;
-use support::Fixture;
+use super::{ALL_PASSED, Running, is_as_here, sleepers};
+use support::{Fixture, says};
 
 fn site() -> Option<Site> {
     Site::start(&["ssh", "/usr/sbin/sshd"], "start_sshd")
@@ -26,17 +26,17 @@ fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
         "cannot type a password: use a key (`ssh-copy-id asks`)",
         "check it with `ssh stranger`",
     ];
-    ends(
+    says(
         &site.ran(&tree.root(), &["--ssh=asks,stranger", "--local-jobs=0"]),
         5,
         &words,
     );
-    ends(
+    says(
         &site.ran(&tree.root(), &["peers", "--ssh=asks,stranger"]),
         1,
         &words,
     );
-    ends(
+    says(
         &site.ran(&tree.root(), &["--ssh=asks,stranger"]),
         0,
         &["1 passed"],
@@ -51,7 +51,7 @@ fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner()
     let run = Running::until(site.runner(&tree.root(), &args), ": pass");
     site.run("pkill -KILL -f subcommand=worker");
     let ran = run.end();
-    ends(&ran, 0, &[ALL_PASSED]);
+    says(&ran, 0, &[ALL_PASSED]);
     assert_eq!(
         ran.all().matches("gets this version of runner").count(),
         1,
@@ -71,7 +71,7 @@ fn an_open_control_master_is_used_and_stays_open() {
     let Some(mut site) = site() else { return };
     site.run("echo ControlPath $PWD/master >>ssh_config; ssh -F ssh_config -fNM node1; rm key");
     let tree = Fixture::with(&[("a", "exit 0")]);
-    ends(
+    says(
         &site.ran(&tree.root(), &["--ssh=node1", "--local-jobs=0"]),
         0,
         &["1 on node1"],

@@ -17,8 +17,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::fleet::{Fleet, damage_store, freeze, kill_and_start, kill_job_hosts};
-use super::run::{Ended, Run};
-use super::trees::Known;
+use super::run::{Ended, Known, Run};
 use super::wire::Lossy;
 use support::bridge::Host;
 use support::until;

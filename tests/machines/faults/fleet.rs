@@ -1,18 +1,18 @@
-//! The runner's own machine and its peers.
+//! The runner's own machine and its peers, whose disks may be small.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process};
-
-use super::disk::Disk;
-use super::run::{Ended, Run};
-use super::trees::{Known, NEXT, NEXT_TESTS};
 use support;
-use support::bridge::{Bridge, Host, succeeded_all, usable};
+use support::bridge::{Bridge, Host, succeeded_all, tool, usable};
 use support::machine::Machine;
+
+use super::run::{Ended, Known, NEXT, NEXT_TESTS, Run};
 
 /// The machine of the runner and its peers. The runner's machine and each peer trust each other.
 pub struct Fleet {
@@ -212,5 +212,51 @@ pub fn damage_store(peer: &Host, seed: u64) {
     }
     for workspace in entries(peer.machine.path("work")) {
         let _ = fs::remove_dir_all(workspace.join("root/test"));
+    }
+}
+
+/// A tmpfs, unmounted when dropped.
+pub struct Disk(PathBuf);
+
+impl Disk {
+    /// Mounts a tmpfs of this many MiB at a directory, which is created.
+    ///
+    /// # Errors
+    /// The error output of `mount`.
+    pub fn mount(at: &Path, size: u32) -> Result<Self, String> {
+        fs::create_dir_all(at).map_err(|error| error.to_string())?;
+        let at = at.canonicalize().map_err(|error| error.to_string())?;
+        tool(
+            "mount",
+            &format!(
+                "-t tmpfs -o size={size}m,mode=700 flotilla-test {}",
+                at.display()
+            ),
+        )?;
+        Ok(Self(at))
+    }
+
+    fn ballast(&self) -> PathBuf {
+        self.0.join("ballast")
+    }
+
+    /// Fills the disk to the last byte.
+    pub fn fill(&self) {
+        let mut file = File::create(self.ballast()).unwrap();
+        for block in [1 << 20, 1 << 12, 1] {
+            let zeros = vec![0; block];
+            while file.write_all(&zeros).is_ok() {}
+        }
+    }
+
+    /// Frees the space again.
+    pub fn clear(&self) {
+        fs::remove_file(self.ballast()).unwrap();
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        let _ = tool("umount", &format!("-l {}", self.0.display()));
     }
 }

@@ -3,10 +3,8 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::disk::Disk;
-use super::fleet::{Fleet, kill_and_start};
-use super::run::Run;
-use super::trees::{Known, WRITES};
+use super::fleet::{Disk, Fleet, kill_and_start};
+use super::run::{Known, Run, WRITES};
 
 /// Regression: tests were "CRASH: took down 2 executors".
 #[test]

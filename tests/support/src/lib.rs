@@ -26,6 +26,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use regex::Regex;
+
 /// Returns the path of the real `runner`.
 pub fn runner_path() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| built_program("runner"));
@@ -98,14 +100,18 @@ pub struct Fixture {
 }
 
 impl Fixture {
+    /// Creates a tree without any file.
+    pub fn empty() -> Self {
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+        }
+    }
+
     /// Creates a tree with a build and an empty mjsunit.
     pub fn new() -> Self {
-        let fixture = Self {
-            dir: tempfile::tempdir().unwrap(),
-        };
+        let fixture = Self::empty();
         fixture.file("out/v8_build_config.json", BUILD_CONFIG);
-        fixture.file("out/d8", ENGINE);
-        fs::set_permissions(fixture.path("out/d8"), fs::Permissions::from_mode(0o755)).unwrap();
+        fixture.program("out/d8", ENGINE);
         fixture.file("test/mjsunit/mjsunit.js", "");
         fixture.status("[\n]\n");
         fixture
@@ -121,7 +127,7 @@ impl Fixture {
     }
 
     /// Creates a tree of V8 11.5 or later with these mjsunit tests.
-    pub fn of_version((major, minor): (u32, u32), tests: &[(&str, &str)]) -> Self {
+    pub fn with_version((major, minor): (u32, u32), tests: &[(&str, &str)]) -> Self {
         let fixture = Self::with(tests);
         let header =
             format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
@@ -154,6 +160,12 @@ impl Fixture {
         fs::write(path, text).unwrap();
     }
 
+    /// Writes a file below the root that can be executed.
+    pub fn program(&self, relative: &str, text: impl AsRef<[u8]>) {
+        self.file(relative, text);
+        fs::set_permissions(self.path(relative), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
     /// Copies a directory of this repository, with everything below it, to a path below the root.
     pub fn copy(&self, from: &str, to: &str) {
         copy(&repository(from), &self.path(to));
@@ -169,40 +181,36 @@ impl Fixture {
         self.file("test/mjsunit/mjsunit.status", text);
     }
 
-    /// Runs a subcommand in the root of this tree.
-    pub fn subcommand(&self, args: &[&str]) -> Ran {
-        let mut command = Command::new(runner_path());
-        command.envs(
-            self.command(&[])
-                .get_envs()
-                .filter_map(|(name, value)| Some((name, value?))),
-        );
+    /// Returns the command of any program, with the environment of a runner on this tree: no settings or daemon of the
+    /// user, and a variable that names the tree, by which all processes that are left behind can be found.
+    pub fn in_environment(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
         command
+            .env("FIXTURE", self.dir.path())
+            .env("FLOTILLA_HOME", self.path("no-home"))
+            .env("XDG_CACHE_HOME", self.path("cache"))
+            .env("XDG_CONFIG_HOME", self.path("no-config"))
+            // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
-            .env("XDG_CONFIG_HOME", self.path("no-config"));
-        Ran(command
-            .args(args)
-            .current_dir(self.root())
-            .stdin(Stdio::null())
-            .output()
-            .unwrap())
+            .stdin(Stdio::null());
+        command
     }
 
-    /// Returns the command of the runner on this tree. Its environment names the tree, so that all processes it leaves
-    /// behind can be found.
+    /// Runs a subcommand in the root of this tree.
+    pub fn subcommand(&self, args: &[&str]) -> Ran {
+        let mut command = self.in_environment(runner_path());
+        command.args(args).current_dir(self.root());
+        Ran(command.output().unwrap())
+    }
+
+    /// Returns the command of the runner on this tree.
     pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(runner_path());
+        let mut command = self.in_environment(runner_path());
         command
             .arg("--root")
             .arg(self.dir.path())
             .arg("--no-config")
-            .args(args)
-            .env("FIXTURE", self.dir.path())
-            .env("FLOTILLA_HOME", self.dir.path().join("no-home"))
-            .env("XDG_CACHE_HOME", self.dir.path().join("cache"))
-            // These tests may themselves run there.
-            .env_remove("GITHUB_ACTIONS")
-            .stdin(Stdio::null());
+            .args(args);
         command
     }
 
@@ -213,18 +221,40 @@ impl Fixture {
 
     /// Runs a command that was printed for pasting into a shell, in the runner's environment.
     pub fn shell(&self, command: &str) -> Output {
-        let mut shell = Command::new("/bin/sh");
-        let variables = self.command(&[]);
-        shell.envs(
-            variables
-                .get_envs()
-                .filter_map(|(name, value)| Some((name, value?))),
-        );
-        shell
-            .args(["-c", command])
-            .stdin(Stdio::null())
-            .output()
-            .unwrap()
+        let mut shell = self.in_environment("/bin/sh");
+        shell.args(["-c", command]).output().unwrap()
+    }
+
+    /// Replaces what differs from run to run in a text, for a snapshot: paths, times and seeds.
+    pub fn redact(&self, text: &str) -> String {
+        let mut text = text
+            .replace(self.root().to_str().unwrap(), "[root]")
+            .replace(runner_path(), "[runner]");
+        for (pattern, replacement) in [
+            (r"\b\d+(\.\d+)? m?s\b", "[time]"),
+            (
+                r#"\b(time|timestamp|hostname|uuid)="[^"]*""#,
+                r#"$1="[$1]""#,
+            ),
+            (r"(seed[= ])-?\d+", "$1[seed]"),
+        ] {
+            text = Regex::new(pattern)
+                .unwrap()
+                .replace_all(&text, replacement)
+                .into_owned();
+        }
+        text
+    }
+
+    /// Returns the exit code of a command and all that it printed, redacted for a snapshot.
+    pub fn transcript(&self, ran: &Ran) -> String {
+        let mut text = format!("{}\n", ran.0.status);
+        for (stream, printed) in [("stdout", ran.stdout()), ("stderr", ran.stderr())] {
+            if !printed.is_empty() {
+                text += &format!("\n[{stream}]\n{printed}");
+            }
+        }
+        self.redact(&text)
     }
 
     /// Starts the runner.
@@ -299,14 +329,28 @@ impl Ran {
     }
 }
 
+/// Asserts that a command has ended with this exit code, and has printed all of `parts`, on either stream.
+#[track_caller]
+pub fn says(ran: &Ran, code: i32, parts: &[&str]) {
+    let all = ran.all();
+    assert_eq!(ran.code(), Some(code), "{all}");
+    for part in parts {
+        assert!(all.contains(part), "{part:?} is not in {all}");
+    }
+}
+
 /// Waits until `condition` returns true; panics with `what` after half a minute.
-pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
+#[track_caller]
+pub fn until(what: &str, condition: impl FnMut() -> bool) {
+    within(Duration::from_secs(30), what, condition);
+}
+
+/// Waits until `condition` returns true; panics with `what` after `limit`.
+#[track_caller]
+fn within(limit: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(
-            start.elapsed() < Duration::from_secs(30),
-            "waited too long until {what}"
-        );
+        assert!(start.elapsed() < limit, "waited too long until {what}");
         // A condition may start a process, so a long wait asks less often.
         std::thread::park_timeout(
             (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200)),

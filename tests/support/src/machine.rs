@@ -6,7 +6,7 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_net::trust::identity::{Home, Ports};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
@@ -52,7 +52,7 @@ impl Machine {
         machine
     }
 
-    /// The same with this name, two job slots and a page.
+    /// Creates a machine with this name, two slots and a page.
     pub fn with_page(name: &str) -> Self {
         let machine = Self::new();
         let settings = format!("{WEB}[discovery]\nname = {name:?}\n[work]\njobs = 2\n");
@@ -60,17 +60,17 @@ impl Machine {
         machine
     }
 
-    /// The same for a user other than root.
+    /// Creates a machine of a user other than root.
     pub fn unprivileged() -> Self {
         if geteuid().is_root() {
-            Self::of_user(54320)
+            Self::for_user(54320)
         } else {
             Self::new()
         }
     }
 
-    /// The same for this user, with a `peerd` that all users can reach. Needs root.
-    pub fn of_user(id: u32) -> Self {
+    /// Creates a machine of this user, with a `peerd` that all users can reach. Needs root.
+    pub fn for_user(id: u32) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("peerd");
         if fs::hard_link(crate::peerd_path(), &program).is_err() {
@@ -330,11 +330,8 @@ pub fn failed(output: Output, code: i32, parts: &[&str]) {
     }
 }
 
-/// Waits until `holds` returns true; panics after 20 s.
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(20);
-    while !holds() {
-        assert!(Instant::now() < end, "timed out: {what}");
-        std::thread::park_timeout(Duration::from_millis(5));
-    }
+/// Waits until `holds` returns true; panics after 20 s, the most that daemons may take to notice a change.
+#[track_caller]
+pub fn until(what: &str, holds: impl FnMut() -> bool) {
+    crate::within(Duration::from_secs(20), what, holds);
 }

@@ -25,19 +25,12 @@ pub fn testcfg(class: &str, suite: &str) -> String {
 impl Fixture {
     /// Creates a checkout of Node 18.20.4 with these files below `test/`. The names of their suites decide on the kinds.
     pub fn node(files: &[(&str, &str)]) -> Self {
-        let fixture = Self {
-            dir: tempfile::tempdir().unwrap(),
-        };
+        let fixture = Self::empty();
         let header = "#define NODE_MAJOR_VERSION 18\n#define NODE_MINOR_VERSION 20\n#define NODE_PATCH_VERSION 4\n";
         fixture.file("src/node_version.h", header);
         fixture.file("test/testpy/__init__.py", "ENV_PATTERN RLIMIT_AS_PATTERN");
         fixture.file("deps/uv/README", "");
-        fixture.file("out/Release/node", NODE);
-        fs::set_permissions(
-            fixture.path("out/Release/node"),
-            fs::Permissions::from_mode(0o755),
-        )
-        .unwrap();
+        fixture.program("out/Release/node", NODE);
         for (file, text) in files {
             fixture.file(&format!("test/{file}"), format!("{text}\n"));
             let Some((suite, _)) = file

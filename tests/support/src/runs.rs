@@ -24,22 +24,12 @@ pub fn mixed() -> Fixture {
 
 /// Returns the command `runner WORDS`, in the root of the tree and with its environment.
 pub fn command(tree: &Fixture, words: &str) -> Command {
-    let mut command = Command::new(runner_path());
-    command.envs(
-        tree.command(&[])
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
-    command
-        .env_remove("GITHUB_ACTIONS")
-        .env("XDG_CONFIG_HOME", tree.path("no-config"));
+    let mut command = tree.in_environment(runner_path());
+
     command
         .args(words.split_whitespace())
         .current_dir(tree.root());
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
 
@@ -59,7 +49,7 @@ pub fn ended(child: Child, code: i32) -> Ran {
 
 /// Fails unless a command has printed this text, on either stream.
 #[track_caller]
-pub fn says(ran: &Ran, text: &str) {
+pub fn printed(ran: &Ran, text: &str) {
     assert!(
         ran.all().contains(text),
         "{text:?} is not in: {}",

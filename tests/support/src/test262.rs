@@ -152,10 +152,7 @@ pub const LEFT_OUT: [&str; 2] = ["language/agent", "language/blocks"];
 
 /// Creates the checkout.
 pub fn checkout() -> Fixture {
-    let tree = Fixture::new();
-    for dir in ["out", "test/mjsunit"] {
-        fs::remove_dir_all(tree.path(dir)).unwrap();
-    }
+    let tree = Fixture::empty();
     tree.file("harness/assert.js", ASSERT);
     tree.file("harness/sta.js", STA);
     tree.file("harness/doneprintHandle.js", DONE);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use super::asking::{json, run, says, subcommand};
+use super::{json, run, says};
 use support::{Fixture, until};
 
 #[test]
@@ -33,7 +33,7 @@ fn a_wrong_name_gets_a_near_one() {
         (&["--peers", "1", "1"], "at most one RUN"),
         (&[], "expected one TEST"),
     ] {
-        let ran = subcommand(&tree, &[&["why"], args].concat());
+        let ran = tree.subcommand(&[&["why"], args].concat());
         assert!(
             ran.code() == Some(2) && ran.stderr().contains(error),
             "{args:?}: {}",
@@ -50,8 +50,7 @@ fn no_program_runs_that_a_record_names() {
         "kind = 'list'\nlist = '{shell} {dir}/list.js'\ncommand = '{shell} {name}'\n",
     );
     tree.file("test/own/list.js", "echo x");
-    tree.file("planted", "#!/bin/sh\ntouch \"$0.ran\"; echo x");
-    fs::set_permissions(tree.path("planted"), fs::Permissions::from_mode(0o755)).unwrap();
+    tree.program("planted", "#!/bin/sh\ntouch \"$0.ran\"; echo x");
     let [planted, log] =
         ["planted", "log.ndjson"].map(|name| tree.path(name).display().to_string());
     run(
@@ -68,7 +67,7 @@ fn no_program_runs_that_a_record_names() {
         0,
     );
     fs::remove_file(tree.path("planted.ran")).unwrap();
-    assert_eq!(subcommand(&tree, &["runs", "import", &log]).code(), Some(0));
+    assert_eq!(tree.subcommand(&["runs", "import", &log]).code(), Some(0));
     for run in ["1", "2", &log] {
         says(
             &tree,
@@ -105,10 +104,7 @@ fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
             "NO VERDICT",
         ],
     );
-    assert_eq!(
-        subcommand(&tree, &["why", "mjsunit/a", "2"]).code(),
-        Some(2)
-    );
+    assert_eq!(tree.subcommand(&["why", "mjsunit/a", "2"]).code(), Some(2));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use flotilla_messages::for_tests::skipped;
 use rustix::process::Signal;
 
-use super::asking::{json, says, seconds, subcommand};
+use super::{json, says, seconds};
 use support::machine::Machine;
 use support::runs::ended;
 use support::{Fixture, until};
@@ -79,7 +79,7 @@ fn end(tree: &Fixture, run: Child, code: i32) {
 /// Asks about a run that goes on, until the answer has this part.
 fn until_said(tree: &Fixture, question: &str, part: &str) {
     until(part, || {
-        subcommand(tree, &["why", question]).stdout().contains(part)
+        tree.subcommand(&["why", question]).stdout().contains(part)
     });
 }
 
@@ -255,7 +255,7 @@ fn slow_because_of_the_peer() {
         "a",
         "[ -n \"$FIXTURE\" ] || sleep $(cat test/mjsunit/delay)",
     )]);
-    super::asking::run(&tree, &[], 0);
+    super::run(&tree, &[], 0);
     tree.file(
         "test/mjsunit/delay",
         (2.0 * seconds(&tree, "mjsunit/a", "run") + 0.1).to_string(),

@@ -1,8 +1,52 @@
 //! `runner why`: the questions of users, each after real runs.
 
-mod asking;
 mod bad_input;
 #[cfg(target_os = "linux")]
 mod machines;
 mod rules;
 mod times;
+
+use serde_json::Value;
+use support::runs::{command, ended};
+use support::{Fixture, Ran};
+
+/// Asserts that the answer has all `parts`, and returns it. Blanks that align count as one.
+#[track_caller]
+fn says(tree: &Fixture, args: &[&str], parts: &[&str]) -> String {
+    let ran = tree.subcommand(&[&["why"], args].concat());
+    assert_eq!(ran.code(), Some(0), "{}", ran.all());
+    let text = ran
+        .stdout()
+        .split(' ')
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join(" ");
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is not in\n{}", ran.all());
+    }
+    text
+}
+
+/// Returns the answer for programs.
+fn json(tree: &Fixture, args: &[&str]) -> Value {
+    serde_json::from_str(&says(tree, &[args, &["--json"]].concat(), &[])).unwrap()
+}
+
+/// Returns a part of the time of a test in the last run, in seconds.
+fn seconds(tree: &Fixture, test: &str, part: &str) -> f64 {
+    json(tree, &[test])["results"][0]["time"][part]
+        .as_f64()
+        .unwrap()
+}
+
+/// Runs the default variant, and asserts the exit code.
+#[track_caller]
+fn run(tree: &Fixture, args: &[&str], code: i32) {
+    ended(
+        command(tree, "--variants=default")
+            .args(args)
+            .spawn()
+            .unwrap(),
+        code,
+    );
+}

@@ -1,6 +1,6 @@
 //! Why was it skipped, what is expected, where do its flags come from?
 
-use super::asking::{json, run, says};
+use super::{json, run, says};
 use support::{BUILD_CONFIG, Fixture, test262};
 
 fn tree(status: &str) -> Fixture {
@@ -158,7 +158,7 @@ fn each_flag_has_its_file_and_line() {
         "--variants=default,jitless,future",
         "--extra-flags=--more",
     ];
-    insta::assert_snapshot!(super::asking::subcommand(&tree, &args).stdout());
+    insta::assert_snapshot!(super::tree.subcommand(&args).stdout());
     tree.file(
         "test/own/suite.toml",
         "kind = 'files'\nfiles = '*.js'\ndirectives = '#'\nflags = ['--all']\n[[expect]]\ntests = 'x'\nretries = 2\n",

@@ -1,6 +1,6 @@
 //! Since when does it fail, and what did it wait for?
 
-use super::asking::{run, says, seconds};
+use super::{run, says, seconds};
 use support::Fixture;
 use support::runs::runner;
 
@@ -28,12 +28,8 @@ fn flaky_since_a_run_and_between_two_commits() {
             "rerun after an unexpected outcome",
         ],
     );
-    // The line of times may say "run 3 ms".
-    assert!(
-        text.lines()
-            .all(|line| line.contains("time listed") || !line.contains("run 3")),
-        "{text}"
-    );
+    // Without redaction, the time "run 3 ms" would read as a later run.
+    assert!(!tree.redact(&text).contains("run 3"), "{text}");
     run(&tree, &["mjsunit/other"], 0);
     let fails = "FAIL since run 4, PASS in run 3: commits cccccccccc..dddddddddd";
     says(
