@@ -1,0 +1,40 @@
+# The daily commands, for https://just.systems. The tests run with https://nexte.st.
+
+# List the commands
+default:
+    @just --list --unsorted
+
+# Format, and run clippy
+lint:
+    cargo fmt --all
+    cargo clippy --workspace --all-targets -- -D warnings
+
+# Run the unit tests, or those whose names match
+unit *filter:
+    cargo nextest run --workspace --lib {{filter}}
+
+# Run all tests, or those whose names match
+test *filter:
+    cargo nextest run --workspace {{filter}}
+
+# Run tests and accept what they print as their snapshots; then read the difference
+snapshots *filter:
+    INSTA_UPDATE=always cargo nextest run --workspace {{filter}}
+    git diff -- '*.snap'
+
+# Run the demo tree, with these options
+demo *options:
+    cargo run -- --root tests/demo {{options}}
+
+# Simulate histories of a cluster, such as `--count 100000` or `--replay 48`
+simulate *options:
+    cargo run --release -p flotilla-simulator --bin histories -- {{options}}
+
+# Measure a release build; see benches/README.md
+bench *options:
+    cargo build --release
+    benches/run.py {{options}}
+
+# Run all that must pass before a change lands
+ci:
+    .ci/run
