@@ -28,7 +28,7 @@ demo *options:
 
 # Simulate histories of a cluster, such as `--count 100000` or `--replay 48`
 simulate *options:
-    cargo run --release -p flotilla-simulator --bin histories -- {{options}}
+    cargo run --release -p flotilla-simulator -- histories {{options}}
 
 # Measure a release build; see benches/README.md
 bench *options:

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
-use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! A headless Chromium with one tab: what a user does in it, and what can be seen. It is driven by its DevTools
 //! protocol: JSON texts that end with a zero byte, over two pipes.
 
-use std::fs;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -246,7 +245,7 @@ const FLAGS: [&str; 9] = [
 ];
 
 /// The connection to one tab of a Chromium of its own, which is killed when this is dropped.
-struct DevTools {
+pub struct DevTools {
     chromium: Child,
     messages: Receiver<Value>,
     calls: u64,

@@ -624,7 +624,7 @@ fn a_test_that_allocates_otherwise_the_third_time_fails_with_both_hashes() {
     let ran = tree.run(&["mjsunit", "--json-test-results", &report.to_string_lossy()]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let runs = |name: &str| {
-        std::fs::read_to_string(tree.path(&format!("{name}.runs"))).map(|n| n.trim().to_owned())
+        fs::read_to_string(tree.path(&format!("{name}.runs"))).map(|n| n.trim().to_owned())
     };
     assert_eq!(
         runs("same").unwrap(),

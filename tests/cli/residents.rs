@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 
 use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process};

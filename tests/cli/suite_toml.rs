@@ -1,8 +1,6 @@
 //! Suites with a `suite.toml` through the real binary: the worked examples in `conf/suites`, and every possible error.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 
 use insta::assert_snapshot;
 use serde_json::Value;

@@ -17,7 +17,7 @@ use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, Identity};
 use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetStandings};
 
-use crate::cable::{Cable, Cables};
+use crate::cables::{Cable, Cables};
 
 /// Maximum time for anything before a test fails.
 pub const PATIENCE: Duration = Duration::from_secs(40);

@@ -1,15 +1,32 @@
-//! Runs with trusted peers that misbehave: every test has one verdict, and the run ends with the right exit code.
+//! Runs with trusted peers that misbehave: every test has one verdict, and the run ends with the right exit code. Such
+//! a peer is the other end of the Work port, written by hand.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use flotilla_messages::Outcome;
+use actix::{Actor, Addr, Context, Handler};
+use ed25519_dalek::SigningKey;
+use flotilla_cluster::proxy::{Reach, Target};
+use flotilla_messages::judge::Judgement;
+use flotilla_messages::port::work::{JudgedRun, MAX_NEWS, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::wire::Hello;
+use flotilla_messages::{Exit, Fingerprint, Outcome, Output, TestName};
+use flotilla_net::link::{
+    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls,
+    listen,
+};
+use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::scheduler::ConfirmFailures;
 use flotilla_suites::Tree;
+use support::Fixture;
 
 use crate::harness::Cluster;
-use crate::liar::{Given, Liar, Manner};
 use crate::run::{Ran, cluster, open, options, peers};
-use support::Fixture;
+use crate::visitor::{name, stranger};
 
 /// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail. One job of this
 /// machine takes half a second for them, so that a liar's link is up before the run is over.
@@ -151,4 +168,209 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
         ran.notices()
     );
     cluster.end().await;
+}
+
+/// Number of leases that a liar takes at a time.
+const CREDIT: u32 = 8;
+
+/// What a liar does with the tests it is given.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manner {
+    /// Reports at once that all have passed.
+    Passes,
+    /// Reports that the tests have started and that it is ready, again and again, and nothing else.
+    Silent,
+    /// Like `Silent`, but reports that withdrawn tests have failed.
+    FailsWhatIsWithdrawn,
+    /// Reports that its tests passed and then that they failed. Also reports failures of tests that other liars have,
+    /// and of tests that nobody has.
+    AnswersForOthers,
+    /// Reports without end on tests that it was not given.
+    Floods,
+    /// Gives every test back.
+    GivesBack,
+}
+
+/// A trusted peer that misbehaves.
+pub struct Liar {
+    listening: Listening,
+    key: SigningKey,
+}
+
+/// Which leases were given to which liar, shared by all liars of a run.
+pub type Given = Rc<RefCell<BTreeMap<u64, u8>>>;
+
+struct Host {
+    seed: u8,
+    manner: Manner,
+    given: Given,
+    links: BTreeMap<LinkId, Addr<Link<WorkMessage>>>,
+}
+
+impl Liar {
+    /// Listens for this client.
+    pub async fn listen(seed: u8, client: Fingerprint, manner: Manner, given: Given) -> Self {
+        let key: SigningKey = stranger(seed);
+        let tls = Tls::new(
+            &key,
+            Admission::TrustedKeys(TrustedKeys::from_iter([client])),
+        )
+        .unwrap();
+        let settings = Rc::new(Settings::new(Hello::of_this_build(4)));
+        let host = Host {
+            seed,
+            manner,
+            given,
+            links: BTreeMap::new(),
+        }
+        .start();
+        let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
+        let listening = listen(anywhere, tls, settings, Quotas::default(), host.recipient())
+            .await
+            .unwrap();
+        Self { listening, key }
+    }
+
+    pub fn target(&self) -> Target {
+        Target {
+            name: "liar".into(),
+            reach: Reach::Port(self.listening.address()),
+            key: Some(name(&self.key)),
+        }
+    }
+}
+
+impl Actor for Host {
+    type Context = Context<Self>;
+}
+
+/// Returns the news that a test has ended with this outcome.
+fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
+    let output = Output {
+        exit: Exit::Code(i32::from(outcome != Outcome::Pass)),
+        ..Output::default()
+    };
+    let judgement = Judgement { outcome, why: None };
+    RemoteNews::Finished {
+        lease,
+        ending: RemoteEnding::Judged(JudgedRun {
+            output,
+            judgement,
+            difference: None,
+        }),
+        queued: Duration::ZERO,
+    }
+}
+
+impl Host {
+    fn said(&mut self, link: &Addr<Link<WorkMessage>>, message: WorkMessage) {
+        let say = |message| link.do_send(SendMessage(message));
+        let news = |news: Vec<RemoteNews>| {
+            for some in news.chunks(MAX_NEWS) {
+                say(WorkMessage::News(some.to_vec()));
+            }
+        };
+        let ready = || say(WorkMessage::Ready { credit: CREDIT });
+        match message {
+            WorkMessage::Packet(_) => ready(),
+            WorkMessage::Assign(leases) => {
+                let numbers: Vec<u64> = leases.iter().map(|lease| lease.lease).collect();
+                self.given
+                    .borrow_mut()
+                    .extend(numbers.iter().map(|lease| (*lease, self.seed)));
+                let all = |outcome| {
+                    numbers
+                        .iter()
+                        .map(|lease| ended(*lease, outcome))
+                        .collect::<Vec<_>>()
+                };
+                match self.manner {
+                    Manner::Passes => news(all(Outcome::Pass)),
+                    Manner::Silent | Manner::FailsWhatIsWithdrawn => {
+                        let started = |lease: &u64| RemoteNews::Started {
+                            lease: *lease,
+                            name: a_name(),
+                        };
+                        news(numbers.iter().map(started).collect());
+                        (0..100).for_each(|_| ready());
+                    }
+                    Manner::AnswersForOthers => {
+                        // Results for leases that other liars have, and for leases that nobody has.
+                        let given = self.given.borrow();
+                        let others = given
+                            .iter()
+                            .filter(|(_, seed)| **seed != self.seed)
+                            .map(|(lease, _)| *lease);
+                        news(
+                            others
+                                .chain([u64::MAX, 1 << 40])
+                                .map(|other| ended(other, Outcome::Fail))
+                                .collect(),
+                        );
+                        news(all(Outcome::Pass));
+                        news(all(Outcome::Fail));
+                    }
+                    Manner::Floods => {
+                        for _ in 0..100 {
+                            news(
+                                (0..64)
+                                    .map(|lease| ended(1_000_000 + lease, Outcome::Crash))
+                                    .collect(),
+                            );
+                        }
+                    }
+                    Manner::GivesBack => {
+                        let back = |lease: &u64| RemoteNews::Finished {
+                            lease: *lease,
+                            ending: RemoteEnding::Withdrawn,
+                            queued: Duration::ZERO,
+                        };
+                        news(numbers.iter().map(back).collect());
+                    }
+                }
+            }
+            WorkMessage::Withdraw(leases) if self.manner == Manner::FailsWhatIsWithdrawn => {
+                news(
+                    leases
+                        .into_iter()
+                        .map(|lease| ended(lease, Outcome::Fail))
+                        .collect(),
+                );
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns a name that no test has.
+fn a_name() -> TestName {
+    TestName {
+        suite: "liar".into(),
+        name: "\u{1b}[2J".into(),
+        variant: "default".into(),
+        detail: None,
+    }
+}
+
+impl Handler<LinkNews<WorkMessage>> for Host {
+    type Result = ();
+
+    fn handle(&mut self, LinkNews { link, what }: LinkNews<WorkMessage>, _: &mut Self::Context) {
+        match what {
+            LinkEvent::Up(up) => {
+                up.link
+                    .do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
+                self.links.insert(link, up.link);
+            }
+            LinkEvent::Message(message) => {
+                if let Some(link) = self.links.get(&link).cloned() {
+                    self.said(&link, message);
+                }
+            }
+            LinkEvent::Ended(_) => {
+                self.links.remove(&link);
+            }
+            LinkEvent::Suspected | LinkEvent::Recovered => {}
+        }
+    }
 }

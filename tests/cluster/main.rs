@@ -5,7 +5,6 @@
 #![allow(clippy::expect_used, clippy::panic, reason = "likewise")]
 
 mod blobs;
-mod cable;
 mod cables;
 mod changes;
 mod confined;
@@ -13,24 +12,16 @@ mod crowd;
 mod defects;
 mod disks;
 mod early;
-mod engines;
 mod equality;
 mod harness;
 mod hostile;
-mod liar;
+mod inputs;
 mod liars;
 mod local;
-mod manners;
-mod mesh;
-mod node;
-mod own_suites;
-mod ports;
 mod redial;
-mod reruns;
 mod run;
-mod sharing;
 mod strangers;
-mod test262;
+mod suites;
 mod trust;
 mod versions;
 mod visitor;

@@ -8,7 +8,7 @@ use flotilla_cluster::daemon_client::DaemonSession;
 use flotilla_daemon::Daemon;
 use flotilla_messages::{EventKind, TestReport};
 
-use crate::cable::Cable;
+use crate::cables::Cable;
 use crate::harness::{Cluster, Polls};
 use crate::run::{Ran, cluster, gated_tree, open, options, peers, slow_tree};
 

@@ -3,7 +3,7 @@
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_net::trust::{Command, CommandError};
 
-use crate::cable::Cable;
+use crate::cables::Cable;
 use crate::harness::{Cluster, linked, usable};
 
 #[actix_rt::test]

@@ -12,7 +12,7 @@ use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
 
-use crate::cable::Cable;
+use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, serial};
 use support::client::{Client, Files, lease};
 

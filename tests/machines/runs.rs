@@ -312,9 +312,9 @@ fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
         own.done(&["peers", "--json"])
             .contains(r#""refuses_every_run":true"#)
     };
-    std::fs::write(peer.path("blobs"), "in the way of the store").unwrap();
+    fs::write(peer.path("blobs"), "in the way of the store").unwrap();
     assert_eq!([5, 5].map(shown_after_run), [false, true]);
-    std::fs::remove_file(peer.path("blobs")).unwrap();
+    fs::remove_file(peer.path("blobs")).unwrap();
     assert!(!shown_after_run(0));
 }
 

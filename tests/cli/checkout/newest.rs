@@ -1,7 +1,6 @@
 //! A tree of V8 15.6 whose runner is the stand-in in `v8_runner`.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 
 use flotilla_messages::for_tests::skipped;
 use serde_json::Value;

@@ -9,7 +9,7 @@ mod processes;
 mod reports;
 
 use serde_json::Value;
-use support::{Fixture, Ran, says};
+use support::{Fixture, says};
 
 /// Returns the names of the tests that would run, with blanks between them.
 #[track_caller]

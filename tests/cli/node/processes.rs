@@ -1,11 +1,11 @@
 //! What the process of a test gets, which tests may share a network, and how a process is judged.
 
-use std::collections::{BTreeSet};
-use std::{fs};
-use std::process::{Command};
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
 
-use flotilla_execution::preparation::{check_isolation};
-use flotilla_messages::for_tests::{skipped};
+use flotilla_execution::preparation::check_isolation;
+use flotilla_messages::for_tests::skipped;
 use support::{Fixture, Ran, runner_path, says};
 
 #[test]

@@ -314,7 +314,7 @@ fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
 
     let other = Fixture::new();
     for (from, to) in [(record, "copy"), ("1.zip", "1.zip"), ("2.zip", "2.zip")] {
-        other.file(to, std::fs::read(tree.path(from)).unwrap());
+        other.file(to, fs::read(tree.path(from)).unwrap());
     }
     runner(&other, "runs import 1.zip", 0);
     runner(&other, "runs merge 1 2.zip", 0);
@@ -324,7 +324,7 @@ fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
     printed(&runner(&other, "runs import copy", 2), REFUSAL);
     other.file(
         "log",
-        zstd::decode_all(&std::fs::read(other.path("copy")).unwrap()[..]).unwrap(),
+        zstd::decode_all(&fs::read(other.path("copy")).unwrap()[..]).unwrap(),
     );
     runner(&other, "runs import log", 0);
     printed(&runner(&other, "runs replay 3", 1), "2 failed");

@@ -87,12 +87,12 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
         5,
         &["launch-1", "no such container"],
     );
-    let says = ran(
+    let failed = ran(
         &tree.root(),
         &home,
         &["--launch=echo exec failed", "--local-jobs=0"],
     );
-    says(&says, 5, &["started no worker: exec failed"]);
+    says(&failed, 5, &["started no worker: exec failed"]);
     let hangs = format!("--launch=FIXTURE={} exec sleep 1000", home.root().display());
     says(
         &ran(&tree.root(), &home, &[&hangs, "--peer-timeout=1000"]),

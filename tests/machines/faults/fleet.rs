@@ -1,6 +1,5 @@
 //! The runner's own machine and its peers, whose disks may be small.
 
-use std::fs;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -8,7 +7,6 @@ use std::process::{Child, Stdio};
 
 use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process};
-use support;
 use support::bridge::{Bridge, Host, succeeded_all, tool, usable};
 use support::machine::Machine;
 

@@ -1,8 +1,5 @@
 //! A Node.js checkout whose `node` is a shell script that runs each test's file as a shell script.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-
 use super::Fixture;
 
 /// Answers `-e` as a binary of Node would. Otherwise the last argument that is a script is the test.

@@ -1,7 +1,5 @@
 //! A small checkout of test262, with the verdicts of its tests on the built-in shell.
 
-use std::fs;
-
 use super::Fixture;
 
 const ASSERT: &str = "function assert(x, why) { if (x !== true) throw new Test262Error(why); }\n\

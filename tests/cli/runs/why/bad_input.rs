@@ -1,7 +1,6 @@
 //! Wrong names, and records that are unfinished, damaged or hostile.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 
 use super::{json, run, says};
 use support::{Fixture, until};

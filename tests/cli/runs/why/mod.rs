@@ -7,8 +7,8 @@ mod rules;
 mod times;
 
 use serde_json::Value;
+use support::Fixture;
 use support::runs::{command, ended};
-use support::{Fixture, Ran};
 
 /// Asserts that the answer has all `parts`, and returns it. Blanks that align count as one.
 #[track_caller]

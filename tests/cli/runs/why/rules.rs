@@ -158,7 +158,7 @@ fn each_flag_has_its_file_and_line() {
         "--variants=default,jitless,future",
         "--extra-flags=--more",
     ];
-    insta::assert_snapshot!(super::tree.subcommand(&args).stdout());
+    insta::assert_snapshot!(tree.subcommand(&args).stdout());
     tree.file(
         "test/own/suite.toml",
         "kind = 'files'\nfiles = '*.js'\ndirectives = '#'\nflags = ['--all']\n[[expect]]\ntests = 'x'\nretries = 2\n",

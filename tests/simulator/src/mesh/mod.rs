@@ -1,11 +1,13 @@
 //! Simulates a mesh of idle daemons over their real cores, and measures what each of them costs.
 //!
-//! `cargo run --release -p flotilla-actors --example mesh [DAEMONS]`; 1000 need about 3 GB of memory.
+//! `cargo run --release -p flotilla-simulator -- mesh [DAEMONS]`; 1000 need about 3 GB of memory.
 //!
 //! CPU is the time in the cores and for signatures. Sockets, TLS, encoding and heartbeats are left out, and so is the
-//! memory of a daemon without peers: `benches/mesh.py` measures real ones. `tests/cluster/mesh.rs` uses the same world.
+//! memory of a daemon without peers: `benches/run.py idle` measures a real one.
 
 mod node;
+#[cfg(test)]
+mod tests;
 mod world;
 
 use std::error::Error;
@@ -20,11 +22,8 @@ const PER_HUB: usize = 100;
 /// The ticks that are measured: in these, every daemon announces itself.
 const IDLE: u32 = 300;
 
-fn main() -> Result<(), Box<dyn Error>> {
-    let size: usize = std::env::args()
-        .nth(1)
-        .map_or(Ok(1000), |word| word.parse())?
-        .max(2);
+/// Simulates this many daemons and prints what each costs. Fails if a target is missed.
+pub fn measure(size: usize) -> Result<(), Box<dyn Error>> {
     let hub = |host: usize| host.checked_sub(1).map(|before| before / PER_HUB);
     let setup = |host| {
         let below = (0..size).filter(|other| hub(*other) == Some(host));

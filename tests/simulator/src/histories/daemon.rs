@@ -16,11 +16,11 @@ use flotilla_net::link::{Admission, LinkId, SHUTTING_DOWN};
 use flotilla_net::membership::{self, Destination, Way};
 use flotilla_net::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
 
-use crate::network::Listener;
-use crate::plan::{KEYS, MILLI, SECOND, address, key, machine_at};
-use crate::room::{Pid, Room, Timer, effects};
-use crate::step::{News, Socket, Step};
-use crate::work::WorkPort;
+use super::network::Listener;
+use super::plan::{KEYS, MILLI, SECOND, address, key, machine_at};
+use super::room::{Pid, Room, Timer, effects};
+use super::step::{News, Socket, Step};
+use super::work::WorkPort;
 
 pub struct Daemon {
     pub pid: Pid,

@@ -15,12 +15,12 @@ use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_net::link::{KEY_NOT_TRUSTED, LinkId};
 use flotilla_net::trust::TrustedKeys;
 
-use crate::audit::GRACE;
-use crate::network::exporter;
-use crate::plan::{Lie, MILLI, Micros, key};
-use crate::pool::{Execution, NO_SPACE, Pool};
-use crate::room::{Room, Timer, effects};
-use crate::step::{News, Socket, Step};
+use super::audit::GRACE;
+use super::network::exporter;
+use super::plan::{Lie, MILLI, Micros, key};
+use super::pool::{Execution, NO_SPACE, Pool};
+use super::room::{Room, Timer, effects};
+use super::step::{News, Socket, Step};
 
 /// The longest time for any work on the disk.
 const DISK: Micros = 100 * MILLI;

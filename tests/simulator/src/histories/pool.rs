@@ -6,9 +6,9 @@ use std::time::Duration;
 use flotilla_execution::executor::{Death, ExecutorEventKind, Judged, LeaseId, LeaseResult};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output, TestCase};
 
-use crate::plan::{ANCHOR, MILLI, Nature, Test};
-use crate::room::Room;
-use crate::step::{Socket, Step};
+use super::plan::{ANCHOR, MILLI, Nature, Test};
+use super::room::Room;
+use super::step::{Socket, Step};
 
 pub const NO_SPACE: &str = "no space left";
 

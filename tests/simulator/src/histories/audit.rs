@@ -9,9 +9,9 @@ use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
 
-use crate::plan::{ANCHOR, MILLI, Micros, Nature, key};
-use crate::pool::{NO_SPACE, stamp};
-use crate::room::Room;
+use super::plan::{ANCHOR, MILLI, Micros, Nature, key};
+use super::pool::{NO_SPACE, stamp};
+use super::room::Room;
 
 pub const ENDINGS: &str = "runs, by their ending";
 const LEASES: &str = "leases, by their ending";

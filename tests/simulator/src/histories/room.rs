@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use fastrand::Rng;
 use flotilla_messages::statement::SignedStatement;
 
-use crate::ledger::Ledger;
-use crate::network::{Endpoint, Listener};
-use crate::plan::{Lie, Micros, Plan, SECOND};
-use crate::step::Step;
+use super::ledger::Ledger;
+use super::network::{Endpoint, Listener};
+use super::plan::{Lie, Micros, Plan, SECOND};
+use super::step::Step;
 
 /// How often things happened, by heading and name.
 pub type Tally = BTreeMap<(&'static str, &'static str), u64>;

@@ -13,7 +13,7 @@ use flotilla_net::{membership, trust};
 use flotilla_scheduler::aggregator::AggregatorMsg;
 use flotilla_scheduler::scheduler;
 
-use crate::plan::{Fault, MILLI};
+use super::plan::{Fault, MILLI};
 
 /// One end of a connection. The end that dials is even, the other one is the next number.
 pub type Socket = usize;

@@ -6,7 +6,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_net::trust::{Input, State, TrustRecord, TrustedKeys};
 
-use crate::plan::{KEYS, key};
+use super::plan::{KEYS, key};
 
 #[derive(Default)]
 pub struct Ledger {

@@ -13,9 +13,9 @@ use flotilla_net::link::{
 use flotilla_net::membership::{self, Way};
 use flotilla_net::trust::TrustedKeys;
 
-use crate::plan::{MILLI, Micros, SECOND, address, key, machine_at, one_in};
-use crate::room::{Pid, Room, Timer, WORLD, effects};
-use crate::step::{Frame, News, Socket, Step};
+use super::plan::{MILLI, Micros, SECOND, address, key, machine_at, one_in};
+use super::room::{Pid, Room, Timer, WORLD, effects};
+use super::step::{Frame, News, Socket, Step};
 
 static STATUS_TIMING: LazyLock<Timing> = LazyLock::new(|| Settings::default().timing);
 

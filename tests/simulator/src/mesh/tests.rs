@@ -1,15 +1,11 @@
 //! More daemons than can all link to each other, simulated over their real cores. A tick is a second.
 
-#[path = "../../actors/examples/mesh/node.rs"]
-mod node;
-#[path = "../../actors/examples/mesh/world.rs"]
-mod world;
-
 use flotilla_daemon::status::FULL_MESH;
 use flotilla_net::membership;
 use flotilla_net::trust::{self, Policy};
-use node::Input;
-use world::{Setup, World, address};
+
+use super::node::Input;
+use super::world::{Setup, World, address};
 
 const SIZE: usize = 70;
 const LAST: usize = SIZE - 1;

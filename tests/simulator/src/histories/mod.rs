@@ -1,20 +1,8 @@
 //! Runs all pure cores together in simulated rooms with faults, and checks invariants: see `docs/simulator.md`.
 //!
-//! `cargo run --release -p flotilla-actors --example histories -- --count 100000`
-//!
-//! | file | holds |
-//! |---|---|
-//! | `plan` | what a seed stands for: machines, runs, tests, faults |
-//! | `step` | everything that can happen, and its line in a trace |
-//! | `room` | time, clocks, dice, and the steps to come |
-//! | `network` | connections between the cores of links |
-//! | `pool` | job slots: the local pool, or a job host |
-//! | `ledger` | a machine's trust on disk, and the invariants of trust |
-//! | `work` | the cores of a Work port |
-//! | `daemon` | the other cores of a daemon |
-//! | `audit` | the invariants of a run |
-//! | `runner` | the cores of a run |
-//! | `world` | one history, from the first boot to the last check |
+//! A seed stands for a [`plan`]: machines, runs, tests and faults. A [`world`] plays it step by step in a [`room`] with
+//! simulated time, where daemons and runners are the real cores, wired as their actors wire them. The [`audit`] checks
+//! the invariants of runs, and the [`ledger`] those of trust.
 
 #![expect(
     clippy::expect_used,
@@ -45,13 +33,13 @@ use plan::{FaultKind, Mode, Plan};
 use room::Tally;
 use world::World;
 
-const COMMAND: &str = "cargo run --release -p flotilla-actors --example histories --";
-const USAGE: &str = "[--count N] [--first SEED] [--mode safety|liveness] [--replay SEED]";
+const COMMAND: &str = "cargo run --release -p flotilla-simulator -- histories";
 /// The seeds that `cargo test` tries.
 const DEFAULT_COUNT: u64 = 2000;
 const MAX_SHOWN: usize = 20;
 
-struct Options {
+/// Which histories to simulate.
+pub struct Options {
     first: u64,
     count: u64,
     /// `None`: by the seed.
@@ -60,7 +48,8 @@ struct Options {
 }
 
 impl Options {
-    fn parse(mut words: impl Iterator<Item = String>) -> Option<Self> {
+    /// Returns `None` if the words are not understood.
+    pub fn parse(mut words: impl Iterator<Item = String>) -> Option<Self> {
         let mut options = Self {
             first: 0,
             count: DEFAULT_COUNT,
@@ -91,7 +80,7 @@ struct Findings {
 }
 
 impl Findings {
-    fn of_seed(seed: u64, mode: Option<Mode>, trace: bool) -> Self {
+    fn from_seed(seed: u64, mode: Option<Mode>, trace: bool) -> Self {
         let mode = mode.unwrap_or(Mode::ALL[(seed % 2) as usize]);
         match catch_unwind(|| World::new(Plan::new(seed, mode), trace).run()) {
             Ok(tally) => Self {
@@ -115,10 +104,10 @@ impl Findings {
         }
     }
 
-    fn of_seeds(seeds: Range<u64>, mode: Option<Mode>) -> Self {
+    fn from_seeds(seeds: Range<u64>, mode: Option<Mode>) -> Self {
         seeds
             .into_par_iter()
-            .map(|seed| Self::of_seed(seed, mode, false))
+            .map(|seed| Self::from_seed(seed, mode, false))
             .reduce(Self::default, Self::merge)
     }
 
@@ -151,24 +140,21 @@ impl Findings {
     }
 }
 
-fn main() -> ExitCode {
-    let Some(Options {
+/// Simulates histories and prints what happened in them. Fails if one violates an invariant.
+pub fn check(options: Options) -> ExitCode {
+    let Options {
         first,
         count,
         mode,
         replay,
-    }) = Options::parse(std::env::args().skip(1))
-    else {
-        eprintln!("usage: {COMMAND} {USAGE}");
-        return ExitCode::from(2);
-    };
+    } = options;
     let findings = if let Some(seed) = replay {
-        Findings::of_seed(seed, mode, true)
+        Findings::from_seed(seed, mode, true)
     } else {
         // Violations are listed at the end; a replay shows where they are raised.
         std::panic::set_hook(Box::new(|_| {}));
         let begun = Instant::now();
-        let findings = Findings::of_seeds(first..first.saturating_add(count), mode);
+        let findings = Findings::from_seeds(first..first.saturating_add(count), mode);
         findings.print();
         let violations = findings.violations.len();
         let seconds = begun.elapsed().as_secs_f64();
@@ -182,7 +168,7 @@ fn main() -> ExitCode {
 
 #[test]
 fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
-    let findings = Findings::of_seeds(0..DEFAULT_COUNT, None);
+    let findings = Findings::from_seeds(0..DEFAULT_COUNT, None);
     findings.print();
     assert_eq!(findings.violations.len(), 0);
     let kinds = |heading| {
@@ -201,7 +187,7 @@ fn histories_with_every_fault_and_every_ending_violate_no_invariant() {
 #[test]
 fn a_seed_gives_the_same_history_each_time() {
     assert_eq!(
-        Findings::of_seeds(0..20, None),
-        Findings::of_seeds(0..20, None)
+        Findings::from_seeds(0..20, None),
+        Findings::from_seeds(0..20, None)
     );
 }

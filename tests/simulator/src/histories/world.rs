@@ -9,13 +9,13 @@ use flotilla_messages::statement::{LIFETIME, SKEW};
 use flotilla_net::trust;
 use flotilla_scheduler::scheduler;
 
-use crate::audit::ENDINGS;
-use crate::daemon::Daemon;
-use crate::network::reset;
-use crate::plan::{Fault, FaultKind, KEYS, Micros, Mode, Plan, SECOND, key};
-use crate::room::{Pid, Process, Room, Tally, WORLD};
-use crate::runner::Runner;
-use crate::step::Step;
+use super::audit::ENDINGS;
+use super::daemon::Daemon;
+use super::network::reset;
+use super::plan::{Fault, FaultKind, KEYS, Micros, Mode, Plan, SECOND, key};
+use super::room::{Pid, Process, Room, Tally, WORLD};
+use super::runner::Runner;
+use super::step::Step;
 
 pub const FAULTS: &str = "faults during a run";
 

@@ -20,13 +20,13 @@ use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
 use flotilla_scheduler::scheduler::{self, FailureLimit, NoHistory, Reruns};
 
-use crate::audit::Audit;
-use crate::daemon::{Daemon, stored_trust};
-use crate::network::{exporter, reset};
-use crate::plan::{KEYS, MILLI, SECOND, address, key, machine_at, pick};
-use crate::pool::Pool;
-use crate::room::{Pid, Room, effects};
-use crate::step::{News, Socket, Step};
+use super::audit::Audit;
+use super::daemon::{Daemon, stored_trust};
+use super::network::{exporter, reset};
+use super::plan::{KEYS, MILLI, SECOND, address, key, machine_at, pick};
+use super::pool::Pool;
+use super::room::{Pid, Room, effects};
+use super::step::{News, Socket, Step};
 
 const LOCAL: ExecutorId = ExecutorId(0);
 /// `--infra-wait`: longer than all faults of the liveness mode together.
