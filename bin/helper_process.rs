@@ -1,4 +1,4 @@
-//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job host, and
+//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job process, and
 //! the preparation of a test.
 
 use std::ffi::OsString;
@@ -6,15 +6,15 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use flotilla_execution::{preparation, reaper};
-use flotilla_sandbox::job_host;
+use flotilla_sandbox::job_process;
 use flotilla_shell;
 
 /// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.
 const SHELL: &str = "--subcommand=shell";
 /// The first argument that makes a program the reaper; internal.
 const REAPER: &str = "--reaper";
-/// The first argument that makes a program a job host or its supervisor; internal.
-const JOB_HOST: &str = "--job-host";
+/// The first argument that makes a program a job process or its supervisor; internal.
+const JOB_PROCESS: &str = "--job-process";
 
 /// Returns the words that start `program` as the built-in shell.
 pub fn shell_command(program: &Path) -> Vec<OsString> {
@@ -31,9 +31,9 @@ pub fn reaper_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), REAPER.into()]
 }
 
-/// Returns the words that start this program as a job host: this very version, even if its file has been replaced.
-pub fn job_host_command() -> Vec<OsString> {
-    vec!["/proc/self/exe".into(), JOB_HOST.into()]
+/// Returns the words that start this program as a job process: this very version, even if its file has been replaced.
+pub fn job_process_command() -> Vec<OsString> {
+    vec!["/proc/self/exe".into(), JOB_PROCESS.into()]
 }
 
 /// Runs the helper process that a command line, given without the program's name, asks for; `None` if it asks for none.
@@ -44,7 +44,7 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
         REAPER => Some(reaper::main(
             rest.first().and_then(|run| run.to_str()).unwrap_or(""),
         )),
-        JOB_HOST => Some(job_host::main(rest)),
+        JOB_PROCESS => Some(job_process::main(rest)),
         preparation::OPTION => Some(preparation::main(rest)),
         _ => None,
     }

@@ -1,4 +1,4 @@
-//! The executor of this machine under `runner --sandbox`: its pool runs in a job host.
+//! The executor of this machine under `runner --sandbox`: its pool runs in a job process.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,12 +20,12 @@ use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{CaseId, Cases, TestCase};
 use flotilla_runtime::shell::run_later;
 use flotilla_sandbox::confine::Confinement;
-use flotilla_sandbox::job_host::{HostOwner, HostSetup, JobHost};
+use flotilla_sandbox::job_process::{JobOwner, JobProcess, JobSetup};
 
 /// How the tests on this machine are confined.
 #[derive(Clone, Debug)]
 pub struct SandboxOptions {
-    /// The command that starts a [job host](flotilla_sandbox::job_host).
+    /// The command that starts a [job process](flotilla_sandbox::job_process).
     pub command: Vec<OsString>,
     /// What tests may access. They also get a temporary directory, which is their HOME and TMPDIR.
     pub confinement: Confinement,
@@ -86,14 +86,14 @@ fn start_reviews(
     Ok(queue)
 }
 
-/// The job host of a run.
+/// The job process of a run.
 pub(super) struct Sandbox {
-    pub host: JobHost,
+    pub host: JobProcess,
     leases: Rc<SandboxLeases>,
 }
 
 impl Sandbox {
-    /// Starts a job host that runs tests as a pool with this setup would.
+    /// Starts a job process that runs tests as a pool with this setup would.
     pub fn start(
         executor: ExecutorId,
         jobs: NonZeroUsize,
@@ -105,7 +105,7 @@ impl Sandbox {
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
         scratch::make(&setup.scratch)?;
-        let host_setup = HostSetup {
+        let host_setup = JobSetup {
             run: setup.run,
             jobs,
             builtin: setup.builtin,
@@ -114,7 +114,7 @@ impl Sandbox {
             writes_expected: setup.writes_expected,
             viewed: setup.viewer.is_some(),
             trials: setup.trials.all(),
-            ..HostSetup::of_sandbox(confinement, &setup.launcher, &setup.scratch)
+            ..JobSetup::of_sandbox(confinement, &setup.launcher, &setup.scratch)
         };
         let leases = Rc::new(SandboxLeases {
             executor,
@@ -124,13 +124,13 @@ impl Sandbox {
             claimed: RefCell::default(),
         });
         let for_events = Rc::clone(&leases);
-        let owner = HostOwner {
+        let owner = JobOwner {
             trial_failed: Box::new(move |reason| setup.trials.report(reason)),
             viewer: setup.viewer,
-            ..HostOwner::of(move |kind| for_events.report(kind))
+            ..JobOwner::of(move |kind| for_events.report(kind))
         };
         Ok(Self {
-            host: JobHost::start(&command, &host_setup, owner)?,
+            host: JobProcess::start(&command, &host_setup, owner)?,
             leases,
         })
     }

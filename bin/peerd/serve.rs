@@ -124,14 +124,14 @@ async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
     }
 }
 
-/// The settings for tests of other machines. This program is also their built-in shell and job host.
+/// The settings for tests of other machines. This program is also their built-in shell and job process.
 fn work_settings(work: &config::Work) -> WorkSettings {
     log::info!("limits of a job: {}", work.limits());
     let cgroups = delegated_cgroup()
         .inspect(|_| log::info!("jobs are limited by cgroups"))
         .inspect_err(|error| log::info!("jobs are limited without cgroups: {error}"));
     let own = WorkSettings {
-        job_host: helper_process::job_host_command(),
+        job_process: helper_process::job_process_command(),
         confine: work.confine.into(),
         network: work.network.into(),
         limits: JobLimits {

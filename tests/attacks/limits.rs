@@ -132,14 +132,14 @@ fn a_job_cannot_keep_the_machine_forever() {
 
 /// Regression: the job kept all job slots, beyond `max-test-seconds`.
 #[test]
-fn a_test_that_stops_its_job_host_ends_its_job() {
+fn a_test_that_stops_its_job_process_ends_its_job() {
     let Some(guest) = Guest::of("partial", "") else {
         return;
     };
     assert_ends(
         &guest,
         "kill -STOP $PPID; sleep 100",
-        "the job host was stopped",
+        "the job process was stopped",
     );
 }
 

@@ -1,4 +1,4 @@
-//! `runner --sandbox`: the same job host for this machine's own tests.
+//! `runner --sandbox`: the same job process for this machine's own tests.
 
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;

@@ -309,7 +309,7 @@ pub fn settings(network: Network, route: Route) -> Settings {
         timing,
         route,
         work_settings: WorkSettings {
-            job_host: vec![support::peerd_path().into(), "--job-host".into()],
+            job_process: vec![support::peerd_path().into(), "--job-process".into()],
             // As well as this machine can.
             confine: Extent::Off,
             // All peers share a thread.

@@ -102,7 +102,7 @@ async fn a_second_run_of_the_same_key_and_tree_gets_the_next_free_slot_and_its_o
         first.say(WorkMessage::Assign(vec![lease(number, "long")]));
         first.started(number).await;
     }
-    // These wait in the job host.
+    // These wait in the job process.
     first.say(WorkMessage::Assign(vec![
         lease(3, "long"),
         lease(4, "long"),

@@ -75,7 +75,7 @@ pub enum WorkerError {
         /// The system's error.
         source: io::Error,
     },
-    /// No job host can be started; the reason.
+    /// No job process can be started; the reason.
     #[error("{0}")]
     Host(String),
     /// There is no runner at this place, or it has refused the worker.

@@ -135,8 +135,8 @@ impl ExecutorEventKind {
 /// What died while tests ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
-    /// The job host: it was killed, or its tests exceeded a limit.
-    JobHost,
+    /// The job process: it was killed, or its tests exceeded a limit.
+    JobProcess,
     /// The peer's daemon, as far as is known: its connection was closed without Bye.
     Daemon,
 }

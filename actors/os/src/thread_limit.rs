@@ -20,7 +20,7 @@ pub fn explain_thread_panics() {
     let others = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if is_about_thread_limit(&panic.to_string()) {
-            // The processes of job hosts have no logger.
+            // The processes of job processes have no logger.
             let _ = writeln!(io::stderr(), "runner: cannot start a thread{THREAD_LIMIT}");
         } else {
             others(panic);

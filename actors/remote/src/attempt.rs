@@ -9,7 +9,7 @@ use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Exit, Judgement, LeftBehind, Outcome, Output, TestCase};
-use flotilla_sandbox::job_host::probe_failure;
+use flotilla_sandbox::job_process::probe_failure;
 use flotilla_wrapper::{Ending, STREAM_LIMIT, Step};
 use tokio::sync::OnceCell;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use flotilla_daemon::work::environment;
+use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
@@ -40,7 +40,7 @@ impl Planner {
             }
             _ => None,
         };
-        let (env, _) = environment(Path::new(TMP), libraries, &packet.env, &[]);
+        let (env, _) = guest_environment(Path::new(TMP), libraries, &packet.env, &[]);
         let env = env
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))

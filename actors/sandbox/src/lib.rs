@@ -3,5 +3,5 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod confine;
-pub mod job_host;
+pub mod job_process;
 pub mod limits;

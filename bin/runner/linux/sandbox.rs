@@ -8,11 +8,11 @@ use flotilla_execution::process::Launcher;
 use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
 use flotilla_os::ReadRoot;
 use flotilla_sandbox::confine::{Confinement, JobNetwork};
-use flotilla_sandbox::job_host::{detect, list_confined};
+use flotilla_sandbox::job_process::{detect, list_confined};
 use flotilla_store::engine::survey;
 use flotilla_suites::{Inputs, Products};
 
-use crate::helper_process::job_host_command;
+use crate::helper_process::job_process_command;
 use crate::runner::config::settings::Settings;
 use crate::runner::tree::environment::{self, library_path};
 use crate::runner::tree::root::TreeRoot;
@@ -34,7 +34,7 @@ pub async fn options(
         .map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
     let mut least = confinement(root, inputs)?;
     least.read.push(program.into());
-    let command = job_host_command();
+    let command = job_process_command();
     let best = detect(&command, least).await?;
     if let Some(warning) = best.warning {
         notice!("runner: warning: {warning}");
@@ -163,6 +163,6 @@ impl ListRunner for SandboxedCommands {
         );
         let mut least = confinement(&self.root, inputs)?;
         least.read.extend(self.readable.iter().map(Into::into));
-        list_confined(&job_host_command(), least, &self.launcher, command)
+        list_confined(&job_process_command(), least, &self.launcher, command)
     }
 }

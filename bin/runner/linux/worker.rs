@@ -10,7 +10,7 @@ use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
 use flotilla_os::{allow_descriptors, host_name};
 
-use crate::helper_process::{job_host_command, shell_command};
+use crate::helper_process::{job_process_command, shell_command};
 use crate::runner;
 use crate::runner::config::{cache_directory, expanded};
 use crate::runner::session::run;
@@ -89,7 +89,7 @@ impl WorkerCommand {
         let builtin = shell_command(&std::env::current_exe()?);
         let settings = WorkSettings {
             builtin,
-            job_host: job_host_command(),
+            job_process: job_process_command(),
             ..WorkSettings::default()
         };
         let mut term = signal(SignalKind::terminate())?;

@@ -88,7 +88,7 @@ pub struct JobActivity {
 pub enum JobStage {
     /// Inputs are on their way.
     Receiving,
-    /// The workspace and the job host are being made ready.
+    /// The workspace and the job process are being made ready.
     Preparing,
     /// It takes tests.
     Working,

@@ -127,7 +127,7 @@ pub enum WorkMessage {
     },
     /// Client to peer: nothing more will be assigned, and results of open leases are no longer needed.
     Done,
-    /// Peer to client: the job host died, and with it the tests that were reported as started and not as finished. Only
+    /// Peer to client: the job process died, and with it the tests that were reported as started and not as finished. Only
     /// Bye follows. The client may come back for a new job.
     JobDied {
         /// The reason, as text for users.

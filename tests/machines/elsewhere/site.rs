@@ -108,7 +108,7 @@ impl Site {
         );
     }
 
-    /// Waits until no worker, job host or test is left.
+    /// Waits until no worker, job process or test is left.
     pub fn until_idle(&mut self) {
         until("the workers have ended", || {
             !self.holds("pgrep -f 'runner-|flotilla-|^sleep'")

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::fleet::{Fleet, damage_store, freeze, kill_and_start, kill_job_hosts};
+use super::fleet::{Fleet, damage_store, freeze, kill_and_start, kill_job_processes};
 use super::run::{Ended, Known, Run};
 use super::wire::Lossy;
 use support::bridge::Host;
@@ -54,7 +54,7 @@ enum Fault {
     Fill(usize),
     /// A peer drains until the run is over.
     Drain(usize),
-    /// SIGKILL of a peer's job hosts.
+    /// SIGKILL of a peer's job processes.
     KillJob(usize),
     /// The files in a peer's store are cut or have a flipped bit, from the beginning.
     Damage(usize),
@@ -226,7 +226,7 @@ impl Scene<'_> {
             Fault::RebootAll => kill_and_start(&fleet.peers),
             Fault::RestartAll => fleet.restart_peers(&["--now"]),
             Fault::Drain(peer) => drop(self.peer(peer).done(&["drain", "on"])),
-            Fault::KillJob(peer) => kill_job_hosts(self.peer(peer)),
+            Fault::KillJob(peer) => kill_job_processes(self.peer(peer)),
             Fault::Outage => {
                 fleet.bridge.plug(&fleet.own.name, false);
                 run.within(OUTAGE);

@@ -171,14 +171,14 @@ pub fn kill_and_start(peers: &[Host]) {
     }
 }
 
-/// Kills the job hosts that a daemon has started.
-pub fn kill_job_hosts(peer: &Host) {
+/// Kills the job processes that a daemon has started.
+pub fn kill_job_processes(peer: &Host) {
     let parent = format!("PPid:\t{}\n", peer.machine.pid().unwrap());
     for process in fs::read_dir("/proc").unwrap().flatten() {
         let has = |file, text| {
             fs::read_to_string(process.path().join(file)).is_ok_and(|all| all.contains(text))
         };
-        if has("status", parent.as_str()) && has("cmdline", "--job-host") {
+        if has("status", parent.as_str()) && has("cmdline", "--job-process") {
             let pid = Pid::from_raw(process.file_name().to_str().unwrap().parse().unwrap());
             // It may have ended by now.
             let _ = kill_process(pid.unwrap(), Signal::KILL);

@@ -1,4 +1,4 @@
-//! The Work port of the real `peerd`: its built-in shell, its settings for tests, its job host.
+//! The Work port of the real `peerd`: its built-in shell, its settings for tests, its job process.
 
 use std::fs;
 use std::path::PathBuf;

@@ -368,7 +368,7 @@ impl CoreActor for PeerProxy {
                 if matches!(
                     what,
                     ExecutorEventKind::Died {
-                        death: Death::JobHost,
+                        death: Death::JobProcess,
                         ..
                     }
                 ) {

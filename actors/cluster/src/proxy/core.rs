@@ -365,7 +365,7 @@ impl ProxyCore {
             }
             (WorkMessage::JobDied { reason }, ProxyState::Serving) => {
                 self.end(
-                    Some(Death::JobHost),
+                    Some(Death::JobProcess),
                     untrusted_text(reason, LONG),
                     true,
                     effects,

@@ -443,7 +443,7 @@ fn neither_bye_nor_silence_is_a_death() {
         death(Input::Said(WorkMessage::JobDied {
             reason: "killed".into()
         })),
-        Some(Death::JobHost)
+        Some(Death::JobProcess)
     );
 }
 

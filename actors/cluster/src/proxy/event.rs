@@ -64,7 +64,7 @@ pub enum ProxyEvent {
         /// The executor number of the proxy.
         executor: ExecutorId,
     },
-    /// The peer's job host has died. `Over` follows.
+    /// The peer's job process has died. `Over` follows.
     JobDied {
         /// The executor number of the proxy.
         executor: ExecutorId,

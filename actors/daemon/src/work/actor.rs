@@ -23,7 +23,7 @@ use flotilla_os::unix_seconds;
 use flotilla_runtime::shell::{CoreActor, Timed, Timer};
 use flotilla_runtime::{reactor_now, runtime};
 use flotilla_sandbox::confine::Confinement;
-use flotilla_sandbox::job_host::{HostOwner, JobHost};
+use flotilla_sandbox::job_process::{JobOwner, JobProcess};
 
 use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
 use super::input_store::InputStore;
@@ -93,7 +93,7 @@ pub struct WorkSession {
     arriving: Option<Pack>,
     /// The queue of packs for the store, and the task that empties it; from the first pack on.
     intake: Option<(Intake, SpawnHandle)>,
-    job: Option<JobHost>,
+    job: Option<JobProcess>,
     mishaps: Mishaps,
     /// The suite of the test that started last.
     suite: String,
@@ -235,7 +235,7 @@ impl WorkSession {
         let setup = host_setup(run, packet, place, settings, *jobs, confinement.clone());
         self.mishaps = Mishaps::of(&place.root);
         let session = context.address();
-        let owner = HostOwner::of(move |kind| {
+        let owner = JobOwner::of(move |kind| {
             session.do_send(ExecutorEvent {
                 executor: ExecutorId(0),
                 kind,
@@ -248,14 +248,14 @@ impl WorkSession {
                 case: Box::new(case),
             }))
         };
-        let owner = HostOwner {
+        let owner = JobOwner {
             recalled: Box::new(recalled),
             ..owner
         };
-        match JobHost::start(&settings.job_host, &setup, owner) {
+        match JobProcess::start(&settings.job_process, &setup, owner) {
             Ok(job) => self.job = Some(job),
             Err(error) => self.input(
-                Input::Broken(format!("cannot start a job host: {error}")),
+                Input::Broken(format!("cannot start a job process: {error}")),
                 context,
             ),
         }
@@ -402,7 +402,7 @@ impl CoreActor for WorkSession {
                     job.withdraw(leases);
                 }
             }
-            Effect::Recall => self.job.iter().for_each(JobHost::recall),
+            Effect::Recall => self.job.iter().for_each(JobProcess::recall),
             Effect::Close(reason) => self.client.link.do_send(Close { reason }),
             Effect::Over(reason) => {
                 let done = self.core.done();

@@ -1,17 +1,17 @@
-//! The job host that runs the tests of one client.
+//! The job process that runs the tests of one client.
 
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use flotilla_execution::environment::guest_environment;
 use flotilla_execution::marker::RunId;
 use flotilla_execution::pool::ClientPaths;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_sandbox::confine::Confinement;
-use flotilla_sandbox::job_host::{BestConfinement, HostSetup, detect};
+use flotilla_sandbox::job_process::{BestConfinement, JobSetup, detect};
 
-use super::admission::environment;
 use super::settings::WorkSettings;
 
 /// The maximum number of bytes kept of each stream, whatever the client requests: both streams fit in one frame.
@@ -52,7 +52,7 @@ pub async fn confinement(
             .collect(),
         user,
     };
-    match detect(&settings.job_host, least).await {
+    match detect(&settings.job_process, least).await {
         Ok(best) => Ok(BestConfinement {
             confinement: Confinement {
                 read,
@@ -64,7 +64,7 @@ pub async fn confinement(
     }
 }
 
-/// Returns the setup of the job host for this packet.
+/// Returns the setup of the job process for this packet.
 pub fn host_setup(
     run: RunId,
     packet: &WorkPacket,
@@ -72,19 +72,19 @@ pub fn host_setup(
     settings: &WorkSettings,
     jobs: NonZeroUsize,
     confinement: Confinement,
-) -> HostSetup {
+) -> JobSetup {
     let native = match &packet.engine {
         Engine::Native(native) => Some(native),
         Engine::Builtin => None,
     };
     let libraries = native.and_then(|native| libraries(place, &native.libraries));
-    let (env, left_out) = environment(&place.tmp, libraries, &packet.env, &settings.env);
+    let (env, left_out) = guest_environment(&place.tmp, libraries, &packet.env, &settings.env);
     if !left_out.is_empty() {
         log::info!(target: "work", "environment variables not passed on: {}", untrusted_text(left_out.join(" "), SHORT));
     }
     let elsewhere = native.map_or(&[][..], |native| &native.elsewhere);
     let write = vec![place.root.clone().into(), place.tmp.clone().into()];
-    HostSetup {
+    JobSetup {
         run,
         limits: Some(settings.limits.clone()),
         jobs,
@@ -105,7 +105,7 @@ pub fn host_setup(
             .map(|native| native.probes.clone())
             .unwrap_or_default(),
         trials: packet.trials.clone(),
-        ..HostSetup::bare(Confinement {
+        ..JobSetup::bare(Confinement {
             write,
             ..confinement
         })

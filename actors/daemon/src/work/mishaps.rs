@@ -10,7 +10,7 @@ use flotilla_messages::{Fingerprint, Outcome, TestName};
 /// The maximum number of tests of a job that the log names: mostly, one reason holds for all.
 const MAX_LOGGED: usize = 10;
 
-/// Watches the events of a job host.
+/// Watches the events of a job process.
 #[derive(Debug, Default)]
 pub struct Mishaps {
     root: Option<PathBuf>,

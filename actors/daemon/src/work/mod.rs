@@ -7,12 +7,12 @@
 //!   │ in its turn       ▼     │
 //!   └────LinkNews────▶ WorkSession* ◀─▶ Session (a core)
 //!                       │   │  ▲
-//!   SurveyInputs, Put,  │   │  └──ExecutorEvent── JobHost ◀──pipes──▶ ProcessRunner*
+//!   SurveyInputs, Put,  │   │  └──ExecutorEvent── JobProcess ◀──pipes──▶ ProcessRunner*
 //!   LayOut              ▼   └─────────run─────────▲
 //!                   InputStore
 //! ```
 //!
-//! Each job has a workspace, a job host and a directory for temporary files to itself. The last two end with the job,
+//! Each job has a workspace, a job process and a directory for temporary files to itself. The last two end with the job,
 //! whether the client sends Done, its link ends, its key is no longer trusted, or the daemon ends. Only then is its
 //! place free for another client.
 //!
@@ -64,7 +64,7 @@ pub mod sharing;
 mod store_requests;
 mod upkeep;
 
-pub use admission::{AdmissionPolicy, environment};
+pub use admission::AdmissionPolicy;
 pub use fetch::Dialler;
 pub use handler::{
     ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies,

@@ -532,7 +532,7 @@ impl Session {
                 let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
                 return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
             }
-            // The job host reports a start a little late.
+            // The job process reports a start a little late.
             let latest = now
                 .saturating_duration_since(out.arrived)
                 .checked_sub(judged.run.output.duration);

@@ -29,8 +29,8 @@ pub struct WorkSettings {
     pub workspace_age: Duration,
     /// The built-in shell's command, whose program is an absolute path. Empty: there is no built-in shell.
     pub builtin: Vec<OsString>,
-    /// The command that starts the [job host](flotilla_sandbox::job_host) of each job. Empty: all jobs are refused.
-    pub job_host: Vec<OsString>,
+    /// The command that starts the [job process](flotilla_sandbox::job_process) of each job. Empty: all jobs are refused.
+    pub job_process: Vec<OsString>,
     /// Jobs are confined as well as this machine can, and refused if that is less than this.
     pub confine: Extent,
     /// The network of the tests.
@@ -70,7 +70,7 @@ impl WorkSettings {
 }
 
 impl Default for WorkSettings {
-    /// 10 GiB of blobs for 30 days, 20 GiB of workspaces for 14, no built-in shell, no job host, no variables.
+    /// 10 GiB of blobs for 30 days, 20 GiB of workspaces for 14, no built-in shell, no job process, no variables.
     fn default() -> Self {
         Self {
             store_limit: 10 << 30,
@@ -78,7 +78,7 @@ impl Default for WorkSettings {
             workspace_limit: 20 << 30,
             workspace_age: Duration::from_secs(14 * 24 * 60 * 60),
             builtin: Vec::new(),
-            job_host: Vec::new(),
+            job_process: Vec::new(),
             confine: Extent::Partial,
             network: JobNetwork::default(),
             limits: JobLimits::for_slots(1),

@@ -4,7 +4,7 @@
 //! had, so that long tests gain nothing; within a turn, the job that will end first goes first. A running test is never
 //! interrupted.
 //!
-//! A job that has the machine to itself gets a queue in its job host, because short tests must cross the pipes in
+//! A job that has the machine to itself gets a queue in its job process, because short tests must cross the pipes in
 //! batches. That queue is recalled as soon as anybody else needs a slot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -18,7 +18,7 @@ use flotilla_net::link::LinkId;
 use super::pace::least;
 use super::permit_line::{Party, PermitLine};
 
-/// How many times a local pool's queue the job host of a lone job gets, if the credit allows.
+/// How many times a local pool's queue the job process of a lone job gets, if the credit allows.
 const POOL_QUEUES: usize = 5;
 /// The time in job slots that a job has in one turn. What it takes beyond that counts against its next turns.
 const TURN: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ pub enum Demand {
     Ready(u64),
     /// A lease has arrived.
     Waits(u64, Option<Exclusion>),
-    /// A lease has come back from the job host, and waits again.
+    /// A lease has come back from the job process, and waits again.
     Recalled(u64),
     /// A lease is answered, whether it has run or not.
     Ended(u64),
@@ -39,9 +39,9 @@ pub enum Demand {
 /// What a session is told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Allotment {
-    /// Pass this lease to the job host.
+    /// Pass this lease to the job process.
     Start(u64),
-    /// Take back the leases that wait in the job host.
+    /// Take back the leases that wait in the job process.
     Recall,
     /// Who uses the machine now.
     Share(Share),
@@ -82,9 +82,9 @@ struct Sharer {
     excluding: VecDeque<(u64, Exclusion)>,
     /// Leases that need only a job slot.
     waiting: VecDeque<u64>,
-    /// Leases that the job host has.
+    /// Leases that the job process has.
     held: BTreeSet<u64>,
-    /// Whether the job host was given a queue since the last recall.
+    /// Whether the job process was given a queue since the last recall.
     has_queue: bool,
     /// How far it has got through the turns.
     position: Duration,

@@ -1,4 +1,4 @@
-//! Jobs on a simulated machine, whose job hosts run whatever they are given.
+//! Jobs on a simulated machine, whose job processes run whatever they are given.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ struct Run {
     tests: u64,
     length: u64,
     exclusion: Option<Exclusion>,
-    /// The leases that wait in its job host, and those that run, with their ends.
+    /// The leases that wait in its job process, and those that run, with their ends.
     queue: VecDeque<u64>,
     running: Vec<(u64, u64)>,
     /// When its results came, from its beginning.

@@ -1,5 +1,5 @@
 //! The job slots of this machine: [`PoolThreads`] with one [`ProcessRunner`] on each thread, and [`LocalPool`], the
-//! executor of a run that gives them work. A job host gives them cases that came through its pipe.
+//! executor of a run that gives them work. A job process gives them cases that came through its pipe.
 //!
 //! | file | holds |
 //! |---|---|

@@ -14,7 +14,7 @@ use super::scratch_dir::ScratchDir;
 use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult};
 use crate::process::Worker;
 
-/// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job host.
+/// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job process.
 pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
 
 /// An order to run the next lease that waits. The answer goes to the pool's scheduler.

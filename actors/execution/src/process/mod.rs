@@ -17,7 +17,7 @@
 //! | `warm` | one test in a warm engine |
 //! | `launch` | the command: program look-up, environment, errors |
 //! | `streams` | pipes, files or a terminal for its standard streams |
-//! | `spawn` | the cheaper start of a process in a job host |
+//! | `spawn` | the cheaper start of a process in a job process |
 //! | `capture` | one stream: what is kept of it, and who reads a longer one |
 //! | `live_output` | what a process prints, while it runs |
 //! | `stop_signal` | stops the process of a worker from another thread |

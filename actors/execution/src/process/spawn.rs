@@ -2,7 +2,7 @@
 //!
 //! Before its exec, the child of glibc's `posix_spawn` reads and then sets the action of each signal: 120 system calls,
 //! a seventh of the cost of a short test. If it is told to reset all signals, it does not read them. std cannot ask for that;
-//! nix can, but cannot set the child's directory. So only a job host uses this: it works in the tree's root already.
+//! nix can, but cannot set the child's directory. So only a job process uses this: it works in the tree's root already.
 
 use std::ffi::{CString, OsStr};
 use std::io;

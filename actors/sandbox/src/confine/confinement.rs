@@ -42,7 +42,7 @@ pub enum JobNetwork {
     Host,
 }
 
-/// Why a job host cannot be set up.
+/// Why a job process cannot be set up.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {doing}: {reason}")]
 pub struct ConfineError {

@@ -1,4 +1,4 @@
-//! The steps by which a job host is confined.
+//! The steps by which a job process is confined.
 
 use std::fs;
 

@@ -3,7 +3,7 @@
 //! ```text
 //! peerd.service/daemon       the daemon and its supervisors: a cgroup that limits its children may have no processes
 //! peerd.service/jobs         limits the memory of all jobs together
-//! peerd.service/jobs/job-ID  a job host and its tests
+//! peerd.service/jobs/job-ID  a job process and its tests
 //! ```
 
 use std::fs;

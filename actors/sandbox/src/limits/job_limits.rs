@@ -14,7 +14,7 @@ use crate::confine::{ConfineError, Doing};
 const NICE: i32 = 5;
 /// How much sooner than the daemon the kernel kills tests when memory runs out, on its scale up to 1000.
 const OOM_SCORE: i32 = 500;
-/// The maximum number of open files of a process, unless the job host needs more for its job slots.
+/// The maximum number of open files of a process, unless the job process needs more for its job slots.
 const DESCRIPTORS: u64 = 4096;
 const DESCRIPTORS_PER_SLOT: u64 = 16;
 /// The number of processes and threads left to this machine's user, but no more than `1 / RESERVED_PART` of all.
@@ -32,7 +32,7 @@ pub struct JobLimits {
     pub disk: u64,
     /// The bytes that must stay free on the disk of the workspace; at most a twentieth of that disk.
     pub free_disk: u64,
-    /// The time from the start of the job host to the end of the job.
+    /// The time from the start of the job process to the end of the job.
     pub time: Duration,
     /// The cgroup below which each job gets its own. Without it, memory is measured five times a second.
     pub cgroups: Option<Cgroup>,

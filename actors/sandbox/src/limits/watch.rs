@@ -73,7 +73,7 @@ impl<'a> LimitWatch<'a> {
             return Err(Excess::Time(time));
         }
         if self.limits.cgroups.is_none() {
-            // Until the job host has changed its root, the path leads to that of the machine.
+            // Until the job process has changed its root, the path leads to that of the machine.
             let device = |path: &std::path::Path| path.metadata().map(|meta| meta.dev()).ok();
             let tmpfs = root
                 .filter(|root| device(root) != device("/".as_ref()))

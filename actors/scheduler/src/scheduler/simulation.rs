@@ -94,7 +94,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => (any_index(), 0..5_usize).prop_map(|(executor, credit)| Step::Credit { executor, credit }),
         4 => any_index().prop_map(|lease| Step::Start { lease }),
         8 => (any_index(), how).prop_map(|(lease, how)| Step::Finish { lease, how }),
-        2 => (any_index(), prop::sample::select(vec![None, Some(Death::Daemon), Some(Death::JobHost)]))
+        2 => (any_index(), prop::sample::select(vec![None, Some(Death::Daemon), Some(Death::JobProcess)]))
             .prop_map(|(executor, death)| Step::Lose { executor, death }),
         1 => any_index().prop_map(|executor| Step::Suspect { executor }),
         1 => any_index().prop_map(|executor| Step::Recover { executor }),
@@ -656,7 +656,7 @@ proptest! {
             world.step(step);
         }
         while world.executors.len() > 1 {
-            world.step(Step::Lose { executor: 0, death: Some(Death::JobHost) });
+            world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
         }
         world.join(2, 1, false);
         for _ in 0..20 {

@@ -12,10 +12,10 @@ use flotilla_messages::Place;
 use super::policy::INFRA_RETRIES;
 use super::table::Index;
 
-/// The strikes that make a test a suspect: two deaths of job hosts, or six of daemons, which people kill far more often
+/// The strikes that make a test a suspect: two deaths of job processes, or six of daemons, which people kill far more often
 /// than tests do.
 const SUSPECT: u32 = 6;
-const JOB_HOST: u32 = 3;
+const JOB_PROCESS: u32 = 3;
 const DAEMON: u32 = 1;
 /// Connections that break within this time of one another may have a common cause.
 const TOGETHER: Duration = Duration::from_secs(3);
@@ -90,8 +90,8 @@ impl Strikes {
         }
         for index in running {
             let record = self.tests.entry(index).or_default();
-            record.strikes += if death == Death::JobHost {
-                JOB_HOST
+            record.strikes += if death == Death::JobProcess {
+                JOB_PROCESS
             } else {
                 DAEMON
             };

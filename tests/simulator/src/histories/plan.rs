@@ -92,7 +92,7 @@ pub enum FaultKind {
     Kill,
     KillAll,
     PowerFailure,
-    KillJobHosts,
+    KillJobProcesses,
     Drain,
     FullDisk,
     DamagedBlob,
@@ -116,7 +116,7 @@ impl FaultKind {
         (Self::RestartNow, "daemon: restart --now"),
         (Self::Kill, "daemon: killed"),
         (Self::KillAll, "daemon: all killed at once"),
-        (Self::KillJobHosts, "daemon: job hosts killed"),
+        (Self::KillJobProcesses, "daemon: job processes killed"),
         (Self::Drain, "daemon: drain on"),
         (Self::PowerFailure, "machine: power failure"),
         (Self::FullDisk, "machine: full disk"),
@@ -178,7 +178,7 @@ pub enum Nature {
     Fails,
     FailsAsExpected,
     Flaky,
-    KillsJobHost,
+    KillsJobProcess,
     /// Other peers are unable to run it.
     NeedsAnchor,
 }
@@ -304,7 +304,7 @@ impl Plan {
                     Fails,
                     FailsAsExpected,
                     Flaky,
-                    KillsJobHost,
+                    KillsJobProcess,
                     NeedsAnchor,
                 ],
             )

@@ -1,4 +1,4 @@
-//! Job slots: the local pool of a run, or the job host of a client.
+//! Job slots: the local pool of a run, or the job process of a client.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -81,12 +81,14 @@ impl Pool {
         }
     }
 
-    /// Ends the job host, if it runs, and all its tests.
+    /// Ends the job process, if it runs, and all its tests.
     pub fn die(&mut self, room: &mut Room) {
         if self.slots > 0 {
             *self = Self::new(self.job, 0);
-            let death =
-                ExecutorEventKind::end(Some(Death::JobHost), "its job host was killed".into());
+            let death = ExecutorEventKind::end(
+                Some(Death::JobProcess),
+                "its job process was killed".into(),
+            );
             room.post(Step::Pool(self.job, death));
         }
     }
@@ -106,7 +108,7 @@ impl Pool {
             ..
         } = self.running.remove(at);
         let outcome = match test.nature {
-            Nature::KillsJobHost if self.job.is_some() && !withdrawn => return self.die(room),
+            Nature::KillsJobProcess if self.job.is_some() && !withdrawn => return self.die(room),
             Nature::Fails | Nature::FailsAsExpected => Outcome::Fail,
             Nature::Flaky if room.dice.bool() => Outcome::Fail,
             _ => Outcome::Pass,

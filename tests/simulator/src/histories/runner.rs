@@ -460,7 +460,7 @@ impl Proxy {
                     if matches!(
                         kind,
                         ExecutorEventKind::Died {
-                            death: Death::JobHost,
+                            death: Death::JobProcess,
                             ..
                         }
                     ) {

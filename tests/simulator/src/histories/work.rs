@@ -95,7 +95,7 @@ impl WorkPort {
         }
     }
 
-    pub fn kill_job_hosts(&mut self, room: &mut Room) {
+    pub fn kill_job_processes(&mut self, room: &mut Room) {
         self.jobs.values_mut().for_each(|job| job.host.die(room));
     }
 
@@ -258,7 +258,7 @@ impl WorkPort {
                 ending,
             },
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
-            other => unreachable!("{other:?} from a job host"),
+            other => unreachable!("{other:?} from a job process"),
         };
         self.session(room, socket, input);
     }

@@ -346,7 +346,7 @@ impl World {
             }
             FaultKind::RestartNow => room.after(0, Step::Shutdown),
             FaultKind::Kill => self.exit(self.room.pid),
-            FaultKind::KillJobHosts => daemon.work.kill_job_hosts(room),
+            FaultKind::KillJobProcesses => daemon.work.kill_job_processes(room),
             FaultKind::Drain => room.after(0, Step::Queue(queue::Input::Drain(true))),
             FaultKind::FalseStatements => daemon.spread_false_statements(room),
             FaultKind::Revoke => room.after(0, Step::Trust(trust::Input::Revoke(key(fault.other)))),

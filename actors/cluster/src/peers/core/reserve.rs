@@ -1,4 +1,4 @@
-//! Peers that are dialled only once the work is worth them: each costs a transfer, a workspace and a job host.
+//! Peers that are dialled only once the work is worth them: each costs a transfer, a workspace and a job process.
 
 use super::{Effect, MIN_PEERS, PeerState, PeersCore};
 

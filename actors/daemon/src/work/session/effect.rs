@@ -40,7 +40,7 @@ pub enum Input {
     Lacking,
     /// Something necessary does not work. Reads well after "cannot work for you: ".
     Broken(String),
-    /// The job host died while it had tests, for this reason.
+    /// The job process died while it had tests, for this reason.
     JobDied(String),
     /// A test's process is about to start.
     Started {

@@ -88,7 +88,7 @@ impl Room {
     fn make_suspects(&mut self) {
         for _ in 0..2 {
             let bob = self.join("bob", 8);
-            self.lose(bob, Some(Death::JobHost));
+            self.lose(bob, Some(Death::JobProcess));
         }
     }
 }
@@ -119,7 +119,7 @@ fn peers_that_leave_in_order_or_die_together_count_against_no_test() {
 
 #[test]
 fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass() {
-    for (death, expected) in [(Death::JobHost, 2 + 3), (Death::Daemon, 6 + 3)] {
+    for (death, expected) in [(Death::JobProcess, 2 + 3), (Death::Daemon, 6 + 3)] {
         let mut room = Room::new(&[1, 2, 3]);
         let mut deaths = 0;
         let mut bob = room.join("bob", 3);
@@ -152,7 +152,7 @@ fn the_next_isolated_attempt_comes_later_and_on_another_peer() {
     let mut room = Room::new(&[1]);
     room.make_suspects();
     let bob = room.join("bob", 8);
-    room.lose(bob, Some(Death::JobHost));
+    room.lose(bob, Some(Death::JobProcess));
     let peers = [room.join("bob", 8), room.join("ada", 8)];
     assert_eq!(peers.map(|peer| room.tests(peer).len()), [0, 0]);
     room.wait(1);

@@ -1,4 +1,4 @@
-//! The frames between a job host and its owner. Both are the same program, so the frames have no version.
+//! The frames between a job process and its owner. Both are the same program, so the frames have no version.
 
 use std::ffi::OsString;
 use std::io::{self, Read};
@@ -31,9 +31,9 @@ pub(super) const LARGE: Limits = Limits {
 /// The supervisor's exit code if the job cannot go on whichever tests run. After any other end, a new job may succeed.
 pub(super) const UNFIT: u8 = 3;
 
-/// Everything that a job host needs before its first lease. Paths are absolute, and need not be UTF-8.
+/// Everything that a job process needs before its first lease. Paths are absolute, and need not be UTF-8.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct HostSetup {
+pub struct JobSetup {
     /// The job's identity.
     pub run: RunId,
     /// What tests may access.
@@ -66,7 +66,7 @@ pub struct HostSetup {
     pub trials: Vec<Trial>,
 }
 
-impl HostSetup {
+impl JobSetup {
     /// Returns the setup of a job with one slot and nothing else.
     pub fn bare(confinement: Confinement) -> Self {
         Self {
@@ -88,7 +88,7 @@ impl HostSetup {
         }
     }
 
-    /// Returns the setup of a job host for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
+    /// Returns the setup of a job process for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
     pub fn of_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
         confinement.write.push(tmp.into());
         let mut env = launcher.env().to_vec();
@@ -116,9 +116,9 @@ impl HostSetup {
     }
 }
 
-/// A frame to the job host, after its setup.
+/// A frame to the job process, after its setup.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum HostOrder {
+pub(super) enum JobOrder {
     /// Run a test; if it is urgent, before those that wait.
     Run {
         lease: Box<RemoteLease>,
@@ -138,10 +138,10 @@ pub(super) enum HostOrder {
     ShowOutputs,
 }
 
-/// A frame from the job host. Numbers are those of leases.
+/// A frame from the job process. Numbers are those of leases.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum HostEvent {
-    /// The job host is confined, and the probes have succeeded.
+pub(super) enum JobEvent {
+    /// The job process is confined, and the probes have succeeded.
     Ready,
     Started(u64),
     /// `started` is the field of the output that is not serialized with it.

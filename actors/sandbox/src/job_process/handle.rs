@@ -1,4 +1,4 @@
-//! The owner's side of a job host.
+//! The owner's side of a job process.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,29 +25,29 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::protocol::{HostEvent, HostOrder, HostSetup, LARGE, PIPE, UNFIT};
+use super::protocol::{JobEvent, JobOrder, JobSetup, LARGE, PIPE, UNFIT};
 
 /// The maximum time for the processes of a job to end once they are killed.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
-/// The maximum time for a job host to answer a question.
+/// The maximum time for a job process to answer a question.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the running tests have printed last.
 type LeaseOutputs = Vec<(LeaseId, Vec<u8>)>;
 
-/// Where the events of a job host go.
-pub struct HostOwner {
+/// Where the events of a job process go.
+pub struct JobOwner {
     /// Gets the events of an executor: `Ready` once tests can run, those of the leases, and at last `Lost` or `Died`.
     pub events: Box<dyn Fn(ExecutorEventKind)>,
     /// Gets the reason why an engine has failed its trial.
     pub trial_failed: Box<dyn Fn(String)>,
-    /// Gets the number and the case of each lease that [`JobHost::recall`] brings back, the last one first.
+    /// Gets the number and the case of each lease that [`JobProcess::recall`] brings back, the last one first.
     pub recalled: Box<dyn Fn(u64, TestCase)>,
-    /// Shows what tests print, if [`HostSetup::viewed`] is set.
+    /// Shows what tests print, if [`JobSetup::viewed`] is set.
     pub viewer: Option<Arc<dyn OutputViewer>>,
 }
 
-impl HostOwner {
+impl JobOwner {
     /// Returns an owner without a viewer, for which a failed trial is the loss of the executor.
     pub fn of(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
@@ -61,9 +61,9 @@ impl HostOwner {
     }
 }
 
-/// A running job host. Dropping it ends the job.
-pub struct JobHost {
-    shared: Rc<HostChannel>,
+/// A running job process. Dropping it ends the job.
+pub struct JobProcess {
+    shared: Rc<JobChannel>,
     /// The task that holds the pipe for orders.
     writer: AbortHandle,
     /// Closed when the supervisor has exited.
@@ -71,8 +71,8 @@ pub struct JobHost {
 }
 
 /// What the handle shares with the tasks on the pipes.
-struct HostChannel {
-    owner: HostOwner,
+struct JobChannel {
+    owner: JobOwner,
     /// The orders that are not written yet.
     orders: RefCell<BytesMut>,
     ordered: Notify,
@@ -81,25 +81,25 @@ struct HostChannel {
     asking: RefCell<Option<oneshot::Sender<LeaseOutputs>>>,
 }
 
-impl JobHost {
-    /// Starts a job host. `command` must start a process that calls [`main`](super::main()). Must be called in an actix
+impl JobProcess {
+    /// Starts a job process. `command` must start a process that calls [`main`](super::main()). Must be called in an actix
     /// `System`. Leases may follow at once.
     ///
     /// # Errors
     /// The process cannot be started. Later failures are reported as `Lost`.
-    pub fn start(command: &[OsString], setup: &HostSetup, owner: HostOwner) -> io::Result<Self> {
+    pub fn start(command: &[OsString], setup: &JobSetup, owner: JobOwner) -> io::Result<Self> {
         let (program, args) = command
             .split_first()
             .ok_or_else(|| io::Error::other("no command is set"))?;
         let (orders, ordered, open, asking) = Default::default();
-        let shared = Rc::new(HostChannel {
+        let shared = Rc::new(JobChannel {
             owner,
             orders,
             ordered,
             open,
             asking,
         });
-        // One for the supervisor, and one for the job host.
+        // One for the supervisor, and one for the job process.
         shared.send(setup)?;
         shared.send(setup)?;
         let (orders, stdin) = pipe::pipe()?;
@@ -136,11 +136,11 @@ impl JobHost {
             });
             let (read, said, exit) = tokio::join!(read, last_words(errors), exit);
             let reason = said.unwrap_or_else(|| match read {
-                Ok(()) => "the job host has ended".to_owned(),
-                Err(error) => format!("cannot read from the job host: {error}"),
+                Ok(()) => "the job process has ended".to_owned(),
+                Err(error) => format!("cannot read from the job process: {error}"),
             });
             let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(UNFIT.into()));
-            let death = (!unfit && !shared.open.borrow().is_empty()).then_some(Death::JobHost);
+            let death = (!unfit && !shared.open.borrow().is_empty()).then_some(Death::JobProcess);
             (shared.owner.events)(ExecutorEventKind::end(death, reason));
             drop(ending);
         });
@@ -149,12 +149,12 @@ impl JobHost {
 
     /// Runs a test; if it is urgent, before those that wait. The caller limits the number of waiting leases.
     pub fn run(&self, lease: RemoteLease, urgent: bool) {
-        let order = HostOrder::Run {
+        let order = JobOrder::Run {
             lease: Box::new(lease),
             urgent,
         };
         let sent = self.shared.send(&order);
-        let HostOrder::Run { lease, .. } = order else {
+        let JobOrder::Run { lease, .. } = order else {
             return;
         };
         self.shared
@@ -173,32 +173,32 @@ impl JobHost {
 
     /// Ends these leases: waiting ones are not begun, and running tests are ended.
     pub fn withdraw(&self, leases: Vec<u64>) {
-        self.order(&HostOrder::Withdraw(leases));
+        self.order(&JobOrder::Withdraw(leases));
     }
 
-    /// Takes back the leases that wait for a thread, see [`HostOwner::recalled`]. Running tests go on.
+    /// Takes back the leases that wait for a thread, see [`JobOwner::recalled`]. Running tests go on.
     pub fn recall(&self) {
-        self.order(&HostOrder::Recall);
+        self.order(&JobOrder::Recall);
     }
 
     /// Ends all running tests, by SIGKILL or by SIGTERM first; no more are begun.
     pub fn stop(&self, kill: bool) {
-        self.order(&HostOrder::Stop { kill });
+        self.order(&JobOrder::Stop { kill });
     }
 
     /// Stops all running tests and their clocks until [`resume`](Self::resume).
     pub async fn pause(&self) {
-        self.ask(&HostOrder::Pause).await;
+        self.ask(&JobOrder::Pause).await;
     }
 
     /// Ends a pause.
     pub fn resume(&self) {
-        self.order(&HostOrder::Resume);
+        self.order(&JobOrder::Resume);
     }
 
     /// Returns the last part of what each running test has printed.
     pub async fn outputs(&self) -> Vec<(LeaseId, Vec<u8>)> {
-        self.ask(&HostOrder::ShowOutputs).await
+        self.ask(&JobOrder::ShowOutputs).await
     }
 
     /// Kills every process of the job and waits for their end, for some seconds if one does not die.
@@ -214,12 +214,12 @@ impl JobHost {
         }
     }
 
-    fn order(&self, order: &HostOrder) {
+    fn order(&self, order: &JobOrder) {
         // Only a case can be too large.
         let _ = self.shared.send(order);
     }
 
-    async fn ask(&self, order: &HostOrder) -> LeaseOutputs {
+    async fn ask(&self, order: &JobOrder) -> LeaseOutputs {
         let (asking, answer) = oneshot::channel();
         self.shared.asking.replace(Some(asking));
         self.order(order);
@@ -231,13 +231,13 @@ impl JobHost {
     }
 }
 
-impl Drop for JobHost {
+impl Drop for JobProcess {
     fn drop(&mut self) {
         self.writer.abort();
     }
 }
 
-impl HostChannel {
+impl JobChannel {
     fn send(&self, frame: &impl Serialize) -> io::Result<()> {
         self.ordered.notify_one();
         Codec::new(LARGE)
@@ -271,17 +271,17 @@ impl HostChannel {
         }
     }
 
-    /// Passes an event on. Repeated ones are dropped, so that a job host cannot fill its owner's mailbox.
-    fn handle(&self, event: HostEvent, ready: &mut Option<ExecutorEventKind>) {
-        let HostOwner {
+    /// Passes an event on. Repeated ones are dropped, so that a job process cannot fill its owner's mailbox.
+    fn handle(&self, event: JobEvent, ready: &mut Option<ExecutorEventKind>) {
+        let JobOwner {
             events,
             trial_failed,
             recalled,
             viewer,
         } = &self.owner;
         match event {
-            HostEvent::Ready => ready.take().into_iter().for_each(events),
-            HostEvent::Started(lease) => {
+            JobEvent::Ready => ready.take().into_iter().for_each(events),
+            JobEvent::Started(lease) => {
                 if let Some((case, started @ false)) = self.open.borrow_mut().get_mut(&lease) {
                     *started = true;
                     let name = case.name.clone();
@@ -293,7 +293,7 @@ impl HostChannel {
                     });
                 }
             }
-            HostEvent::Finished {
+            JobEvent::Finished {
                 lease,
                 mut ending,
                 started,
@@ -303,7 +303,7 @@ impl HostChannel {
                 }
                 self.finish(lease, *ending);
             }
-            HostEvent::Recalled(leases) => {
+            JobEvent::Recalled(leases) => {
                 for lease in leases.into_iter().rev() {
                     if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
                         && let (_, false) = open.get()
@@ -312,13 +312,13 @@ impl HostChannel {
                     }
                 }
             }
-            HostEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
-            HostEvent::Printed(to, bytes) => {
+            JobEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
+            JobEvent::Printed(to, bytes) => {
                 viewer.iter().for_each(|viewer| viewer.prints(to, &bytes))
             }
-            HostEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
-            HostEvent::TrialFailed(reason) => trial_failed(reason),
-            HostEvent::Answer(outputs) => {
+            JobEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
+            JobEvent::TrialFailed(reason) => trial_failed(reason),
+            JobEvent::Answer(outputs) => {
                 if let Some(asking) = self.asking.take() {
                     let _ = asking.send(
                         outputs
@@ -343,7 +343,7 @@ impl HostChannel {
     }
 }
 
-/// Returns the start of what supervisor and job host write to standard error, if anything.
+/// Returns the start of what supervisor and job process write to standard error, if anything.
 async fn last_words(pipe: pipe::Receiver) -> Option<String> {
     let mut words = Vec::new();
     let _ = pipe.take(LONG as u64).read_to_end(&mut words).await;

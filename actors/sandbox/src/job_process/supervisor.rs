@@ -1,4 +1,4 @@
-//! The parent of a job host: starts it, checks the job's limits, and ends all of its processes.
+//! The parent of a job process: starts it, checks the job's limits, and ends all of its processes.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -14,11 +14,11 @@ use rustix::process::{
     set_child_subreaper, setsid, waitid, waitpid,
 };
 
-use super::protocol::HostSetup;
+use super::protocol::JobSetup;
 use crate::confine::{ConfineError, Doing};
 use crate::limits::{Excess, LimitWatch};
 
-/// The last word of the job host's command line.
+/// The last word of the job process's command line.
 pub(super) const INSIDE: &str = "inside";
 /// The supervisor's name for `ps`. `killall peerd` must not kill it too.
 const NAME: &std::ffi::CStr = c"flotilla-super";
@@ -30,9 +30,9 @@ pub(super) enum JobError {
     Setup(#[from] ConfineError),
     #[error(transparent)]
     Limit(#[from] Excess),
-    #[error("the job host was killed ({0})")]
+    #[error("the job process was killed ({0})")]
     Killed(ExitStatus),
-    #[error("the job host was stopped by a signal")]
+    #[error("the job process was stopped by a signal")]
     Stopped,
 }
 
@@ -43,8 +43,8 @@ impl JobError {
     }
 }
 
-/// Runs the job host until it ends, the job exceeds a limit, or the owner closes `orders`.
-pub(super) fn supervise(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
+/// Runs the job process until it ends, the job exceeds a limit, or the owner closes `orders`.
+pub(super) fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let _ = rustix::thread::set_name(NAME);
     // The job gets neither the owner's terminal nor its signals.
     setsid().doing("start a session")?;
@@ -63,7 +63,7 @@ pub(super) fn supervise(setup: &HostSetup, orders: &File) -> Result<(), JobError
     result
 }
 
-fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
+fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let mut limits = setup
         .limits
         .as_ref()
@@ -82,7 +82,7 @@ fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
         .arg0(words.next().unwrap_or_default())
         .args(words)
         .arg(INSIDE);
-    let mut host = command.spawn().doing("start the job host")?;
+    let mut host = command.spawn().doing("start the job process")?;
     // Without it, the end is noticed at the next check.
     let end = pidfd_open(Pid::from_child(&host), PidfdFlags::empty()).ok();
     let pause = Timespec::try_from(LimitWatch::EVERY).ok();
@@ -93,7 +93,7 @@ fn watch(setup: &HostSetup, orders: &File) -> Result<(), JobError> {
         if poll(&mut waited, pause.as_ref()).is_ok() && !waited[0].revents().is_empty() {
             return Ok(());
         }
-        match host.try_wait().doing("watch the job host")? {
+        match host.try_wait().doing("watch the job process")? {
             // It has given its reason itself.
             Some(status) if status.code().is_some() => return Ok(()),
             Some(status) => return Err(JobError::Killed(status)),

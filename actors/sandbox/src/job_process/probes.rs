@@ -7,7 +7,7 @@ use flotilla_execution::process::{Ended, Launch, Launcher, Limits, StopSignal, W
 use flotilla_messages::{Exit, Output};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
-use super::protocol::HostSetup;
+use super::protocol::JobSetup;
 
 /// The lease in the marker of the probe's processes. No well-behaved client uses this number.
 const PROBE: LeaseId = LeaseId(u64::MAX);
@@ -21,7 +21,7 @@ const UNDEFINED: &str = " not found (required by ";
 const PROBE_OUTPUT: usize = 500;
 
 /// Runs the job's probes. The error says why this machine cannot run the client's engine.
-pub(super) fn run(setup: &HostSetup) -> Result<(), String> {
+pub(super) fn run(setup: &JobSetup) -> Result<(), String> {
     let begun = Instant::now();
     setup
         .probes
@@ -31,7 +31,7 @@ pub(super) fn run(setup: &HostSetup) -> Result<(), String> {
 
 /// Checks that a program starts and ends by itself. Its exit code does not matter, except for the codes by which
 /// loaders and shells report that something is missing (POSIX.1-2024, 2.8.2; ld.so).
-fn probe(setup: &HostSetup, probe: &[String], begun: Instant) -> Result<(), String> {
+fn probe(setup: &JobSetup, probe: &[String], begun: Instant) -> Result<(), String> {
     let Some((program, args)) = probe.split_first() else {
         return Ok(());
     };

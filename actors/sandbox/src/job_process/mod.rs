@@ -1,11 +1,11 @@
 //! A pool in a confined process of its own: one for each job of a client, and for `runner --sandbox`.
 //!
 //! ```text
-//!  peerd or runner           supervisor           job host                      tests
-//!  JobHost ───────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
+//!  peerd or runner           supervisor           job process                      tests
+//!  JobProcess ───────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
 //!     │ ▲                    ends what is left    relay ◀──▶ ProcessRunner*
-//!     │ └────────────── HostEvent (stdout) ─────────┘ ▲
-//!     └──────────────── HostOrder (stdin) ────────────┘
+//!     │ └────────────── JobEvent (stdout) ─────────┘ ▲
+//!     └──────────────── JobOrder (stdin) ────────────┘
 //! ```
 //!
 //! There are two processes because only a child can be init of a new PID namespace. That leaves the supervisor outside
@@ -16,9 +16,9 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `protocol` | [`HostSetup`], orders and events |
+//! | `protocol` | [`JobSetup`], orders and events |
 //! | `listing` | [`list_confined`], for a command that lists tests |
-//! | `handle` | [`JobHost`], the owner's side |
+//! | `handle` | [`JobProcess`], the owner's side |
 //! | `detect` | finds out how well this machine can confine tests |
 //! | `main` | the start of both processes |
 //! | `supervisor` | the outer process |
@@ -35,8 +35,8 @@ mod relay;
 mod supervisor;
 
 pub use detect::{BestConfinement, detect};
-pub use handle::{HostOwner, JobHost};
+pub use handle::{JobOwner, JobProcess};
 pub use listing::list_confined;
 pub use main::main;
 pub use probes::probe_failure;
-pub use protocol::HostSetup;
+pub use protocol::JobSetup;

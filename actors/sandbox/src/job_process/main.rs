@@ -1,4 +1,4 @@
-//! The start of the supervisor and of the job host.
+//! The start of the supervisor and of the job process.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -9,16 +9,16 @@ use std::process::ExitCode;
 use flotilla_messages::Extent;
 use rustix::process::{Signal, set_parent_process_death_signal};
 
-use super::protocol::{HostSetup, UNFIT, read_frame};
+use super::protocol::{JobSetup, UNFIT, read_frame};
 use super::supervisor::{self, INSIDE, JobError};
 use super::{probes, relay};
 use crate::confine::{ConfineError, Doing};
 use crate::limits::JobLimits;
 
-/// The name of the job host for `ps`.
+/// The name of the job process for `ps`.
 const NAME: &std::ffi::CStr = c"flotilla-job";
 
-/// Runs the supervisor or the job host, for the binary's hidden subcommand; `words` follow that subcommand. The process
+/// Runs the supervisor or the job process, for the binary's hidden subcommand; `words` follow that subcommand. The process
 /// must have one thread.
 pub fn main(words: &[OsString]) -> ExitCode {
     match run(words == [INSIDE]) {
@@ -41,7 +41,7 @@ pub fn main(words: &[OsString]) -> ExitCode {
 fn run(inside: bool) -> Result<(), Box<dyn std::error::Error>> {
     // Without the buffer of `Stdin`.
     let orders = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let setup: HostSetup = read_frame(&orders).doing("read the job's setup")?;
+    let setup: JobSetup = read_frame(&orders).doing("read the job's setup")?;
     if !inside {
         return Ok(supervisor::supervise(&setup, &orders)?);
     }
@@ -54,7 +54,7 @@ fn run(inside: bool) -> Result<(), Box<dyn std::error::Error>> {
     Ok(served?)
 }
 
-fn confine(setup: &HostSetup) -> Result<(), ConfineError> {
+fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     let limits = setup.limits.as_ref();
     if let Some(cgroup) = setup.cgroup() {
         cgroup.join().doing("join the job's cgroup")?;

@@ -23,12 +23,12 @@ fn probed(script: &str) -> Result<(), String> {
         b"/home/ada/v8".to_vec(),
     )];
     let (network, read, write, hide, user) = Default::default();
-    run(&HostSetup {
+    run(&JobSetup {
         root: root.into(),
         env: vec![("PATH".into(), "/usr/bin:/bin".into())],
         probes: vec![vec!["engine".into(), "/dev/null".into()]],
         client: Some(ClientPaths { rewrite }),
-        ..HostSetup::bare(Confinement {
+        ..JobSetup::bare(Confinement {
             extent: Extent::Off,
             network,
             read,

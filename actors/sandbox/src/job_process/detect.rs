@@ -1,4 +1,4 @@
-//! Finds out how well this machine can confine tests, by starting job hosts without tests. Nothing less would tell: a
+//! Finds out how well this machine can confine tests, by starting job processes without tests. Nothing less would tell: a
 //! security module may allow a namespace and forbid the mounts in it.
 
 use std::ffi::OsString;
@@ -8,11 +8,11 @@ use flotilla_execution::executor::ExecutorEventKind;
 use flotilla_messages::Extent;
 use tokio::sync::mpsc::unbounded_channel;
 
-use super::handle::{HostOwner, JobHost};
-use super::protocol::HostSetup;
+use super::handle::{JobOwner, JobProcess};
+use super::protocol::JobSetup;
 use crate::confine::Confinement;
 
-/// The maximum time for a job host to start.
+/// The maximum time for a job process to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The strictest confinement that works on this machine.
@@ -24,7 +24,7 @@ pub struct BestConfinement {
     pub warning: Option<String>,
 }
 
-/// Returns the strictest confinement that works, at least to the extent of `least`. `command` starts a job host. Takes a
+/// Returns the strictest confinement that works, at least to the extent of `least`. `command` starts a job process. Takes a
 /// few milliseconds.
 ///
 /// # Errors
@@ -35,7 +35,7 @@ pub async fn detect(command: &[OsString], least: Confinement) -> Result<BestConf
         .into_iter()
         .filter(|it| *it >= least.extent)
     {
-        let setup = HostSetup::bare(Confinement {
+        let setup = JobSetup::bare(Confinement {
             extent,
             ..least.clone()
         });
@@ -55,16 +55,16 @@ pub async fn detect(command: &[OsString], least: Confinement) -> Result<BestConf
     Err(obstacle)
 }
 
-async fn try_host(command: &[OsString], setup: &HostSetup) -> Result<(), String> {
+async fn try_host(command: &[OsString], setup: &JobSetup) -> Result<(), String> {
     let (events, mut incoming) = unbounded_channel();
-    let owner = HostOwner::of(move |event| drop(events.send(event)));
-    let host = JobHost::start(command, setup, owner)
-        .map_err(|error| format!("cannot start a job host: {error}"))?;
+    let owner = JobOwner::of(move |event| drop(events.send(event)));
+    let host = JobProcess::start(command, setup, owner)
+        .map_err(|error| format!("cannot start a job process: {error}"))?;
     let first = tokio::time::timeout(START_TIMEOUT, incoming.recv()).await;
     host.end().await;
     match first {
         Ok(Some(ExecutorEventKind::Ready { .. })) => Ok(()),
         Ok(Some(ExecutorEventKind::Lost { reason })) => Err(reason),
-        _ => Err("cannot start a job host: it does not answer".to_owned()),
+        _ => Err("cannot start a job process: it does not answer".to_owned()),
     }
 }

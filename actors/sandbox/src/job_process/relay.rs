@@ -1,4 +1,4 @@
-//! The job host at work: passes orders to the pool, and the pool's events to the owner.
+//! The job process at work: passes orders to the pool, and the pool's events to the owner.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -21,7 +21,7 @@ use flotilla_messages::{OutputViewer, PrintedTo, TestName};
 use flotilla_os::{DiskSpace, ReadRoot};
 use tokio::sync::Notify;
 
-use super::protocol::{HostEvent, HostOrder, HostSetup, PIPE, read_frame};
+use super::protocol::{JobEvent, JobOrder, JobSetup, PIPE, read_frame};
 use crate::limits::Excess;
 
 /// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.
@@ -32,7 +32,7 @@ const BATCH_TIME: Duration = Duration::from_millis(10);
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the pool until the owner closes `orders`.
-pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
+pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     let state = Mutex::new(OutboxState {
         pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
         codec: setup.event_codec(),
@@ -72,7 +72,7 @@ pub(super) fn serve(setup: HostSetup, orders: File) -> io::Result<()> {
         isolates_serial: false,
         review: None,
         trials: Trials::new(setup.trials, move |reason| {
-            for_trials.send(&HostEvent::TrialFailed(reason))
+            for_trials.send(&JobEvent::TrialFailed(reason))
         }),
         viewer: setup
             .viewed
@@ -114,17 +114,17 @@ fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
 
 /// Carries out orders until there are no more. Blocks.
 fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
-    outbox.send(&HostEvent::Ready);
+    outbox.send(&JobEvent::Ready);
     let control = pool.control();
     let mut orders = BufReader::with_capacity(PIPE, orders);
     let mut paused = Vec::new();
     let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
-        if !matches!(order, HostOrder::Run { .. }) {
+        if !matches!(order, JobOrder::Run { .. }) {
             pool.run(std::mem::take(&mut batch));
         }
         match order {
-            HostOrder::Run { lease, urgent } => {
+            JobOrder::Run { lease, urgent } => {
                 let RemoteLease {
                     lease,
                     case,
@@ -143,24 +143,24 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                     pool.run(std::mem::take(&mut batch));
                 }
             }
-            HostOrder::Withdraw(leases) => {
+            JobOrder::Withdraw(leases) => {
                 control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)))
             }
-            HostOrder::Recall => {
+            JobOrder::Recall => {
                 let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
                 for lease in &leases {
                     outbox.state().open.remove(lease);
                 }
-                outbox.send(&HostEvent::Recalled(leases));
+                outbox.send(&JobEvent::Recalled(leases));
             }
-            HostOrder::Stop { kill } => control.stop(kill),
-            HostOrder::Pause => {
+            JobOrder::Stop { kill } => control.stop(kill),
+            JobOrder::Pause => {
                 paused.clear();
                 paused = control.pause();
-                outbox.send(&HostEvent::Answer(Vec::new()));
+                outbox.send(&JobEvent::Answer(Vec::new()));
             }
-            HostOrder::Resume => paused.clear(),
-            HostOrder::ShowOutputs => outbox.send(&HostEvent::Answer(control.outputs())),
+            JobOrder::Resume => paused.clear(),
+            JobOrder::ShowOutputs => outbox.send(&JobEvent::Answer(control.outputs())),
         }
     }
     drop(paused);
@@ -201,7 +201,7 @@ impl Outbox {
         let is_first = state.frames.is_empty();
         match event.kind {
             ExecutorEventKind::Started { lease, .. } => {
-                drop(state.push(&HostEvent::Started(lease.0)))
+                drop(state.push(&JobEvent::Started(lease.0)))
             }
             ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
             _ => return,
@@ -223,7 +223,7 @@ impl Outbox {
     }
 
     /// Sends a small event at once.
-    fn send(&self, event: &HostEvent) {
+    fn send(&self, event: &JobEvent) {
         let mut state = self.state();
         let _ = state.push(event);
         state.flush();
@@ -231,7 +231,7 @@ impl Outbox {
 }
 
 impl OutboxState {
-    fn push(&mut self, event: &HostEvent) -> Result<(), EncodeError> {
+    fn push(&mut self, event: &JobEvent) -> Result<(), EncodeError> {
         self.codec.encode(event, &mut self.frames)
     }
 
@@ -242,7 +242,7 @@ impl OutboxState {
         } else {
             None
         };
-        if let Err(error) = self.push(&HostEvent::Finished {
+        if let Err(error) = self.push(&JobEvent::Finished {
             lease,
             ending: Box::new(ending),
             started,
@@ -250,7 +250,7 @@ impl OutboxState {
             let ending = Box::new(RemoteEnding::Unable {
                 reason: format!("cannot send the result: {error}"),
             });
-            let _ = self.push(&HostEvent::Finished {
+            let _ = self.push(&JobEvent::Finished {
                 lease,
                 ending,
                 started,
@@ -269,14 +269,14 @@ impl OutboxState {
 
 impl OutputViewer for Outbox {
     fn starts(&self, test: &TestName) {
-        self.send(&HostEvent::OutputStarts(test.clone()));
+        self.send(&JobEvent::OutputStarts(test.clone()));
     }
 
     fn prints(&self, to: PrintedTo, bytes: &[u8]) {
-        self.send(&HostEvent::Printed(to, bytes.to_vec().into()));
+        self.send(&JobEvent::Printed(to, bytes.to_vec().into()));
     }
 
     fn ends(&self) {
-        self.send(&HostEvent::OutputEnds);
+        self.send(&JobEvent::OutputEnds);
     }
 }

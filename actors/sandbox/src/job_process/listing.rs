@@ -1,4 +1,4 @@
-//! Runs a command that lists tests in a job host, for `runner --sandbox`.
+//! Runs a command that lists tests in a job process, for `runner --sandbox`.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -12,12 +12,12 @@ use flotilla_messages::{Arg, ListCommand, ListOutput, Program, TestCase, TestNam
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::detect::detect;
-use super::handle::{HostOwner, JobHost};
-use super::protocol::HostSetup;
+use super::handle::{JobOwner, JobProcess};
+use super::protocol::JobSetup;
 use crate::confine::Confinement;
 
-/// Runs a command as the only test of a job host, in the root and with the environment of `launcher`. `host` starts a job
-/// host, which is confined at least as `least` says. Must not be called in an actix `System`.
+/// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `host` starts a job
+/// process, which is confined at least as `least` says. Must not be called in an actix `System`.
 ///
 /// # Errors
 /// Why the command could not be confined or started.
@@ -32,10 +32,10 @@ pub fn list_confined(
     scratch::make(&tmp).map_err(|error| format!("cannot create {}: {error}", tmp.display()))?;
     let result = actix_rt::System::new().block_on(async {
         let confinement = detect(host, least).await?.confinement;
-        let setup = HostSetup::of_sandbox(confinement, launcher, &tmp);
+        let setup = JobSetup::of_sandbox(confinement, launcher, &tmp);
         run_alone(
             host,
-            &HostSetup {
+            &JobSetup {
                 output_cap: command.max_output,
                 ..setup
             },
@@ -76,13 +76,13 @@ fn case_of(command: &ListCommand, root: &Path) -> Option<TestCase> {
 
 async fn run_alone(
     host: &[OsString],
-    setup: &HostSetup,
+    setup: &JobSetup,
     case: TestCase,
 ) -> Result<LeaseResult, String> {
     let (events, mut incoming) = unbounded_channel();
-    let owner = HostOwner::of(move |event| drop(events.send(event)));
-    let host = JobHost::start(host, setup, owner)
-        .map_err(|error| format!("cannot start a job host: {error}"))?;
+    let owner = JobOwner::of(move |event| drop(events.send(event)));
+    let host = JobProcess::start(host, setup, owner)
+        .map_err(|error| format!("cannot start a job process: {error}"))?;
     host.run(
         RemoteLease {
             lease: 0,
@@ -97,7 +97,7 @@ async fn run_alone(
             Some(ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason, .. }) => {
                 break Err(reason);
             }
-            None => break Err("the job host has ended".into()),
+            None => break Err("the job process has ended".into()),
             Some(_) => {}
         }
     };
