@@ -141,11 +141,9 @@ fn every_test_is_started_and_finished_once_and_the_summary_comes_last() {
 
 #[test]
 fn an_empty_run_ends_at_once() {
-    for is_empty in [false, true] {
-        let (summary, incoming) = run_quietly(RunOptions { ..options() }, Fake::scripts(0, ""));
-        assert_eq!(RunEnd::new(summary).conclusion().exit_code, 2);
-        assert_eq!(incoming.len(), 3, "{incoming:?}");
-    }
+    let (summary, incoming) = run_quietly(options(), Fake::scripts(0, ""));
+    assert_eq!(RunEnd::new(summary).conclusion().exit_code, 2);
+    assert_eq!(incoming.len(), 3, "{incoming:?}");
 }
 
 #[test]

@@ -75,6 +75,11 @@ impl Expectation {
         }
     }
 
+    /// Returns the expected outcomes as the words of reports, such as `PASS`.
+    pub fn words(&self) -> Vec<&'static str> {
+        self.outcomes.iter().copied().map(Outcome::as_str).collect()
+    }
+
     /// Whether `outcome` is among the expected ones. A test may always skip itself.
     pub fn allows(&self, outcome: Outcome) -> bool {
         outcome == Outcome::Skip || self.outcomes.contains(&outcome)

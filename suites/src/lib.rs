@@ -32,9 +32,9 @@ mod test262;
 mod v8;
 
 pub use files::select::Unmatched;
-pub use kind::{Bound, Labels, Missing};
+pub use kind::{Bound, Conventions, Labels, Missing, Scoring};
 pub use kit::cause::Cause;
-pub use kit::error::{EngineError, HostError, OpenError, ReadError};
+pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ReadError};
 pub use kit::facts::{ChangedFiles, FilterFacts};
 pub use kit::node_options::{FlakyTests, NodeOptions};
 pub use kit::options::{Filter, Framework, Listings, Options, Shell};
@@ -43,20 +43,19 @@ pub use kit::warming::Warming;
 pub use node::{NodeStatus, Runtime};
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
-pub use plan::instances::Listed;
-pub use plan::kinds::{has_suite, is_node};
+pub use plan::instance::Listed;
+pub use plan::kinds::{TreeFeatures, find_root, has_suite};
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
-pub use plan::own_listing::{OwnListing, OwnRunnerError, OwnTest};
+pub use plan::own_listing::{OwnListing, OwnTest};
 pub use plan::products::{Products, ProductsError};
 pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
 };
 pub use plan::repeats::Repeats;
-pub use plan::tree::{Tree, find_root};
+pub use plan::tree::{Gaps, Tree};
 pub use plan::wanted::Wanted;
 pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;
 pub use syntax::text::shlex::split as split_words;
-pub use test262::{Edition, Frontmatter, Hints, Host, area, proposed};
-pub use v8::build::host_arch;
-pub use v8::dialect::TEST262;
+pub use test262::{Edition, Frontmatter, Hints, Host, SUITE as TEST262, area, proposed};
+pub use v8::host_arch;

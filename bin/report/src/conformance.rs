@@ -327,7 +327,7 @@ impl Scorer {
                 || report.name.detail.as_deref() == Some("module"),
             intl: labels.area.starts_with("intl402"),
         };
-        let edition = Edition::of(hints, &self.proposed);
+        let edition = Edition::needed_by(hints, &self.proposed);
         // Node has tests of one name in several suites, and as both script and module.
         let file = if self.scores.by_module {
             &report.name.to_string()

@@ -8,7 +8,7 @@ use flotilla_execution::marker::RunId;
 use flotilla_execution::preparation::check_isolation;
 use flotilla_os::ReadRoot;
 use flotilla_report::refuse_links;
-use flotilla_suites::{FlakyTests, NodeOptions, Shard, is_node};
+use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
 
 use crate::runner::config::settings::{OnFlaky, Progress, Settings};
 
@@ -111,7 +111,7 @@ impl Node {
             (given.isolate_network, "--isolate-network"),
             (self.skip_tests.is_some(), "--skip-tests"),
         ];
-        let elsewhere = !is_node(root);
+        let elsewhere = !TreeFeatures::at(root).takes_node_options;
         notes.push((
             elsewhere && given.flaky_tests.is_some(),
             "--flaky-tests has no effect: use --pass-fail-tests",
@@ -141,7 +141,7 @@ impl Node {
 
 /// Completes the settings for a Node.js checkout from the variables that its own runner reads.
 pub fn complete(settings: &mut Settings, root: &Path) {
-    if is_node(root) {
+    if TreeFeatures::at(root).takes_node_options {
         let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
         let jobs = || variable("JOBS")?.to_str()?.parse().ok();
         settings.jobs = settings.jobs.filter(|jobs| *jobs > 0).or_else(jobs);
@@ -156,7 +156,7 @@ pub fn complete(settings: &mut Settings, root: &Path) {
 
 /// Returns the options of the tree that follow from the settings; the defaults unless it is a Node.js checkout.
 pub fn options(settings: &Settings, root: &Path) -> NodeOptions {
-    if !is_node(root) {
+    if !TreeFeatures::at(root).takes_node_options {
         return NodeOptions::default();
     }
     NodeOptions {
@@ -187,11 +187,11 @@ pub fn options(settings: &Settings, root: &Path) -> NodeOptions {
 /// # Errors
 /// [`NodeError::TempDir`]
 pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), NodeError> {
-    let Some(path) = settings
-        .temp_dir
-        .clone()
-        .or_else(|| is_node(root).then(std::env::temp_dir))
-    else {
+    let Some(path) = settings.temp_dir.clone().or_else(|| {
+        TreeFeatures::at(root)
+            .supplies_temp_dirs
+            .then(std::env::temp_dir)
+    }) else {
         return Ok(());
     };
     let check = || {

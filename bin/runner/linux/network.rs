@@ -23,7 +23,7 @@ use flotilla_scheduler::history::DurationEstimates;
 use flotilla_scheduler::scheduler::INFRA_RETRIES;
 use flotilla_store::engine::survey;
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, Outside, Products, RESERVED, is_node};
+use flotilla_suites::{Inputs, Outside, Products, RESERVED, TreeFeatures};
 use tokio::task::JoinHandle;
 
 use crate::host;
@@ -361,7 +361,7 @@ impl Network {
             infra_wait: Duration::from_secs(
                 settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into(),
             ),
-            oldest_version: if is_node(request.root) {
+            oldest_version: if TreeFeatures::at(request.root).takes_node_options {
                 NODE_VERSION
             } else {
                 0

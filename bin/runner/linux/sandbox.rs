@@ -157,7 +157,7 @@ impl ListRunner for SandboxedCommands {
             .map(PathBuf::from)
             .into_iter()
             .chain(self.shell.clone());
-        let inputs = Inputs::of_programs(
+        let inputs = Inputs::from_programs(
             &self.root,
             programs.filter(|path| path.is_absolute()).collect(),
         );

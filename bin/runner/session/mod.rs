@@ -21,7 +21,7 @@ use flotilla_report::{Console, random_order};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{
     Description, FilterFacts, Listings, NodeOptions, OpenError, Options, OwnRunnerError, Products,
-    TestFilter, Wanted, is_node,
+    TestFilter, TreeFeatures, Wanted,
 };
 
 use self::history::{History, LastRun};
@@ -306,7 +306,7 @@ fn all_match(
     // In a tree that is one suite, such a word is taken for a test.
     if let Some(one) = unmatched
         .iter()
-        .find(|one| commands::SUBCOMMANDS.contains(&one.selector.as_str()) && tree.has_labels())
+        .find(|one| commands::SUBCOMMANDS.contains(&one.selector.as_str()) && tree.is_one_suite())
     {
         return Err(AppError::LateSubcommand(one.selector.clone()));
     }
@@ -402,7 +402,7 @@ impl Chosen {
                 Some(rounds::failed_in(RecordStore::beside(&history).open(run)?)?)
             }
         };
-        let flaky = match settings.flaky_from_history && is_node(root) {
+        let flaky = match settings.flaky_from_history && TreeFeatures::at(root).marks_flaky_tests {
             true if settings.no_history => return Err(AppError::NoFlakyHistory),
             true => history::flaky_names(&describe(&choices, &options)?, root, settings)?,
             false => Vec::new(),
@@ -577,7 +577,7 @@ fn check_verifiable(cli: &Cli) -> Result<(), AppError> {
 
 /// Fails if the tests cannot run, or cannot give a report that was asked for.
 fn check_runnable(cli: &Cli, tree: &Products) -> Result<(), AppError> {
-    if cli.test262.conformance.is_some() && !tree.has_labels() {
+    if cli.test262.conformance.is_some() && tree.scoring().is_none() {
         return Err(AppError::NoConformance);
     }
     Ok(tree.check_engines()?)
@@ -604,7 +604,7 @@ fn look(
         return Ok(verify::verify(tree, options)?);
     }
     print(cli, tree, selected).map_err(AppError::List)?;
-    Ok(if tree.refused().is_empty() {
+    Ok(if tree.gaps().refused.is_empty() {
         0
     } else {
         left_out::REFUSED

@@ -258,6 +258,6 @@ impl RunFacts for TreeFacts {
     }
 
     fn not_understood(&self) -> usize {
-        self.tree.not_understood()
+        self.tree.gaps().not_understood
     }
 }

@@ -15,7 +15,7 @@ use flotilla_report::{
     Plain, Regenerate, Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule,
     Scorer, ShownOutput, Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
-use flotilla_suites::{Products, Repeats as Repeating, is_node, proposed};
+use flotilla_suites::{Products, Repeats as Repeating, Scoring, proposed};
 
 use crate::runner::cli::modes::{Control, Special};
 use crate::runner::config::settings::{Progress, Settings, ShowOutput};
@@ -128,18 +128,17 @@ pub fn of_test262(
     file: Option<&Path>,
     files: &mut ReportFiles,
 ) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    if !tree.has_labels() {
+    let Some(scoring) = tree.scoring() else {
         return Ok(None);
-    }
+    };
     let file = file
         .map(|path| files.file(path).inspect(ReportFile::discard_old))
         .transpose()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
-    let scorer = if is_node(root) {
-        Scorer::by_module(lookup)
-    } else {
-        Scorer::new(lookup, proposed_features(root))
+    let scorer = match scoring {
+        Scoring::ByModule => Scorer::by_module(lookup),
+        Scoring::ByFeature => Scorer::new(lookup, proposed_features(root)),
     };
     Ok(Some(Box::new(Conformance::new(
         console(settings),

@@ -18,7 +18,7 @@ use flotilla_report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Re
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
 use flotilla_suites::{
-    Description, Framework, Products, Repeats, Shard, Warming, has_suite, is_node,
+    Conventions, Description, Framework, Products, Repeats, Scoring, Shard, Warming, has_suite,
 };
 
 use crate::helper_process;
@@ -145,7 +145,7 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
         let cache =
             settings.remote.as_ref().and_then(|remote| remote.cache).filter(|_| executors.gateway.is_some());
         if cache.is_some_and(|it| it != CacheMode::Off)
-            && tree.is_v8()
+            && tree.follows(Conventions::NEW_SEED_EACH_RUN)
             && settings.random_seed.unwrap_or(0) == 0
         {
             notice!(
@@ -256,9 +256,9 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
         configuration: history::configuration(&tree.descriptions(), settings),
         jobs,
         rerun: run.rerun.clone().map(Into::into),
-        proposed_features: (tree.has_labels() && !is_node(root))
+        proposed_features: (tree.scoring() == Some(Scoring::ByFeature))
             .then(|| reporters::proposed_features(root)),
-        by_module: tree.has_labels() && is_node(root),
+        by_module: tree.scoring() == Some(Scoring::ByModule),
         ..context.recorded_in(recording::invocation(root))
     };
     let facts = TreeFacts {
@@ -363,13 +363,13 @@ fn options(
         },
         flaky_fails: match settings.flaky {
             Some(flaky) => flaky == Flaky::Fail,
-            None => tree.flaky_fails(),
+            None => tree.follows(Conventions::FLAKY_FAILS),
         },
         // With --until-fail, the total timeout is the regular end, once every test has run.
         timeout_fails: if control.until_fail {
             run.first
         } else {
-            !tree.is_v8()
+            !tree.follows(Conventions::TOTAL_TIMEOUT_PASSES)
         },
         omissions: std::mem::take(&mut run.omissions),
         total_timeout: run.total_timeout,
@@ -473,7 +473,7 @@ fn all_reporters(
     reporters.extend(reporters::of_logs(
         settings,
         control,
-        tree.writes_logs(),
+        tree.follows(Conventions::WRITES_LOGS),
         files,
     )?);
     let rewrites = special.regenerate_expected_files;
@@ -672,7 +672,7 @@ pub fn header(products: &Products, asked: Asked) -> RunHeader {
 
 /// Prints a warning if each round should have another seed, but the tree's tests get none.
 pub fn warn_of_seeds(products: &Products) {
-    if products.repeats().has_seeds() && !products.passes_seeds() {
+    if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
         notice!("runner: warning: tests in trees of this age get no seed: all runs are the same");
     }
 }

@@ -67,10 +67,10 @@ pub fn before_run(tree: &Products, selectors: &[OsString]) {
     for warning in tree.warnings() {
         notice!("runner: warning: {warning}");
     }
-    for reason in tree.refused() {
+    for reason in &tree.gaps().refused {
         notice!("runner: {reason}");
     }
-    let missing = tree.missing();
+    let missing = &tree.gaps().missing;
     if are_for_any_suite(selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing
             .iter()
@@ -115,16 +115,17 @@ pub fn omissions(tree: &Products, settings: &Settings) -> Vec<Omission> {
         reason: reason.clone(),
         exit_code: REFUSED,
     };
-    let mut omissions = Vec::from_iter(tree.refused().iter().map(refused));
+    let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
     if settings.missing == Some(OnMissing::Skip) {
         return omissions;
     }
     let unbuilt: BTreeSet<String> = tree
-        .missing()
-        .into_iter()
-        .map(|missing| missing.suite)
+        .gaps()
+        .missing
+        .iter()
+        .map(|missing| missing.suite.clone())
         .collect();
-    let unsupported = BTreeSet::from_iter(tree.unsupported());
+    let unsupported = BTreeSet::from_iter(tree.gaps().unsupported.clone());
     for (what, suites) in [
         ("suites whose programs are not built", unbuilt),
         ("unsupported suites", unsupported),
@@ -158,7 +159,7 @@ impl Reporter for LeftOut {
 }
 
 fn report(tree: &Products, coverage_dir: Option<&Path>) {
-    not_understood(tree.not_understood());
+    not_understood(tree.gaps().not_understood);
     for (reason, tests) in tree.withheld_by_host() {
         let tests = if tests == 1 {
             "1 test".to_owned()

@@ -263,7 +263,7 @@ pub fn random_seed() -> i32 {
 pub fn describe(choices: &[Choice], options: &Options) -> Result<Vec<Description>, AppError> {
     choices
         .iter()
-        .map(|choice| Ok(Description::of(choice.apply(options))?))
+        .map(|choice| Ok(Description::read(choice.apply(options))?))
         .collect()
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_messages::{Arg, Checks, ExitRule, Expectation, Judge, Program, TestCase};
 
@@ -14,7 +13,10 @@ use super::places::{SuitePlaces, no_value_message};
 use super::suite::CustomSuite;
 use super::template::{Hole, Values};
 use crate::expectations::Outcomes;
-use crate::kind::{CaseContext, OwnFlags, PreparedTest, Source, TERM_GRACE, TestFlags, TestKey};
+use crate::kind::FileError;
+use crate::kind::TestError;
+use crate::kind::{CaseContext, OwnFlags, PreparedTest, Source, TestFlags, TestKey};
+use crate::kit::error::ReadError;
 use crate::syntax::frontmatter::{self, Quirks};
 
 /// The values of the placeholders in the command of one test.
@@ -73,7 +75,11 @@ impl CustomPrepared {
     ///
     /// # Errors
     /// A source that cannot be read, an invalid directive, or an invalid frontmatter.
-    pub fn read(suite: &Arc<CustomSuite>, key: TestKey, test: &CustomTest) -> Result<Self, String> {
+    pub fn read(
+        suite: &Arc<CustomSuite>,
+        key: TestKey,
+        test: &CustomTest,
+    ) -> Result<Self, TestError> {
         let config = &suite.config;
         let mut prepared = Self {
             suite: Arc::clone(suite),
@@ -89,7 +95,7 @@ impl CustomPrepared {
             return Ok(prepared);
         };
         let root = &suite.places.root;
-        let cannot = |error| format!("cannot read {}: {error}", path.display());
+        let cannot = ReadError::at(path);
         if config.directives.is_none() && !config.judge.test262 {
             // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
             // may be just what is expected.
@@ -97,9 +103,10 @@ impl CustomPrepared {
             return Ok(prepared);
         }
         let source = root.read(path).map_err(cannot)?;
-        let named = |reason: String| format!("{reason} ({})", path.display());
+        let named = |error: TestError| FileError::Invalid(error, path.clone());
         if let Some(comment) = &config.directives {
-            let found = super::directives::read(&source, comment).map_err(named)?;
+            let found =
+                super::directives::read(&source, comment).map_err(|error| named(error.into()))?;
             let arg = |file: &String| suite.test_dir.arg_normalized(suite.places.root(), file);
             prepared.files = found.files.iter().map(arg).collect();
             prepared.source_flags = found.flags;
@@ -108,8 +115,8 @@ impl CustomPrepared {
         }
         if config.judge.test262 {
             // The frontmatter is read with the quirks of V8's reader.
-            let fields =
-                frontmatter::read(&source, Quirks::V8).map_err(|error| named(error.sentence()))?;
+            let fields = frontmatter::read(&source, Quirks::V8)
+                .map_err(|error| named(error.sentence().into()))?;
             prepared.negative = fields.negative.is_some();
             prepared.exception = fields.negative.and_then(|negative| negative.kind);
         }
@@ -122,20 +129,22 @@ impl CustomPrepared {
         let disabled =
             matches!(config.kind, CustomKind::GoogleTest { .. }) && is_disabled(&context.name.name);
         // In most programs later flags override earlier ones, so the extra flags of the command line come last.
-        let flags = config
-            .flags
-            .iter()
-            .chain(&self.source_flags)
-            .chain(&context.status_flags)
-            .chain(&context.variant_flags)
-            .chain(context.extra_flags)
-            .cloned()
-            .chain(disabled.then(|| RUN_DISABLED.to_owned()));
-        flags.collect()
+        let mut flags = [
+            config.flags.as_slice(),
+            &self.source_flags,
+            &context.status_flags,
+            &context.variant_flags,
+            &context.run.build.extra_flags,
+        ]
+        .concat();
+        if disabled {
+            flags.push(RUN_DISABLED.into());
+        }
+        flags
     }
 
     /// Returns the program of this test: its own, or the one that all tests of the suite share.
-    fn program(&self, values: &OfTest<'_>) -> Result<Program, String> {
+    fn program(&self, values: &OfTest<'_>) -> Result<Program, TestError> {
         let Some(word) = &self.suite.program_of_test else {
             return Ok(self.suite.program.clone());
         };
@@ -157,23 +166,18 @@ impl CustomPrepared {
         if !config.variants {
             return context.expectation(Some(TestFlags::default()));
         }
-        let own: Vec<String> = config
-            .flags
-            .iter()
-            .chain(&self.source_flags)
-            .chain(&context.status_flags)
-            .cloned()
-            .collect();
-        let of_variants: Vec<String> = own.iter().chain(&context.variant_flags).cloned().collect();
-        let with_extra: Vec<String> = of_variants
-            .iter()
-            .chain(context.extra_flags)
-            .cloned()
-            .collect();
+        let own = [
+            config.flags.as_slice(),
+            &self.source_flags,
+            &context.status_flags,
+        ]
+        .concat();
+        let of_variants = [own.as_slice(), &context.variant_flags].concat();
+        let with_extra = [of_variants.as_slice(), &context.run.build.extra_flags].concat();
         context.expectation(Some(TestFlags {
             all: &with_extra,
             without_extra: &of_variants,
-            extra: context.extra_flags,
+            extra: &context.run.build.extra_flags,
             file: &own,
         }))
     }
@@ -188,7 +192,7 @@ impl PreparedTest for CustomPrepared {
         }
     }
 
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
         let values = OfTest {
@@ -197,14 +201,14 @@ impl PreparedTest for CustomPrepared {
             name: &context.name.name,
             flags: self.flags(&context).into_iter().map(Arg::Text).collect(),
             files: &self.files,
-            seed: context.seed,
+            seed: context.run.options.random_seed,
         };
         let args = suite.args.fill(&values).map_err(no_value_message)?;
         let program = self.program(&values)?;
         let slow = context.outcomes.has(Outcomes::SLOW);
-        let mut seconds = context.timeout * config.timeout_factor;
+        let mut patience = config.timeout_factor;
         if slow {
-            seconds *= context.slow_factor;
+            patience *= context.run.rules.slow_factor;
         }
         let judge = &config.judge;
         let expected_file = match &judge.expected {
@@ -237,32 +241,15 @@ impl PreparedTest for CustomPrepared {
         if matches!(config.kind, CustomKind::GoogleTest { .. }) {
             checks = flotilla_judge::with_google_test(checks, &context.name.name);
         }
+        let expectation = self.expectation(&context);
         Ok(TestCase {
-            recipe: None,
-            prefix: context.prefix.to_vec(),
-            program,
-            args,
             env: self.env.clone(),
             unset_env: config.unset_env.clone(),
-            timeout: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
-            term_grace: Some(TERM_GRACE),
-            judge: Judge::Checks(checks),
             expected_file,
-            expectation: self.expectation(&context),
             slow,
-            heavy: context.outcomes.has(Outcomes::HEAVY),
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            warm: None,
-            process: None,
             setup: suite.setup.clone().map(Box::new),
-            random_seed: config.command.has(Hole::Seed).then_some(context.seed),
-            relative_paths: false,
-            variant_flags: context.variant_flags,
-            name: context.name,
-            id: context.id,
+            random_seed: config.command.has(Hole::Seed).then_some(values.seed),
+            ..context.into_case(program, args, patience, Judge::Checks(checks), expectation)
         })
     }
 }

@@ -359,7 +359,9 @@ fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
         ("list", first(&raw.list), RawKind::List, "list"),
     ];
     for (key, at, kind, name) in keys {
-        if let Some(at) = at.filter(|_| kind != raw.kind) {
+        if kind != raw.kind
+            && let Some(at) = at
+        {
             return Err(Problem::new(
                 at,
                 format!("the key `{key}` only applies to suites of the kind {name}"),

@@ -29,12 +29,29 @@ pub struct CustomDirectives {
     pub exit_code: Option<i32>,
 }
 
+/// An invalid directive. The first field is its line.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub enum DirectiveError {
+    /// The value of this directive is not text.
+    #[error("line {0}: {1}: '{2}' is not UTF-8")]
+    NotUtf8(usize, String, String),
+    /// The value of this directive cannot be split into words.
+    #[error("line {0}: {1}: {2}")]
+    Words(usize, String, #[source] shlex::SplitError),
+    /// A word should set a variable.
+    #[error("line {0}: '{1}' is not of the form NAME=value")]
+    Variable(usize, String),
+    /// The value should be a number from 0 to 255.
+    #[error("line {0}: invalid exit code '{1}'")]
+    ExitCode(usize, String),
+}
+
 /// Reads the directives of a source: lines that begin with the comment sign, possibly after blanks. The value of a
 /// directive is the rest of its line, split into words as by a shell.
 ///
 /// # Errors
 /// An invalid directive, with its line.
-pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, String> {
+pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, DirectiveError> {
     let mut found = CustomDirectives::default();
     for (number, line) in (1..).zip(source.split(|byte| *byte == b'\n')) {
         let line = with_bytes_shown(line);
@@ -45,28 +62,29 @@ pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, String> {
             continue;
         };
         if matches!(line, Cow::Owned(_)) && KEYS.contains(&key) {
-            return Err(format!(
-                "line {number}: {key}: '{}' is not UTF-8",
-                value.trim()
+            return Err(DirectiveError::NotUtf8(
+                number,
+                key.into(),
+                value.trim().into(),
             ));
         }
-        let words =
-            || shlex::split(value.trim()).map_err(|why| format!("line {number}: {key}: {why}"));
+        let words = || {
+            shlex::split(value.trim()).map_err(|why| DirectiveError::Words(number, key.into(), why))
+        };
         match key {
             "Flags" => found.flags.extend(words()?),
             "Files" => found.files.extend(words()?),
             "Env" | "Environment Variables" => {
                 for word in words()? {
                     let pair = word.split_once('=').filter(|(name, _)| !name.is_empty());
-                    let (name, value) = pair.ok_or_else(|| {
-                        format!("line {number}: '{word}' is not of the form NAME=value")
-                    })?;
+                    let (name, value) =
+                        pair.ok_or_else(|| DirectiveError::Variable(number, word.clone()))?;
                     found.env.insert(name.into(), value.into());
                 }
             }
             "Exit-Code" => {
                 let code = value.trim().parse::<u8>();
-                let none = |_| format!("line {number}: invalid exit code '{}'", value.trim());
+                let none = |_| DirectiveError::ExitCode(number, value.trim().into());
                 found.exit_code = Some(code.map(i32::from).map_err(none)?);
             }
             _ => {}
@@ -96,7 +114,7 @@ mod tests {
 
     #[test]
     fn nonsense_is_refused_with_its_line() {
-        let refused = |source: &str| read(source.as_bytes(), "//").unwrap_err();
+        let refused = |source: &str| read(source.as_bytes(), "//").unwrap_err().to_string();
         assert_eq!(
             refused("\n// Flags: 'a"),
             "line 2: Flags: a quotation mark is not closed"
@@ -110,7 +128,7 @@ mod tests {
             "line 1: invalid exit code 'many'"
         );
         assert_eq!(
-            read(b"# Flags: a\xff", "#").unwrap_err(),
+            read(b"# Flags: a\xff", "#").unwrap_err().to_string(),
             "line 1: Flags: 'a\\xff' is not UTF-8"
         );
     }

@@ -53,7 +53,7 @@ impl TestListing<'_> {
                 // The binary is the program under test: if `--command-prefix` runs it elsewhere, it is also listed
                 // there. A `list` command only provides names, so it runs here.
                 let mut command: Vec<OsString> =
-                    self.opening.prefix.iter().map(OsString::from).collect();
+                    self.opening.run.prefix.iter().map(OsString::from).collect();
                 command.extend(self.words(program, refuse)?);
                 command.push("--gtest_list_tests".into());
                 let mut names = self.ask(command, binary::google_tests)?;
@@ -123,7 +123,7 @@ impl TestListing<'_> {
             unset: unset_env.clone(),
         };
         asked
-            .names(self.opening.listings, read)
+            .names(&self.opening.run.options.listings, read)
             .map_err(|source| OpenError::ListCommand {
                 suite: self.opening.name.into(),
                 command: String::from_utf8_lossy(&command).into_owned(),

@@ -1,8 +1,8 @@
 //! Recognizes and opens custom suites.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 use flotilla_os::ReadRoot;
 
@@ -11,26 +11,15 @@ use super::find::stem;
 use super::open::config;
 use super::opening::{CustomOpening, FILE, has_file};
 use crate::files::select::Pattern;
-use crate::kind::opening::{Typed, any_suite};
 use crate::kind::{Candidate, Loader};
+use crate::kind::{RunFacts, Typed};
 use crate::kit::error::OpenError;
-use crate::kit::options::Listings;
 
-/// Opens directories that have a `suite.toml` as suites.
-#[derive(Clone, Debug)]
+/// Opens directories that have a `suite.toml` as suites, in a tree of any kind.
+#[derive(Debug)]
 pub struct CustomLoader {
-    /// The tree's root.
-    pub root: ReadRoot,
-    /// The engine.
-    pub shell: Program,
-    /// The directory of the build's programs.
-    pub build: Option<PathBuf>,
-    /// The words before every command (`--command-prefix`).
-    pub prefix: Vec<String>,
-    /// True for a predictable build.
-    pub on_predictable_build: bool,
-    /// How commands that list tests are run.
-    pub listings: Listings,
+    /// The facts that all tests of the run share.
+    pub run: Arc<RunFacts>,
 }
 
 /// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
@@ -47,15 +36,6 @@ fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
 }
 
 impl Loader for CustomLoader {
-    fn is_root(dir: &Path) -> bool {
-        any_suite(dir, Self::is_suite)
-    }
-
-    fn is_suite(dir: &Path, _: &str) -> bool {
-        // A file that cannot be read counts: opening the suite reports the error.
-        dir.join(FILE).symlink_metadata().is_ok()
-    }
-
     fn recognizes(&self, dir: &Path, _: &str) -> bool {
         has_file(dir)
     }
@@ -74,7 +54,9 @@ impl Loader for CustomLoader {
             return Some(Pattern::All);
         }
         // An invalid file is reported when the suite is opened.
-        let (config, _) = config(&self.root, dir).ok()?;
+        let (config, _) = config(self.run.root(), dir)
+            .inspect_err(|error| log::debug!("paths select nothing: {error}"))
+            .ok()?;
         let CustomKind::Files {
             include,
             exclude,
@@ -89,7 +71,10 @@ impl Loader for CustomLoader {
             let name = if keep_extensions { &file } else { stem(&file) };
             name == inside && include.is_match(&file) && !exclude.is_match(&file)
         };
-        if is_name && path.exists() && files_called(&self.root.at(&tests), inside).any(has_name) {
+        if is_name
+            && path.exists()
+            && files_called(&self.run.root().at(&tests), inside).any(has_name)
+        {
             return Some(Pattern::Exact(inside.to_owned()));
         }
         let Some(name) = path.strip_prefix(&tests).ok().and_then(Path::to_str) else {
@@ -100,14 +85,14 @@ impl Loader for CustomLoader {
                 if keep_extensions { name } else { stem(name) }.to_owned(),
             ));
         }
-        path.is_dir().then(|| Pattern::of_path(name, true))
+        path.is_dir().then(|| Pattern::from_path(name, true))
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
         if !self.recognizes(&dir, name) {
             return Ok(None);
         }
-        let read = config(&self.root, &dir)?;
+        let read = config(self.run.root(), &dir)?;
         Ok(Some(Candidate {
             name: name.to_owned(),
             dir,
@@ -117,17 +102,18 @@ impl Loader for CustomLoader {
                 let opening = CustomOpening {
                     name: opening.name,
                     dir: &opening.dir,
-                    root: &self.root,
-                    shell: self.shell.clone(),
-                    build: self.build.clone(),
-                    prefix: &self.prefix,
+                    root: self.run.root(),
+                    run: &self.run,
                     reading: opening.reading,
-                    on_predictable_build: self.on_predictable_build,
-                    listings: &self.listings,
                     is_whole: opening.is_whole,
                 };
                 opening.open(read)
             }),
         }))
     }
+}
+
+/// Returns whether a directory has a [`FILE`]. One that cannot be read counts: opening the suite reports the error.
+pub fn is_suite(dir: &Path, _name: &str) -> bool {
+    dir.join(FILE).symlink_metadata().is_ok()
 }

@@ -28,5 +28,5 @@ pub mod template;
 mod words;
 
 pub use config::{Config, CustomKind};
-pub(crate) use loader::CustomLoader;
+pub(crate) use loader::{CustomLoader, is_suite};
 pub(crate) use opening::FILE;

@@ -15,8 +15,10 @@ use super::template::{Hole, Template};
 use super::{find, words};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
+use crate::files::read;
 use crate::kind::{Opened, VariantChoice};
 use crate::kit::error::OpenError;
+use crate::kit::error::ReadError;
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
 
@@ -26,11 +28,7 @@ use crate::syntax::python::Problem;
 /// The file cannot be read, or is invalid.
 pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError> {
     let path = dir.join(FILE);
-    let bytes = root.read(&path).map_err(|source| OpenError::Read {
-        path: path.clone(),
-        source,
-    })?;
-    let text = with_bytes_shown(&bytes).into_owned();
+    let text = with_bytes_shown(&read(root, &path)?).into_owned();
     Ok((Config::read(shown(root, &path), &text)?, text))
 }
 
@@ -49,6 +47,7 @@ impl CustomOpening<'_> {
             file: shown(self.root, &file).into(),
             reason,
         };
+        let no_value = |hole| refuse(no_value_message(hole));
         let below = |path: &Path| Arg::below(self.root, &normalize(path));
         let test_dir = Place::new(self.root, &self.dir.path().join(&config.dir));
         if !test_dir.path().is_dir() {
@@ -61,17 +60,15 @@ impl CustomOpening<'_> {
             root: self.root.clone(),
             suite: below(self.dir.path()),
             dir: below(test_dir.path()),
-            build: self.build.as_deref().map(below),
-            shell: match &self.shell {
-                Program::Shell(shell) => Some(shell.clone()),
+            build: self.run.program_dir().as_deref().map(below),
+            shell: match self.run.engine() {
+                Program::Shell(shell) => Some(shell),
                 Program::Builtin => None,
             },
             program: None,
         };
         if let CustomKind::GoogleTest { program } = &config.kind {
-            let filled = self
-                .program(program, &places)
-                .map_err(|hole| refuse(no_value_message(hole)))?;
+            let filled = self.program(program, &places).map_err(no_value)?;
             places.program = match filled {
                 Program::Shell(path) => Some(path),
                 Program::Builtin => None,
@@ -80,14 +77,10 @@ impl CustomOpening<'_> {
         let (first, args) = config.command.clone().split_first();
         let program = match first.varies_by_test() {
             true => None,
-            false => Some(
-                self.program(&first, &places)
-                    .map_err(|hole| refuse(no_value_message(hole)))?,
-            ),
+            false => Some(self.program(&first, &places).map_err(no_value)?),
         };
         // A placeholder of the suite that has no value here has none for any test.
-        args.fill(&places)
-            .map_err(|hole| refuse(no_value_message(hole)))?;
+        args.fill(&places).map_err(no_value)?;
 
         let status = self.status()?;
         let naming = || Naming::Within(self.name.into());
@@ -95,9 +88,7 @@ impl CustomOpening<'_> {
             .setup
             .clone()
             .map(|setup| self.setup(setup, &config, &places));
-        let setup = setup
-            .transpose()
-            .map_err(|hole| refuse(no_value_message(hole)))?;
+        let setup = setup.transpose().map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.texts.first().map_or(0, |word| word.span().start);
             let template = words::command(text, command, SUITE_HOLES)?;
@@ -146,7 +137,7 @@ impl CustomOpening<'_> {
             .chain(expect_file)
             .collect();
         // If the command passes the engine to another program, the engine is needed as well.
-        let engine = args.has(Hole::Shell).then(|| self.shell.clone());
+        let engine = args.has(Hole::Shell).then(|| self.run.engine());
         let suite = CustomSuite {
             probe: matches!(config.kind, CustomKind::GoogleTest { .. })
                 .then_some("--gtest_list_tests"),
@@ -164,7 +155,7 @@ impl CustomOpening<'_> {
             setup,
             setups,
             listed,
-            on_predictable_build: self.on_predictable_build,
+            on_predictable_build: self.run.build.is_predictable,
             dir: self.dir.clone(),
             test_dir,
             config,
@@ -237,9 +228,6 @@ impl CustomOpening<'_> {
 }
 
 fn text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, OpenError> {
-    let bytes = root.read_if_there(path).map_err(|source| OpenError::Read {
-        path: path.into(),
-        source,
-    })?;
+    let bytes = root.read_if_there(path).map_err(ReadError::at(path))?;
     Ok(bytes.map(|bytes| with_bytes_shown(&bytes).into_owned()))
 }

@@ -1,7 +1,7 @@
 //! Inputs for opening a custom suite.
 
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program};
@@ -10,7 +10,7 @@ use flotilla_os::ReadRoot;
 use super::places::SuitePlaces;
 use super::template::{Hole, Template};
 use crate::expectations::Reading;
-use crate::kit::options::Listings;
+use crate::kind::RunFacts;
 use crate::kit::place::Place;
 
 /// The file that makes a directory a custom suite.
@@ -28,24 +28,16 @@ pub fn has_file(dir: &Path) -> bool {
 
 /// Inputs for opening a custom suite.
 pub struct CustomOpening<'a> {
+    /// The facts that all tests of the run share.
+    pub run: &'a RunFacts,
     /// The suite's name.
     pub name: &'a str,
     /// The suite's directory.
     pub dir: &'a Place,
     /// The tree's root.
     pub root: &'a ReadRoot,
-    /// The engine.
-    pub shell: Program,
-    /// The directory of the build's programs.
-    pub build: Option<PathBuf>,
-    /// The words before every command (`--command-prefix`).
-    pub prefix: &'a [String],
     /// The variables and variants for which expectations are read.
     pub reading: Reading<'a>,
-    /// True for a predictable build.
-    pub on_predictable_build: bool,
-    /// How commands that list tests are run.
-    pub listings: &'a Listings,
     /// True if all tests of the suite were requested.
     pub is_whole: bool,
 }
@@ -57,7 +49,7 @@ impl CustomOpening<'_> {
     /// A placeholder without a value.
     pub(crate) fn program(&self, word: &Template, places: &SuitePlaces) -> Result<Program, Hole> {
         match (word.only(), word.text()) {
-            (Some(Hole::Shell), _) => return Ok(self.shell.clone()),
+            (Some(Hole::Shell), _) => return Ok(self.run.engine()),
             (_, Some(name)) if !name.contains('/') => {
                 return Ok(Program::Shell(Arg::Text(crate::kit::search_path::on_path(
                     name,

@@ -35,12 +35,9 @@ impl FilePatterns {
             let invalid =
                 |error: globset::Error| Problem::new(item.span().start, error.kind().to_string());
             files.add(glob(text).map_err(invalid)?);
-            directories(text)
-                .iter()
-                .flat_map(|text| glob(text))
-                .for_each(|glob| {
-                    above.add(glob);
-                });
+            for dir in directories(text).iter().flat_map(|text| glob(text)) {
+                above.add(dir);
+            }
             if let Some(dir) = text.strip_suffix("/**") {
                 whole.add(glob(dir).map_err(invalid)?);
             }

@@ -6,7 +6,7 @@ use super::config::Config;
 use super::custom_test::CustomTest;
 use super::places::SuitePlaces;
 use super::template::Template;
-use crate::kind::{EMPTY, TestKey, VariantChoice};
+use crate::kind::{Bound, EMPTY, TestKey, VariantChoice};
 use crate::kit::place::Place;
 
 /// A suite that its own `suite.toml` describes.
@@ -52,11 +52,13 @@ impl CustomSuite {
     ///
     /// # Errors
     /// A path of this machine in a command.
-    pub fn check_portable(&self) -> Result<(), String> {
+    pub fn check_portable(&self) -> Result<(), Bound> {
         let outside = |arg: &Arg| match arg {
             // The engine is sent to the other machine, but its path is adapted only where it is the program of a
             // command.
-            Arg::Text(path) if Some(arg) == self.places.shell.as_ref() => Some(path.clone()),
+            Arg::Text(path) if Some(arg) == self.places.shell.as_ref() => {
+                Some(Bound::Argument(path.clone()))
+            }
             _ => None,
         };
         let filled = self.args.fill(&self.places).unwrap_or_default();

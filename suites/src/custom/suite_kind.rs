@@ -9,6 +9,8 @@ use super::case::CustomPrepared;
 use super::suite::CustomSuite;
 use super::template::Values;
 use crate::files::select::NameFilter;
+use crate::kind::FileError;
+use crate::kind::TestError;
 use crate::kind::{
     Bound, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
 };
@@ -43,10 +45,6 @@ impl SuiteKind for Arc<CustomSuite> {
         common.into_iter().chain(&self.engine).collect()
     }
 
-    fn runs(&self, _: TestKey, _: &Program) -> bool {
-        true
-    }
-
     fn keeps_lang(&self) -> bool {
         true
     }
@@ -69,8 +67,8 @@ impl SuiteKind for Arc<CustomSuite> {
             .map_or(Source::Text(String::new()), |test| test.source.clone())
     }
 
-    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
-        let listed = self.test(test.key).ok_or("there is no such test")?;
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
+        let listed = self.test(test.key).ok_or(FileError::NoSuchTest)?;
         Ok(Box::new(CustomPrepared::read(self, test.key, listed)?))
     }
 
@@ -87,7 +85,7 @@ impl SuiteKind for Arc<CustomSuite> {
             below(self.test_dir.path())?,
         ];
         paths.extend_from_slice(&self.config.inputs);
-        self.check_portable().map_err(Bound::Argument)?;
+        self.check_portable()?;
         let engine = |program: &Program| Engine {
             program: program.clone(),
             probe: self.probe(program),

@@ -193,7 +193,11 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
             rest = after;
             continue;
         }
-        let end = here.find('}').filter(|_| here.starts_with('{'));
+        let end = if here.starts_with('{') {
+            here.find('}')
+        } else {
+            None
+        };
         let Some(end) = end else {
             return Err((
                 here,
@@ -209,15 +213,13 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
         let hole = hole.filter(|hole| allowed.contains(hole)).ok_or_else(|| {
             let known = || allowed.iter().map(|hole| hole.name());
             let all: Vec<String> = known().map(|name| format!("{{{name}}}")).collect();
-            let what = if hole.is_some() {
-                "is not allowed here"
-            } else {
-                "is not a placeholder"
+            let what = match hole {
+                Some(_) => "is not allowed here".into(),
+                None => format!("is not a placeholder{}", hint(nearest(name, known()))),
             };
-            let near = hint(nearest(name, known()).filter(|_| hole.is_none()));
             (
                 whole,
-                format!("{whole} {what}{near} (placeholders: {})", all.join(" ")),
+                format!("{whole} {what} (placeholders: {})", all.join(" ")),
             )
         })?;
         if hole.is_list() && whole.len() != word.len() {

@@ -162,13 +162,13 @@ enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    fn of(variable: &'a Variable) -> Self {
+    fn from_variable(variable: &'a Variable) -> Self {
         match variable {
             Variable::Bool(value) => Self::Bool(*value),
             Variable::Text(text) => Self::Text(text),
             Variable::Int(number) => Self::Int(*number),
             Variable::None => Self::None,
-            Variable::Many(items) => Self::Many(items.iter().map(Self::of).collect()),
+            Variable::Many(items) => Self::Many(items.iter().map(Self::from_variable).collect()),
             Variable::Other(value) => Self::Other(*value),
         }
     }
@@ -312,7 +312,7 @@ impl<'a> Evaluation<'a> {
 
     fn name(&self, name: &str, expr: &Expr) -> Result<Value<'a>, Stop> {
         match (self.variables.values.get(name), name) {
-            (Some(variable), _) => Ok(Value::of(variable)),
+            (Some(variable), _) => Ok(Value::from_variable(variable)),
             (None, "True") => Ok(Value::Bool(true)),
             (None, "False") => Ok(Value::Bool(false)),
             (None, "None") => Ok(Value::None),

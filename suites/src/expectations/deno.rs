@@ -84,7 +84,7 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
 /// Applies one key of a test. Returns whether it is known.
 fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<bool, Problem> {
     let value = &key.value;
-    let fails = entry.outcomes.without(Outcomes::PASS) | Outcomes::FAIL;
+    let fails = entry.outcomes.difference(Outcomes::PASS) | Outcomes::FAIL;
     match key.name.as_str() {
         "ignore" => *skipped |= boolean(value)?,
         "reason" => entry.reason = Some(string(value)?),

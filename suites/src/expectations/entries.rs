@@ -192,17 +192,15 @@ impl EntryFile {
 
     /// Creates a file without entries.
     pub fn new(path: &Path, naming: Naming) -> Self {
-        let entries = Vec::new();
-        let warnings = Vec::new();
         Self {
             path: path.into(),
             naming,
             in_test262: false,
             plain: false,
             literal: false,
-            entries,
+            entries: Vec::new(),
             unlisted: None,
-            warnings,
+            warnings: Vec::new(),
         }
     }
 
@@ -228,7 +226,7 @@ impl EntryFile {
     }
 
     /// Converts a status file.
-    pub fn of_status(status: &StatusFile, naming: Naming) -> Self {
+    pub fn from_status(status: &StatusFile, naming: Naming) -> Self {
         let mut file = Self::new(status.path(), naming);
         file.literal = true;
         file.warnings = status.warnings().to_vec();
@@ -369,11 +367,10 @@ fn within<'a>(suite: &str, text: &'a str, is_only_suite: bool) -> Option<&'a str
         is_only_suite || TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default())
     };
     if let Some(rest) = below(text) {
-        let deeper = rest
-            .strip_prefix("test/")
-            .filter(in_test262)
-            .filter(|_| suite == TEST262);
-        return Some(deeper.unwrap_or(rest));
+        return match rest.strip_prefix("test/") {
+            Some(deeper) if suite == TEST262 && in_test262(&deeper) => Some(deeper),
+            _ => Some(rest),
+        };
     }
     let under_test = text.strip_prefix("test/");
     if let Some(rest) = under_test.and_then(below) {
@@ -420,9 +417,9 @@ impl Index {
         if literal {
             self.add_one(entry, name, literal);
         } else {
-            spellings(name)
-                .iter()
-                .for_each(|name| self.add_one(entry, name, literal));
+            for name in spellings(name) {
+                self.add_one(entry, &name, literal);
+            }
         }
     }
 
@@ -502,11 +499,10 @@ impl Layer {
         let entries = self
             .entries_of(test)
             .filter_map(|i| self.file.entries.get(i));
-        let unlisted = self
-            .file
-            .unlisted
-            .as_ref()
-            .filter(|_| self.entries_of(test).next().is_none());
+        let unlisted = match &self.file.unlisted {
+            Some(entry) if self.entries_of(test).next().is_none() => Some(entry),
+            _ => None,
+        };
         entries
             .filter(move |entry| entry.concerns(part))
             .chain(unlisted)

@@ -40,9 +40,9 @@ impl StatusFile {
             flags: Vec::new(),
             sources: vec![self.sources.len()],
         };
-        names
-            .iter()
-            .for_each(|name| self.always.add_exact(name, rule.clone()));
+        for name in names {
+            self.always.add_exact(name, rule.clone());
+        }
         self.sources.push(source);
     }
 

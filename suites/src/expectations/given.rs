@@ -79,7 +79,7 @@ pub(crate) fn given(
     };
     match form(path, text) {
         Form::Status => {
-            StatusFile::read(path, text, reading).map(|file| EntryFile::of_status(&file, naming))
+            StatusFile::read(path, text, reading).map(|file| EntryFile::from_status(&file, naming))
         }
         Form::Table => table::read(path, text, naming, reading, &table::no_setup),
         Form::Plain => plain::read(path, text, naming).map(|mut file| {

@@ -58,7 +58,7 @@ impl Expectations {
         let mut outcomes = self.layered(test, self.own.outcomes(test.name), None);
         // A layer may lift the SKIP in one variant or mode.
         if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
-            outcomes = outcomes.without(Outcomes::SKIP);
+            outcomes = outcomes.difference(Outcomes::SKIP);
         }
         outcomes
     }
@@ -87,7 +87,7 @@ impl Expectations {
         self.layers.iter().fold(below, |below, layer| {
             let layer_outcomes = layer_outcomes(layer, test, part);
             if layer_outcomes.has(Outcomes::DECIDING) {
-                below.without(Outcomes::DECIDING) | layer_outcomes
+                below.difference(Outcomes::DECIDING) | layer_outcomes
             } else {
                 below | layer_outcomes
             }
@@ -144,14 +144,14 @@ impl Expectations {
         for layer in self.layers.iter().rev() {
             let in_force = layer_outcomes(layer, test, part);
             // Words that an entry for the variant overrides are no reason.
-            let sought = words.without(Outcomes::DECIDING.without(in_force));
+            let sought = words.difference(Outcomes::DECIDING.difference(in_force));
             if let Some(entry) = layer
                 .matching(test, part)
                 .find(|entry| entry.outcomes.has(sought))
             {
-                return Some(AppliedRule::of(entry, layer.file().path.as_path()));
+                return Some(AppliedRule::from_entry(entry, layer.file().path.as_path()));
             }
-            if in_force.has(Outcomes::DECIDING) && words.without(Outcomes::DECIDING).is_empty() {
+            if in_force.has(Outcomes::DECIDING) && words.difference(Outcomes::DECIDING).is_empty() {
                 return None;
             }
         }
@@ -179,14 +179,14 @@ fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>)
         }) |= entry.outcomes;
     }
     if of_variant.has(Outcomes::DECIDING) {
-        all.without(Outcomes::DECIDING) | of_variant
+        all.difference(Outcomes::DECIDING) | of_variant
     } else {
         all | of_variant
     }
 }
 
 impl<'a> AppliedRule<'a> {
-    fn of(entry: &'a Entry, file: &'a Path) -> Self {
+    fn from_entry(entry: &'a Entry, file: &'a Path) -> Self {
         Self {
             rule: &entry.text,
             condition: &entry.condition,

@@ -65,11 +65,12 @@ pub(super) fn read(
             .unwrap_or_default()
             .trim();
         let rest = &line[line.find(name).unwrap_or_default() + name.len()..];
-        let Some(value) = rest
-            .trim_start()
-            .strip_prefix(':')
-            .filter(|_| !name.is_empty())
-        else {
+        let value = if name.is_empty() {
+            None
+        } else {
+            rest.trim_start().strip_prefix(':')
+        };
+        let Some(value) = value else {
             file.warnings.push(format!(
                 "{}:{}: malformed line '{bare}'",
                 file.path.display(),

@@ -1,42 +1,56 @@
 //! The words of a status file.
 
 use std::fmt;
-use std::ops::{BitOr, BitOrAssign};
 
 use flotilla_messages::Outcome;
 
-/// A set of status file words: outcomes and modifiers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Outcomes(u16);
+bitflags::bitflags! {
+    /// A set of status file words: outcomes and modifiers. The name of each flag is the word that files use.
+    #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+    pub struct Outcomes: u32 {
+        /// The test is expected to pass.
+        const PASS = 1;
+        /// The test is expected to fail.
+        const FAIL = 1 << 1;
+        /// The test is expected to crash.
+        const CRASH = 1 << 2;
+        /// The test does not run.
+        const SKIP = 1 << 3;
+        /// The test is slow: it starts first and gets four times the time limit.
+        const SLOW = 1 << 4;
+        /// The test needs much memory or many threads: only a few such tests run at once.
+        const HEAVY = 1 << 5;
+        /// The test is expected to fail, and the failure is correct.
+        const FAIL_OK = 1 << 6;
+        /// Only the variant `default` makes sense for the test.
+        const NO_VARIANTS = 1 << 7;
+        /// test262: the test is expected to fail in sloppy mode.
+        const FAIL_SLOPPY = 1 << 8;
+        /// test262: the test is expected to throw the right error in the wrong phase.
+        const FAIL_PHASE_ONLY = 1 << 9;
+        /// The test is expected to exceed its time limit.
+        const TIMEOUT = 1 << 10;
+        /// The expected outcome is correct. Beside FAIL, this means that nobody intends to fix the failure.
+        const OKAY = 1 << 11;
+        /// Only the variants `default` and `turbofan` make sense for the test, with special flags.
+        const FAST_VARIANTS = 1 << 12;
+        /// The test is unreliable (V8 3.19 to 5.1). This is a remark that affects only `--flaky-tests`.
+        const FLAKY = 1 << 13;
+        /// The number fuzzer should rarely choose the test (V8 13.8). This is a remark.
+        const FUZZ_RARE = 1 << 14;
+    }
+}
 
-/// Every word with its set.
-const WORDS: [(&str, Outcomes); 15] = [
-    ("PASS", Outcomes::PASS),
-    ("FAIL", Outcomes::FAIL),
-    ("CRASH", Outcomes::CRASH),
-    ("SKIP", Outcomes::SKIP),
-    ("SLOW", Outcomes::SLOW),
-    ("HEAVY", Outcomes::HEAVY),
-    ("FAIL_OK", Outcomes::FAIL_OK),
-    ("NO_VARIANTS", Outcomes::NO_VARIANTS),
-    ("FAIL_SLOPPY", Outcomes::FAIL_SLOPPY),
-    ("FAIL_PHASE_ONLY", Outcomes::FAIL_PHASE_ONLY),
-    ("TIMEOUT", Outcomes::TIMEOUT),
-    ("OKAY", Outcomes::OKAY),
-    ("FAST_VARIANTS", Outcomes::FAST_VARIANTS),
-    ("FLAKY", Outcomes::FLAKY),
-    ("FUZZ_RARE", Outcomes::FUZZ_RARE),
-];
-
-/// Words that only some versions accept, with those versions.
-const VERSIONS: [(&str, &str); 7] = [
-    ("FAST_VARIANTS", "V8 until 6.5"),
-    ("FLAKY", "V8 3.19 to 5.1"),
-    ("FUZZ_RARE", "V8 13.8 and later"),
-    ("HEAVY", "V8 9.3 and later"),
-    ("OKAY", "V8 until 6.5"),
-    ("PASS_OR_FAIL", "V8 until 6.5"),
-    ("TIMEOUT", "V8 until 6.5"),
+/// The words that only one vocabulary has, with the versions of V8 that accept them if messages should name these.
+const LIMITED: [(&str, Vocabulary, Option<&str>); 8] = [
+    ("FAIL_PHASE_ONLY", Vocabulary::Modern, None),
+    ("FAST_VARIANTS", Vocabulary::Classic, Some("V8 until 6.5")),
+    ("FLAKY", Vocabulary::Classic, Some("V8 3.19 to 5.1")),
+    ("FUZZ_RARE", Vocabulary::Modern, Some("V8 13.8 and later")),
+    ("HEAVY", Vocabulary::Modern, Some("V8 9.3 and later")),
+    ("OKAY", Vocabulary::Classic, Some("V8 until 6.5")),
+    ("PASS_OR_FAIL", Vocabulary::Classic, Some("V8 until 6.5")),
+    ("TIMEOUT", Vocabulary::Classic, Some("V8 until 6.5")),
 ];
 
 /// The vocabulary of a tree's status files.
@@ -55,60 +69,32 @@ impl Vocabulary {
         match (self, word) {
             (Self::Classic, "FAIL_OK") => Some(Outcomes::FAIL | Outcomes::OKAY),
             (Self::Classic, "PASS_OR_FAIL") => Some(Outcomes::PASS | Outcomes::FAIL),
-            (Self::Classic, "HEAVY" | "FAIL_PHASE_ONLY" | "FUZZ_RARE")
-            | (Self::Modern, "TIMEOUT" | "OKAY" | "FAST_VARIANTS" | "FLAKY") => None,
-            _ => Outcomes::word(word),
+            _ if LIMITED
+                .iter()
+                .any(|(name, only, _)| *name == word && *only != self) =>
+            {
+                None
+            }
+            _ => Outcomes::from_name(word),
         }
     }
 
     /// Returns every word of this vocabulary.
     pub fn words(self) -> impl Iterator<Item = &'static str> {
-        let all = WORDS.iter().map(|(name, _)| *name).chain(["PASS_OR_FAIL"]);
+        let all = Outcomes::words().chain(["PASS_OR_FAIL"]);
         all.filter(move |word| self.word(word).is_some())
     }
 }
 
 impl Outcomes {
-    /// The test is expected to pass.
-    pub const PASS: Self = Self(1);
-    /// The test is expected to fail.
-    pub const FAIL: Self = Self(1 << 1);
-    /// The test is expected to crash.
-    pub const CRASH: Self = Self(1 << 2);
-    /// The test does not run.
-    pub const SKIP: Self = Self(1 << 3);
-    /// The test is slow: it starts first and gets four times the time limit.
-    pub const SLOW: Self = Self(1 << 4);
-    /// The test needs much memory or many threads: only a few such tests run at once.
-    pub const HEAVY: Self = Self(1 << 5);
-    /// The test is expected to fail, and the failure is correct.
-    pub const FAIL_OK: Self = Self(1 << 6);
-    /// Only the variant `default` makes sense for the test.
-    pub const NO_VARIANTS: Self = Self(1 << 7);
-    /// test262: the test is expected to fail in sloppy mode.
-    pub const FAIL_SLOPPY: Self = Self(1 << 8);
-    /// test262: the test is expected to throw the right error in the wrong phase.
-    pub const FAIL_PHASE_ONLY: Self = Self(1 << 9);
-
-    /// The test is expected to exceed its time limit.
-    pub const TIMEOUT: Self = Self(1 << 10);
-    /// The expected outcome is correct. Beside FAIL, this means that nobody intends to fix the failure.
-    pub const OKAY: Self = Self(1 << 11);
-    /// Only the variants `default` and `turbofan` make sense for the test, with special flags.
-    pub const FAST_VARIANTS: Self = Self(1 << 12);
-    /// The test is unreliable (V8 3.19 to 5.1). This is a remark that affects only `--flaky-tests`.
-    pub const FLAKY: Self = Self(1 << 13);
-
-    /// The number fuzzer should rarely choose the test (V8 13.8). This is a remark.
-    pub const FUZZ_RARE: Self = Self(1 << 14);
     /// The test is [`Self::FLAKY`] by this machine's history alone. No file has a word for this.
-    pub const FLAKY_IN_HISTORY: Self = Self(1 << 15);
+    pub const FLAKY_IN_HISTORY: Self = Self::from_bits_retain(1 << 31);
 
     /// Returns what the files alone say.
     #[must_use]
     pub fn without_history(self) -> Self {
         if self.has(Self::FLAKY_IN_HISTORY) {
-            self.without(Self::FLAKY | Self::FLAKY_IN_HISTORY)
+            self.difference(Self::FLAKY | Self::FLAKY_IN_HISTORY)
         } else {
             self
         }
@@ -116,56 +102,29 @@ impl Outcomes {
 
     /// Returns the versions that accept `word`, or `None` if the word is not limited to some versions.
     pub fn known_to(word: &str) -> Option<&'static str> {
-        VERSIONS
-            .iter()
-            .find(|(name, _)| *name == word)
-            .map(|(_, versions)| *versions)
-    }
-
-    /// Returns the set of this single word, whichever version accepts it.
-    pub fn word(word: &str) -> Option<Self> {
-        WORDS
-            .iter()
-            .find(|(name, _)| *name == word)
-            .map(|(_, set)| *set)
+        let (.., versions) = LIMITED.iter().find(|(name, ..)| *name == word)?;
+        *versions
     }
 
     /// Returns every word, whichever version accepts it.
     pub fn words() -> impl Iterator<Item = &'static str> {
-        WORDS.iter().map(|(name, _)| *name)
+        Self::all().iter_names().map(|(name, _)| name)
     }
 
     /// The words that set a test's outcome or skip it. A layer with any of them replaces all of them from below.
     pub const DECIDING: Self = Self::PASS
-        .or(Self::FAIL)
-        .or(Self::CRASH)
-        .or(Self::TIMEOUT)
-        .or(Self::SKIP)
-        .or(Self::FAIL_OK)
-        .or(Self::FAIL_SLOPPY)
-        .or(Self::FAIL_PHASE_ONLY)
-        .or(Self::OKAY);
-
-    /// Returns the union of two sets: `|` for use in constants.
-    #[must_use]
-    pub const fn or(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
+        .union(Self::FAIL)
+        .union(Self::CRASH)
+        .union(Self::TIMEOUT)
+        .union(Self::SKIP)
+        .union(Self::FAIL_OK)
+        .union(Self::FAIL_SLOPPY)
+        .union(Self::FAIL_PHASE_ONLY)
+        .union(Self::OKAY);
 
     /// True if this set contains any word of `other`.
     pub fn has(self, other: Self) -> bool {
-        self.0 & other.0 != 0
-    }
-
-    /// Returns this set without the words of `other`.
-    #[must_use]
-    pub fn without(self, other: Self) -> Self {
-        Self(self.0 & !other.0)
-    }
-
-    /// True if the set contains no word.
-    pub fn is_empty(self) -> bool {
-        self.0 == 0
+        self.intersects(other)
     }
 
     /// True if V8 calls the test "flaky": PASS and FAIL, without CRASH. FAIL_OK does not count as FAIL.
@@ -208,12 +167,12 @@ impl Outcomes {
     pub fn join(self, other: Self) -> Self {
         let fails = |set: Self| set.has(Self::FAIL | Self::FAIL_OK);
         let mine = if self.lone_pass() && fails(other) {
-            self.without(Self::PASS)
+            self.difference(Self::PASS)
         } else {
             self
         };
         let others = if other.lone_pass() && fails(mine) {
-            other.without(Self::PASS)
+            other.difference(Self::PASS)
         } else {
             other
         };
@@ -221,29 +180,11 @@ impl Outcomes {
     }
 }
 
-impl BitOr for Outcomes {
-    type Output = Self;
-
-    fn bitor(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-}
-
-impl BitOrAssign for Outcomes {
-    fn bitor_assign(&mut self, other: Self) {
-        *self = *self | other;
-    }
-}
-
 /// Formats the words, separated by commas.
 impl fmt::Display for Outcomes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut first = true;
-        for (word, _) in WORDS.iter().filter(|(_, set)| self.has(*set)) {
-            f.write_str(if std::mem::take(&mut first) { "" } else { ", " })?;
-            f.write_str(word)?;
-        }
-        Ok(())
+        let words: Vec<&str> = self.iter_names().map(|(word, _)| word).collect();
+        f.write_str(&words.join(", "))
     }
 }
 
@@ -255,7 +196,7 @@ mod tests {
         words
             .split_whitespace()
             .fold(Outcomes::default(), |set, word| {
-                set | Outcomes::word(word).unwrap()
+                set | Outcomes::from_name(word).unwrap()
             })
     }
 

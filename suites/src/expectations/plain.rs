@@ -26,7 +26,7 @@ const MODES: [(&str, Half); 3] = [
 pub(super) fn word(word: &str) -> Option<Outcomes> {
     match word.to_ascii_uppercase().as_str() {
         "PASS_OR_FAIL" | "FLAKY" => Some(Outcomes::PASS | Outcomes::FAIL),
-        word => Outcomes::word(word),
+        word => Outcomes::from_name(word),
     }
 }
 

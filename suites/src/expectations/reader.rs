@@ -18,7 +18,7 @@ impl Lines {
         Self(memchr::memchr_iter(b'\n', text.as_bytes()).collect())
     }
 
-    fn of(&self, at: usize) -> usize {
+    fn line_at(&self, at: usize) -> usize {
         self.0.partition_point(|newline| *newline < at) + 1
     }
 }
@@ -97,6 +97,9 @@ impl Reader<'_> {
                 "expected the section's rules: {rule: outcomes}",
             ));
         };
+        // Most conditions are decided without the variant. One that reaches the name `variant` is
+        // evaluated again for each of the tree's variants, selected or not, so that a mistake in it
+        // shows in every run, as in V8.
         let truth = self.evaluate(condition, text, None)?;
         if truth != Truth::NeedsVariant {
             return self.rules_if(truth, rules_of, text, None);
@@ -138,7 +141,7 @@ impl Reader<'_> {
         let warning = format!(
             "{}:{}: {}: {consequence}",
             self.file.path.display(),
-            self.lines.of(problem.at),
+            self.lines.line_at(problem.at),
             problem.message
         );
         if !self.file.not_understood.contains(&warning) {
@@ -207,7 +210,10 @@ impl Reader<'_> {
                 // V8 5 looks up flags by whole names only.
                 parsed.rule.flags.clear();
             }
-            let line = self.lines.of(key.at);
+            let line = self.lines.line_at(key.at);
+            // In a newer tree a rule has two parts: the words that certainly hold, and those behind
+            // a condition that is not understood. If the section's own condition is not understood
+            // either, the whole rule only may hold.
             match &section.unknown {
                 None => {
                     self.add(text, parsed.rule, section, parsed.held, line, None);
@@ -366,33 +372,30 @@ impl Reader<'_> {
         };
         let vocabulary = self.reading.vocabulary;
         let rule = &mut parsed.rule;
-        let classic_flags = text
-            .strip_prefix("Flags: ")
-            .filter(|_| vocabulary == Vocabulary::Classic);
-        match vocabulary.word(text).filter(|_| self.reading.knows(text)) {
-            Some(word) => rule.outcomes |= word,
-            None if classic_flags.is_some() => {
+        match vocabulary.word(text) {
+            Some(word) if self.reading.knows(text) => rule.outcomes |= word,
+            _ if vocabulary == Vocabulary::Classic && text.starts_with("Flags: ") => {
                 self.file.has_flags = true;
-                rule.flags.extend(
-                    classic_flags
-                        .unwrap_or_default()
-                        .split_whitespace()
-                        .map(String::from),
-                );
+                rule.flags
+                    .extend(text.split_whitespace().skip(1).map(String::from));
             }
-            None if text.starts_with("--") => {
+            _ if text.starts_with("--") => {
                 self.file.has_flags = true;
                 rule.flags.push(text.into());
             }
             // Only a name can be a word of a newer version. 13.8's status files also contain conditions without their
             // brackets, which are not words of any version.
-            None if self.reading.variables.allows_unknown() && is_name(text) => {
+            _ if self.reading.variables.allows_unknown() && is_name(text) => {
                 let problem = Problem::new(outcome.at, self.reading.unknown_word(text));
                 let unknown = self.not_understood(&problem, "it may change what is expected");
                 parsed.unknown.get_or_insert(unknown);
             }
-            None => {
-                let place = format!("{}:{}", self.file.path.display(), self.lines.of(outcome.at));
+            _ => {
+                let place = format!(
+                    "{}:{}",
+                    self.file.path.display(),
+                    self.lines.line_at(outcome.at)
+                );
                 let warning = match Outcomes::known_to(text) {
                     Some(versions) => {
                         format!(

@@ -29,11 +29,9 @@ pub struct SourceRule {
 impl SourceRule {
     /// Creates a rule that has only words.
     pub fn new(rule: &str, condition: &str, line: usize, outcomes: Outcomes) -> Self {
-        let rule = rule.into();
-        let condition = condition.into();
         Self {
-            rule,
-            condition,
+            rule: rule.into(),
+            condition: condition.into(),
             inner_conditions: Vec::new(),
             file: None,
             line,
@@ -148,7 +146,7 @@ mod tests {
 
     fn rule(word: &str, source: usize) -> Rule {
         Rule {
-            outcomes: Outcomes::word(word).unwrap(),
+            outcomes: Outcomes::from_name(word).unwrap(),
             flags: Vec::new(),
             sources: vec![source],
         }

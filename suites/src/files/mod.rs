@@ -1,13 +1,38 @@
-//! Finds the tests on disk, and those selected by name.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `walk` | suites in which each file is a test |
-//! | `binary` | programs that list their tests |
-//! | `python` | scripts that ask a tree's own Python code |
-//! | `select` | selection of a suite's tests by name |
+//! Finds tests on disk: by [walking](walk) directories, by asking a [program](binary) or the tree's
+//! own [Python](python), and [selects](select) among them by name.
 
 pub mod binary;
 pub mod python;
 pub mod select;
 pub mod walk;
+
+use std::path::Path;
+
+use flotilla_os::ReadRoot;
+
+use crate::kit::error::ReadError;
+
+/// Returns the bytes of a file.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn read(root: &ReadRoot, path: &Path) -> Result<Vec<u8>, ReadError> {
+    root.read(path).map_err(ReadError::at(path))
+}
+
+/// Returns the text of a file, in which bytes that are not UTF-8 are replaced.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn read_text(root: &ReadRoot, path: &Path) -> Result<String, ReadError> {
+    Ok(String::from_utf8_lossy(&read(root, path)?).into_owned())
+}
+
+/// Returns the text of a file as [`read_text`] does, or `None` if nothing has this path.
+///
+/// # Errors
+/// The file exists, but cannot be read.
+pub fn read_text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, ReadError> {
+    let bytes = root.read_if_there(path).map_err(ReadError::at(path))?;
+    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}

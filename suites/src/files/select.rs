@@ -47,7 +47,7 @@ pub enum Pattern {
 
 impl Pattern {
     /// Returns the pattern for a file's or directory's path, relative to the directory of the tests.
-    pub fn of_path(path: &str, is_dir: bool) -> Self {
+    pub fn from_path(path: &str, is_dir: bool) -> Self {
         match (path, is_dir) {
             ("", _) => Self::All,
             (path, true) => Self::Below(path.to_owned()),

@@ -1,11 +1,12 @@
 //! Inputs for building the test case of one instance.
 
-use std::fmt;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use flotilla_messages::{Arg, Judge, Program, TestCase};
 use flotilla_messages::{Expectation, TestName};
-use flotilla_os::ReadRoot;
 
+use super::RunFacts;
 use crate::expectations::Outcomes;
 
 /// Time between SIGTERM and SIGKILL when a test times out (V8 10.6 command.py), if SIGTERM is sent at all.
@@ -13,22 +14,12 @@ pub const TERM_GRACE: Duration = Duration::from_millis(100);
 
 /// Inputs for building the test case of one instance.
 pub struct CaseContext<'a> {
+    /// The facts that all tests of the run share.
+    pub run: &'a RunFacts,
     /// The test's suite, name and variant.
     pub name: TestName,
     /// The stable id of the instance.
     pub id: String,
-    /// The tree's root, which is the working directory of tests.
-    pub root: &'a ReadRoot,
-    /// The words that precede every command (`--command-prefix`).
-    pub prefix: &'a [String],
-    /// The value of `--random-seed`.
-    pub seed: i64,
-    /// Time limit in seconds, including all factors that do not depend on the test.
-    pub timeout: f64,
-    /// Factor for the time limit of slow tests.
-    pub slow_factor: f64,
-    /// `--extra-flags`, and the flags that other options and the build add to them.
-    pub extra_flags: &'a [String],
     /// The flags of the instance's variant.
     pub variant_flags: Vec<String>,
     /// The flags that status files give the test.
@@ -53,13 +44,54 @@ impl CaseContext<'_> {
     pub fn expectation(&self, flags: Option<TestFlags<'_>>) -> Expectation {
         (self.expects)(flags)
     }
-}
 
-impl fmt::Debug for CaseContext<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CaseContext")
-            .field("id", &self.id)
-            .finish_non_exhaustive()
+    /// Returns the factor for the time limit that follows from the test's being slow or not.
+    pub fn slow_factor(&self) -> f64 {
+        if self.slow {
+            self.run.rules.slow_factor
+        } else {
+            1.0
+        }
+    }
+
+    /// Returns the case of an ordinary test, whose other fields a kind can replace. `patience` is the test's own factor for
+    /// the time limit.
+    pub fn into_case(
+        self,
+        program: Program,
+        args: Vec<Arg>,
+        patience: f64,
+        judge: Judge,
+        expectation: Expectation,
+    ) -> TestCase {
+        TestCase {
+            name: self.name,
+            id: self.id,
+            prefix: self.run.prefix.clone(),
+            program,
+            args,
+            relative_paths: false,
+            env: BTreeMap::new(),
+            unset_env: Vec::new(),
+            timeout: Duration::try_from_secs_f64(self.run.timeout() * patience)
+                .unwrap_or(Duration::MAX),
+            term_grace: Some(TERM_GRACE),
+            recipe: None,
+            judge,
+            expected_file: None,
+            expectation,
+            slow: self.slow,
+            heavy: self.outcomes.has(Outcomes::HEAVY),
+            group: None,
+            retries: None,
+            serial: false,
+            marked_flaky: None,
+            warm: None,
+            process: None,
+            setup: None,
+            variant_flags: self.variant_flags,
+            random_seed: Some(self.run.options.random_seed),
+        }
     }
 }
 

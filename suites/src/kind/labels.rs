@@ -14,3 +14,12 @@ pub struct Labels {
     /// Its id in the sixth edition (2015).
     pub es6id: Option<String>,
 }
+
+/// How the [`Labels`] of a suite's tests are summed up into a score of conformance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scoring {
+    /// By the features and editions of the language, as for test262.
+    ByFeature,
+    /// By the modules of a runtime, as for Node's tests.
+    ByModule,
+}

@@ -16,6 +16,7 @@
 //! line in `plan::kinds`.
 
 pub mod context;
+pub mod facts;
 pub mod labels;
 pub mod missing;
 pub mod needs;
@@ -25,12 +26,14 @@ pub mod suite_kind;
 pub mod variants;
 
 pub use context::{CaseContext, TERM_GRACE, TestFlags};
-pub use labels::Labels;
+pub use facts::{Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants};
+pub use labels::{Labels, Scoring};
 pub use missing::Missing;
 pub use needs::{Bound, EMPTY, Engine, Needs};
-pub use opening::{Candidate, Loader, Opened, Opening};
+pub use opening::{Candidate, Loader, Opened, Opening, TreeKind, Typed, any_suite};
 pub use runner_query::RunnerQuery;
 pub use suite_kind::{
-    OwnFlags, PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestKey, TestRef,
+    FileError, OwnFlags, PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestError,
+    TestKey, TestRef,
 };
 pub use variants::VariantChoice;

@@ -1,34 +1,55 @@
 //! How a kind of suite recognises its directories and opens them.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fmt, fs};
 
-use super::{Missing, SuiteKind};
+use super::{Missing, RunFacts, RunnerQuery, SuiteKind, TestFlags};
 use crate::expectations::{EntryFile, Reading, StatusFile};
 use crate::files::select::{Pattern, Selector};
 use crate::kit::error::OpenError;
+use crate::kit::error::OwnRunnerError;
 use crate::kit::place::Place;
 
 /// Recognises the suites of one kind by their directories, and prepares them for opening.
-pub trait Loader: Send + Sync {
-    /// Returns whether `dir` is the root of a tree with suites of this kind. Without `--root`, the nearest such
-    /// directory above the current one is the tree.
-    fn is_root(dir: &Path) -> bool
-    where
-        Self: Sized;
-
-    /// Returns whether the directory `dir` is called `name` and looks like a suite of this kind, by its files alone. The
-    /// tree need not be one that can be opened.
-    fn is_suite(dir: &Path, name: &str) -> bool
-    where
-        Self: Sized;
-
+pub trait Loader: fmt::Debug + Send + Sync {
     /// Returns whether the directory `dir`, whose suite is called `name`, is a suite of this kind.
     fn recognizes(&self, dir: &Path, name: &str) -> bool;
 
     /// Returns the pattern for the tests that a typed path in such a suite's directory selects, or `None` if it selects
     /// none.
     fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern>;
+
+    /// Returns what must be known about a suite before it is opened, or `None` if the directory is not a suite of this
+    /// kind.
+    ///
+    /// # Errors
+    /// An error in the files that describe the suite.
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError>;
+}
+
+/// A tree of some kind, read for one run. It loads the suites that are native to it.
+pub trait TreeKind: Loader {
+    /// Returns the facts that all tests of the run share.
+    fn facts(&self) -> &Arc<RunFacts>;
+
+    /// Returns warnings about the tree, its build, and options that have no effect in it.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns what was not understood in a tree that is newer than the known versions.
+    ///
+    /// # Errors
+    /// The build does not fit the tree, so that no test can be planned.
+    fn doubts(&self) -> Result<Vec<String>, OpenError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the suite's name if the whole tree is one suite. The suite's directory is then the root.
+    fn only_suite(&self) -> Option<&'static str> {
+        None
+    }
 
     /// Returns the selectors for one of TESTS that has a form of this kind's own. `suites` are those of the tree.
     fn selectors(&self, _text: &str, _suites: &[String]) -> Option<Vec<Selector>> {
@@ -38,7 +59,7 @@ pub trait Loader: Send + Sync {
     /// Looks at one of TESTS before it is resolved. Returns a warning if the tree's own runner ignores it.
     ///
     /// # Errors
-    /// It is malformed by this kind's rules.
+    /// The text is malformed by this kind's rules.
     fn check_typed(&self, _text: &str, _suites: &[String]) -> Result<Option<String>, OpenError> {
         Ok(None)
     }
@@ -48,22 +69,23 @@ pub trait Loader: Send + Sync {
         None
     }
 
-    /// Returns the suite's name if the whole tree is one suite of this kind. The suite's directory is then the root.
-    fn whole_tree(&self) -> Option<&'static str> {
+    /// Returns why a suite that the tree lists in the group `default` is not in it for this build.
+    fn why_not_by_default(&self, _suite: &str) -> Option<&'static str> {
         None
     }
 
-    /// Returns a warning if options were given that only this kind uses and that have no effect in this tree.
-    fn unused_options(&self) -> Option<&'static str> {
+    /// Returns why the engine refuses these flags in this variant, if it does. The test is then expected to fail.
+    fn contradiction(&self, _variant: Option<&str>, _flags: TestFlags<'_>) -> Option<String> {
         None
     }
 
-    /// Returns what must be known about a suite before it is opened, or `None` if the directory is not a suite of this
-    /// kind.
+    /// Returns the question that makes the tree's own runner list the selected tests.
     ///
     /// # Errors
-    /// An error in the files that describe the suite.
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError>;
+    /// The tree has no runner that can be asked.
+    fn query(&self, _selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        Err(OwnRunnerError::Missing)
+    }
 }
 
 /// Returns whether `is_suite` holds for any entry of `root/test`. It gets the entry's path and name.

@@ -14,4 +14,6 @@ pub struct RunnerQuery {
     pub args: Vec<OsString>,
     /// Whether the tree has the build without which the runner lists nothing.
     pub is_built: bool,
+    /// The suites of which the runner lists all tests, because it has no way to select the requested ones.
+    pub widened: Vec<String>,
 }

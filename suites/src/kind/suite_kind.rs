@@ -1,11 +1,12 @@
 //! An open suite of any kind, and one of its tests.
 
+use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
 
 use flotilla_messages::{Program, TestCase, Trial};
 
-use super::{Bound, CaseContext, Labels, Needs, VariantChoice};
+use super::{Bound, CaseContext, Labels, Needs, Scoring, VariantChoice};
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
 use crate::kit::cause::Cause;
@@ -29,7 +30,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     ) -> Result<(), ReadError>;
 
     /// Returns the choice of variants that the tests run in.
-    fn variants(&self) -> &VariantChoice;
+    fn variants(&self) -> &VariantChoice {
+        VariantChoice::ALL
+    }
 
     /// Returns the programs that the tests run. The one that most tests run comes first.
     fn programs(&self) -> Vec<&Program>;
@@ -40,7 +43,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     }
 
     /// Returns whether a test runs `program`, one of [`Self::programs`].
-    fn runs(&self, test: TestKey, program: &Program) -> bool;
+    fn runs(&self, _test: TestKey, _program: &Program) -> bool {
+        true
+    }
 
     /// True if the tests are [serial](TestCase::serial).
     fn is_serial(&self) -> bool {
@@ -102,9 +107,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         false
     }
 
-    /// True if the tests have [`Labels`].
-    fn has_labels(&self) -> bool {
-        false
+    /// Returns how the tests' [`Labels`] are summed up, if they have any.
+    fn scoring(&self) -> Option<Scoring> {
+        None
     }
 
     /// Returns a test that shows whether the engine can run any of the tests, if that may be in doubt.
@@ -124,7 +129,7 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// The reason why the test cannot run.
-    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String>;
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError>;
 
     /// Returns what another machine needs to run the tests that `filter` matches.
     ///
@@ -174,7 +179,24 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// The reason why the instance cannot run.
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String>;
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError>;
+}
+
+/// Why a test cannot run. The kinds have errors of their own besides [`FileError`], which a run only shows.
+pub type TestError = Box<dyn Error + Send + Sync>;
+
+/// Why a test of any kind cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// The suite has no test with this key.
+    #[error("there is no such test")]
+    NoSuchTest,
+    /// The name of the test's file cannot be an argument.
+    #[error("its file name is not UTF-8")]
+    NameNotUtf8,
+    /// The source of the test, in this file, has a mistake.
+    #[error("{0} ({path})", path = .1.display())]
+    Invalid(#[source] TestError, PathBuf),
 }
 
 /// The key that identifies a test within its kind. Only the kind knows what the number means.
@@ -213,6 +235,17 @@ pub enum Strictness {
     Both,
     /// As a module.
     Module,
+}
+
+impl Strictness {
+    /// Returns for each of the test's modes whether it is the strict one.
+    pub fn modes(self) -> &'static [bool] {
+        match self {
+            Self::Sloppy | Self::Module => &[false],
+            Self::Strict => &[true],
+            Self::Both => &[false, true],
+        }
+    }
 }
 
 /// The reason why a test is skipped regardless of its expectation.

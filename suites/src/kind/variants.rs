@@ -10,3 +10,12 @@ pub struct VariantChoice {
     /// A variant in which the tests run even if it is not selected, as an index into the run's variants.
     pub also: Option<usize>,
 }
+
+impl VariantChoice {
+    /// All selected variants.
+    pub const ALL: &Self = &Self {
+        only: Vec::new(),
+        fast: false,
+        also: None,
+    };
+}

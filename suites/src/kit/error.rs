@@ -1,7 +1,7 @@
 //! Errors that can occur before any test runs.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
@@ -154,12 +154,12 @@ pub enum OpenError {
     #[error("cannot tell which tests to run from the tree's tables{}", lines(.0))]
     NoTables(Vec<String>),
     /// The build's configuration is invalid.
-    #[error("the build configuration {}: {reason}", .file.display())]
+    #[error("the build configuration {}: {source}", .file.display())]
     BuildConfig {
         /// The configuration file.
         file: PathBuf,
         /// The problem, with the key.
-        reason: String,
+        source: BuildConfigError,
     },
     /// A build exists, but it has none of the programs that the tests need.
     #[error("none of the programs that the tests need has been built{}", lines(.missing))]
@@ -318,6 +318,16 @@ pub struct ReadError {
     pub source: io::Error,
 }
 
+impl ReadError {
+    /// Returns a function that adds `path` to an error of the system.
+    pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+        move |source| Self {
+            path: path.into(),
+            source,
+        }
+    }
+}
+
 /// The reason why a program's tests could not be listed. The messages read well after "cannot list the tests of PATH:
 /// ".
 #[derive(Debug, thiserror::Error)]
@@ -445,4 +455,50 @@ pub enum HostError {
         /// The problem, with line and column where they are known.
         detail: String,
     },
+}
+
+/// The reason why the tree's own runner cannot say what it would run.
+#[derive(Debug, thiserror::Error)]
+pub enum OwnRunnerError {
+    /// The tree is neither V8's nor Node's, or lacks its runner.
+    #[error(
+        "there is nothing to compare with: the tree has neither V8's tools/run-tests.py nor Node's tools/test.py"
+    )]
+    Missing,
+    /// The tree is too old.
+    #[error("cannot ask tools/run-tests.py: before V8 9.8 it needs Python 2")]
+    Python2,
+    /// The user has forbidden to run the tree's code.
+    #[error(
+        "cannot ask the tree's own runner: that runs its Python, which --untrusted-tree forbids"
+    )]
+    Untrusted,
+    /// The runner needs a build.
+    #[error("cannot ask {0}: it needs a build; choose one with --outdir")]
+    NoBuild(&'static str),
+    /// The runner has failed.
+    #[error("cannot ask {runner} with python3: {source}")]
+    Failed {
+        /// The runner, relative to the root.
+        runner: &'static str,
+        /// The reason.
+        source: ListError,
+    },
+}
+
+/// What is wrong with a `v8_build_config.json`.
+#[derive(Debug, thiserror::Error)]
+pub enum BuildConfigError {
+    /// The file is not a JSON object.
+    #[error("is not a JSON object: {0}")]
+    Json(#[from] serde_json::Error),
+    /// A key is missing.
+    #[error("lacks the key '{0}'")]
+    Lacks(String),
+    /// A key has a value of another type than the one that is named second.
+    #[error("the key '{0}' should be {1}")]
+    Type(String, &'static str),
+    /// A key has the name of a constant.
+    #[error("the key '{0}' is a constant of status files as well")]
+    Constant(String),
 }

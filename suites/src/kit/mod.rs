@@ -25,3 +25,8 @@ pub mod place;
 pub mod search_path;
 pub mod shard;
 pub mod warming;
+
+/// Copies texts into a list of strings.
+pub fn owned(texts: &[&str]) -> Vec<String> {
+    texts.iter().map(|text| (*text).into()).collect()
+}

@@ -1,6 +1,7 @@
 //! Options that select and configure tests: plain data, filled from a command line or by tests.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,11 +10,13 @@ use flotilla_messages::{ListCommand, ListOutput, ListRunner};
 use flotilla_os::ReadRoot;
 
 use crate::kit::error::ListError;
+use crate::kit::error::OpenError;
 use crate::kit::facts::FilterFacts;
 use crate::kit::node_options::NodeOptions;
 use crate::kit::shard::Shard;
 use crate::kit::warming::Warming;
 use crate::syntax::filter::TestFilter;
+use crate::syntax::text::shlex;
 
 /// The options that select and configure the tests of a run.
 #[derive(Clone, Debug)]
@@ -115,6 +118,19 @@ pub struct Options {
     pub framework: Framework,
     /// Whether tests are only listed, not run. The build's programs must then exist only if they list their own tests.
     pub lists: bool,
+}
+
+impl Options {
+    /// Returns the directory of the suites.
+    pub(crate) fn test_root(&self) -> PathBuf {
+        self.root
+            .join(self.test_root.as_deref().unwrap_or(Path::new("test")))
+    }
+
+    /// Whether the tree's own build runs the tests: no option names another engine.
+    pub(crate) fn uses_own_engine(&self) -> bool {
+        self.shell == Shell::FromTree && self.shell_dir.is_none()
+    }
 }
 
 impl Default for Options {
@@ -277,4 +293,16 @@ pub enum Shell {
     Builtin,
     /// This program, relative to the root, wherever a suite requires `d8`.
     Path(PathBuf),
+}
+
+/// Splits an option's value as a shell would.
+///
+/// # Errors
+/// An open quote.
+pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, OpenError> {
+    shlex::split(value).map_err(|e| OpenError::Option {
+        option,
+        value: value.into(),
+        reason: e.to_string(),
+    })
 }

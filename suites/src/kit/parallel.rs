@@ -17,7 +17,12 @@ pub fn map_in_parallel<I: Sync, T: Send>(
     let work = || std::iter::from_fn(take).collect::<Vec<_>>();
     let mut all = std::thread::scope(|scope| {
         // This thread does the work of those that cannot be started.
-        let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, work).ok();
+        let spawn = |_| {
+            std::thread::Builder::new()
+                .spawn_scoped(scope, work)
+                .inspect_err(|error| log::debug!("cannot start a thread: {error}"))
+                .ok()
+        };
         let others: Vec<_> = (1..threads.min(items.len())).filter_map(spawn).collect();
         let mut all = work();
         for other in others {

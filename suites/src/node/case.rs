@@ -11,7 +11,7 @@ use flotilla_messages::{
     Supplied, TestCase,
 };
 
-use super::checkout::{NodeCheckout, relative};
+use super::checkout::NodeCheckout;
 use super::directives::NodeDirectives;
 use super::modules::module;
 use super::probe::UNSET;
@@ -21,9 +21,12 @@ use super::test_files::NodeTest;
 use super::testcfg::SuiteClass;
 use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
+use crate::files::read_text;
+use crate::kind::Mode;
+use crate::kind::TestError;
 use crate::kind::{CaseContext, Labels, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE};
 use crate::kit::node_options::FlakyTests;
-use crate::v8::mode::Mode;
+use crate::kit::owned;
 
 const ERROR_REPORTER: [&str; 2] = [
     "--test-reporter=./test/common/test-error-reporter.js",
@@ -33,6 +36,15 @@ const ERROR_REPORTER: [&str; 2] = [
 const ABORT_GRACE: Duration = Duration::from_secs(30);
 /// The number of reruns with `--flaky-tests=keep_retrying`.
 const RETRIES: u32 = 99;
+
+/// Why one of Node's tests cannot run.
+#[derive(Debug, thiserror::Error)]
+enum NodeTestError {
+    #[error("`// Env:` has '{0}', which is not NAME=VALUE")]
+    Env(String),
+    #[error("its addon is not built: {}/build is missing (make build-{target})", .dir.display())]
+    AddonNotBuilt { dir: PathBuf, target: String },
+}
 
 /// One of Node's tests whose source was read.
 #[derive(Debug)]
@@ -48,14 +60,10 @@ impl NodePrepared {
     ///
     /// # Errors
     /// It cannot be read.
-    pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, String> {
+    pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, TestError> {
         let NodeCheckout { run, runtime, .. } = &*suite.checkout;
         let path = suite.dir.path().join(&test.file);
-        let source = run
-            .root()
-            .read(&path)
-            .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let source = String::from_utf8_lossy(&source);
+        let source = read_text(run.root(), &path)?;
         let directives = NodeDirectives::read(&source);
         let by_option = run
             .options
@@ -90,7 +98,7 @@ impl NodePrepared {
         )
     }
 
-    fn env(&self) -> Result<BTreeMap<String, String>, String> {
+    fn env(&self) -> Result<BTreeMap<String, String>, TestError> {
         let NodeSuite {
             checkout,
             config,
@@ -109,10 +117,14 @@ impl NodePrepared {
         } else {
             checkout.own.reads_env
         };
-        for word in self.directives.env.iter().filter(|_| reads_env) {
+        let words = if reads_env {
+            self.directives.env.as_slice()
+        } else {
+            &[]
+        };
+        for word in words {
             let pair = word.split_once('=').filter(|(name, _)| !name.is_empty());
-            let (name, value) =
-                pair.ok_or_else(|| format!("`// Env:` has '{word}', which is not NAME=VALUE"))?;
+            let (name, value) = pair.ok_or_else(|| NodeTestError::Env(word.clone()))?;
             env.insert(name.into(), value.into());
         }
         env.insert("TEST_PARALLEL".into(), u8::from(!serial).to_string());
@@ -142,42 +154,33 @@ impl NodePrepared {
             &flags[..]
         };
         let mut words = runtime.args(flags, *imports_node_test, env);
-        let reporter = |is_wanted: bool| {
-            ERROR_REPORTER
-                .into_iter()
-                .filter(move |_| is_wanted && runtime.is_node)
-        };
         if is_plain {
-            words.extend(
-                reporter(own.error_reporter == ErrorReporter::WhereUsed && *uses_node_test)
-                    .map(String::from),
-            );
+            if runtime.is_node && own.error_reporter == ErrorReporter::WhereUsed && *uses_node_test
+            {
+                words.extend(owned(&ERROR_REPORTER));
+            }
             words.extend_from_slice(&options.args);
-            let deopts = ["--trace-opt", "--trace-file-names", own.always_optimize];
-            words.extend(
-                deopts
-                    .into_iter()
-                    .filter(|_| options.check_deopts)
-                    .map(String::from),
-            );
-            words.extend(reporter(own.error_reporter == ErrorReporter::Always).map(String::from));
+            if options.check_deopts {
+                words.extend(owned(&[
+                    "--trace-opt",
+                    "--trace-file-names",
+                    own.always_optimize,
+                ]));
+            }
+            if runtime.is_node && own.error_reporter == ErrorReporter::Always {
+                words.extend(owned(&ERROR_REPORTER));
+            }
         }
-        words.extend(
-            context
-                .status_flags
-                .iter()
-                .chain(context.extra_flags)
-                .cloned(),
-        );
-        let worker = (is_plain && options.worker).then(|| Arg::Path("tools/run-worker.js".into()));
-        let after = around[1].iter().cloned().map(Arg::Text);
-        words
-            .into_iter()
-            .map(Arg::Text)
-            .chain(worker)
-            .chain([self.suite.dir.arg(&self.test.file)])
-            .chain(after)
-            .collect()
+        words.extend_from_slice(&context.status_flags);
+        words.extend_from_slice(&run.build.extra_flags);
+
+        let mut args: Vec<Arg> = words.into_iter().map(Arg::Text).collect();
+        if is_plain && options.worker {
+            args.push(Arg::Path("tools/run-worker.js".into()));
+        }
+        args.push(self.suite.dir.arg(&self.test.file));
+        args.extend(around[1].iter().cloned().map(Arg::Text));
+        args
     }
 
     /// Returns the path of the file beside the test that has this extension.
@@ -189,14 +192,12 @@ impl NodePrepared {
     fn process(&self) -> ProcessSetup {
         let suite = &self.suite;
         let class = self.suite.config.class;
-        let asked = self
-            .directives
-            .address_space
-            .filter(|_| suite.checkout.own.reads_address_space);
-        let address_space = asked
-            .filter(|_| !self.has_expected_output())
-            .or((class == SuiteClass::WasmAllocation).then_some(5 << 30))
-            .filter(|_| cfg!(target_os = "linux"));
+        let may_ask = suite.checkout.own.reads_address_space && !self.has_expected_output();
+        let address_space = match self.directives.address_space {
+            _ if !cfg!(target_os = "linux") => None,
+            Some(asked) if may_ask => Some(asked),
+            _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
+        };
         let input = || {
             Some(self.beside("in"))
                 .filter(|(path, _)| path.exists())
@@ -242,9 +243,9 @@ impl NodePrepared {
     }
 
     /// Fails if the test needs an addon that was not built: it would only say that a module is missing.
-    fn check_built(&self) -> Result<(), String> {
+    fn check_built(&self) -> Result<(), TestError> {
         let suite = &self.suite;
-        let root = self.suite.checkout.run.root();
+
         let Some((addon, _)) = self.test.file.split_once('/') else {
             return Ok(());
         };
@@ -255,10 +256,8 @@ impl NodePrepared {
             } else {
                 format!("{}-tests", suite.name)
             };
-            return Err(format!(
-                "its addon is not built: {}/build is missing (make build-{target})",
-                relative(root, &dir).display()
-            ));
+            let dir = suite.checkout.run.relative(&dir).into();
+            return Err(NodeTestError::AddonNotBuilt { dir, target }.into());
         }
         Ok(())
     }
@@ -303,7 +302,7 @@ impl PreparedTest for NodePrepared {
         })
     }
 
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let NodeSuite {
             checkout,
             config,
@@ -330,46 +329,39 @@ impl PreparedTest for NodePrepared {
         } else {
             Vec::new()
         };
+        let expected_file = template.is_some().then(|| self.beside("out").1);
+        let judge = Judge::Node(NodeJudge {
+            // Another runtime need not have the bugs that `known_issues` records.
+            negative: (config.negative && checkout.runtime.is_node) || options.expect_fail,
+            forbids_deopts: options.check_deopts,
+            template,
+        });
         Ok(TestCase {
-            warm: None,
-            prefix: [context.prefix, &checkout.around[0]].concat(),
-            program: checkout.program.clone(),
-            args,
-            recipe: None,
+            prefix: [checkout.run.prefix.as_slice(), &checkout.around[0]].concat(),
             unset_env: UNSET
                 .into_iter()
                 .filter(|name| !env.contains_key(*name))
                 .map(String::from)
                 .collect(),
             env,
-            timeout: Duration::try_from_secs_f64(context.timeout * self.patience())
-                .unwrap_or(Duration::MAX),
             term_grace: Some(if options.abort_on_timeout {
                 ABORT_GRACE
             } else {
                 TERM_GRACE
             }),
-            expected_file: template.as_ref().map(|_| self.beside("out").1),
-            judge: Judge::Node(NodeJudge {
-                // Another runtime need not have the bugs that `known_issues` records.
-                negative: (config.negative && checkout.runtime.is_node) || options.expect_fail,
-                forbids_deopts: options.check_deopts,
-                template,
-            }),
-            expectation,
-            slow: context.slow,
-            heavy: context.outcomes.has(Outcomes::HEAVY),
-            group: None,
+            expected_file,
             retries: (flaky == Some(FlakyTests::KeepRetrying)).then_some(RETRIES),
             serial: *serial,
             marked_flaky: flaky.map(|_| MarkedFlaky { excused }),
             process: Some(Box::new(self.process())),
-            setup: None,
-            relative_paths: false,
-            variant_flags: context.variant_flags,
             random_seed: None,
-            name: context.name,
-            id: context.id,
+            ..context.into_case(
+                checkout.program.clone(),
+                args,
+                self.patience(),
+                judge,
+                expectation,
+            )
         })
     }
 }

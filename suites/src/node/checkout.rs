@@ -6,15 +6,16 @@ use std::sync::Arc;
 use flotilla_messages::Program;
 use flotilla_os::ReadRoot;
 
-use super::probe::BinaryFacts;
+use super::probe::{BinaryFacts, ProbeError};
 use super::runtime::Runtime;
 use super::script::OwnRunner;
 use super::status::{ActiveRule, NodeStatus};
-use super::testcfg::Testcfg;
+use super::testcfg::{Testcfg, TestcfgError};
 use super::tree::{self, TESTCFG};
+use crate::files::read_text_if_there;
 use crate::kit::error::OpenError;
-use crate::kit::options::Shell;
-use crate::v8::facts::RunFacts;
+
+use crate::kind::RunFacts;
 
 /// A checkout with its runtime, opened for one run.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ impl NodeCheckout {
     pub fn open(run: &Arc<RunFacts>, warnings: &mut Vec<String>) -> Result<Self, OpenError> {
         let options = &run.options;
         let root = run.root();
-        let program = run.program(run.dialect.shell);
+        let program = run.engine();
         let Program::Shell(path) = &program else {
             let reason = "the built-in shell cannot run Node's tests".into();
             return Err(OpenError::Option {
@@ -53,10 +54,9 @@ impl NodeCheckout {
             });
         };
         let binary = PathBuf::from(path.resolve(root));
-        let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
-        if is_own && !options.lists && !binary.exists() {
+        if options.uses_own_engine() && !options.lists && !binary.exists() {
             let shown = |(dir, _): &(PathBuf, &str)| {
-                relative(root, &dir.join(run.dialect.shell))
+                run.relative(&dir.join(run.rules.shell))
                     .display()
                     .to_string()
             };
@@ -76,12 +76,11 @@ impl NodeCheckout {
         let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
         let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
         let version = tree::version(root);
-        if let Some((own, its)) = version
-            .zip(facts.version.as_deref())
-            .filter(|_| runtime.is_node)
+        if runtime.is_node
+            && let Some((own, its)) = version.zip(facts.version.as_deref())
             && its.split('-').next() != Some(&own)
         {
-            let binary = relative(root, &binary).display();
+            let binary = run.relative(&binary).display();
             warnings.push(format!(
                 "{binary} is Node {its}, but the tree is Node {own}: tests may fail for that reason"
             ));
@@ -140,46 +139,29 @@ impl NodeCheckout {
     }
 }
 
-/// Returns a path relative to the root if it is below it.
-pub fn relative<'a>(root: &Path, path: &'a Path) -> &'a Path {
-    path.strip_prefix(root).unwrap_or(path)
-}
-
 /// Reads the `testcfg.py` in the directory of a suite.
 ///
 /// # Errors
 /// Why it cannot be read or is not understood.
-pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, String> {
-    Testcfg::read(&String::from_utf8_lossy(
-        &dir.read(TESTCFG).map_err(|error| error.to_string())?,
-    ))
+pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, TestcfgError> {
+    Testcfg::read(&String::from_utf8_lossy(&dir.read(TESTCFG)?))
 }
 
 fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
-    let test_root = run.test_root();
-    let of_suite = |suite: String| {
+    let test_root = &run.test_root;
+    let mut paths = vec![test_root.join("root.status")];
+    for suite in tree::suites(test_root) {
         let dir = test_root.join(suite);
-        testcfg(&run.root().at(&dir))
-            .ok()
-            .map(|config| dir.join(config.section + ".status"))
-    };
+        match testcfg(&run.root().at(&dir)) {
+            Ok(config) => paths.push(dir.join(config.section + ".status")),
+            // If the suite is selected, it is refused with this reason.
+            Err(error) => log::debug!("{} has no status file that counts: {error}", dir.display()),
+        }
+    }
     let mut files = Vec::new();
-    for path in [test_root.join("root.status")]
-        .into_iter()
-        .chain(tree::suites(&test_root).into_iter().filter_map(of_suite))
-    {
-        if let Some(bytes) = run
-            .root()
-            .read_if_there(&path)
-            .map_err(|source| OpenError::Read {
-                path: path.clone(),
-                source,
-            })?
-        {
-            files.push(NodeStatus::read(
-                relative(run.root(), &path),
-                &String::from_utf8_lossy(&bytes),
-            )?);
+    for path in paths {
+        if let Some(text) = read_text_if_there(run.root(), &path)? {
+            files.push(NodeStatus::read(run.relative(&path), &text)?);
         }
     }
     Ok(files)
@@ -193,18 +175,20 @@ fn ask(
     is_wrapped: bool,
     warnings: &mut Vec<String>,
 ) -> Result<BinaryFacts, OpenError> {
-    let assumed = BinaryFacts::assumed(Some(&run.build.arch));
+    let assumed = BinaryFacts::assumed(&run.build.arch);
     if !binary.is_file() || runtime.eval.is_empty() {
         return Ok(assumed);
     }
-    let file = relative(run.root(), binary).to_owned();
+    let file = run.relative(binary).to_owned();
     match BinaryFacts::ask(binary, runtime, &run.options.listings) {
-        Ok(Ok(facts)) => Ok(facts),
-        Ok(Err(reason)) if !run.options.lists && !is_wrapped => Err(OpenError::Suite {
-            file,
-            reason: format!("cannot ask it for its architecture: {reason}"),
-        }),
-        Ok(Err(reason)) | Err(reason) => {
+        Ok(facts) => Ok(facts),
+        Err(reason @ ProbeError::NoAnswer(_)) if !run.options.lists && !is_wrapped => {
+            Err(OpenError::Suite {
+                file,
+                reason: format!("cannot ask it for its architecture: {reason}"),
+            })
+        }
+        Err(reason) => {
             let file = file.display();
             let arch = &assumed.arch;
             warnings.push(format!(

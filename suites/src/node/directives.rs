@@ -63,7 +63,11 @@ fn values<'a>(source: &'a str, name: &'static str) -> impl Iterator<Item = &'a s
         let rest = source.get(at + name.len()..)?;
         let is_directive =
             before.ends_with(char::is_whitespace) && before.trim_end().ends_with("//");
-        rest.split(['\n', '\r']).next().filter(|_| is_directive)
+        if is_directive {
+            rest.split(['\n', '\r']).next()
+        } else {
+            None
+        }
     })
 }
 

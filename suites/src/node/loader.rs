@@ -7,41 +7,49 @@ use flotilla_messages::Program;
 use flotilla_os::ReadRoot;
 
 use super::case::NodePrepared;
-use super::checkout::{NodeCheckout, relative, testcfg};
+use super::checkout::{NodeCheckout, testcfg};
 use super::outcomes::RuledSuite;
+use super::own_listing;
 use super::select;
 use super::suite::{NodeSuite, is_serial};
 use super::test_files::{find, without_extension};
 use super::testcfg::SuiteClass;
-use super::tree::{TESTCFG, is_tree};
+use super::tree::{TESTCFG, facts, is_suite};
 use crate::files::select::{NameFilter, Pattern, Selector};
-use crate::kind::opening::Typed;
+use crate::kind::FileError;
+use crate::kind::RunFacts;
+use crate::kind::TestError;
+use crate::kind::Typed;
 use crate::kind::{
-    Bound, Candidate, Loader, Needs, Opened, Opening, PreparedTest, Source, SuiteKind, TestKey,
-    TestRef, VariantChoice,
+    Bound, Candidate, Loader, Needs, Opened, Opening, PreparedTest, RunnerQuery, Scoring, Source,
+    SuiteKind, TestKey, TestRef, TreeKind,
 };
+use crate::kit::error::OwnRunnerError;
 use crate::kit::error::{OpenError, ReadError};
-use crate::v8::facts::RunFacts;
+use crate::kit::options::Options;
 
-/// Opens the directories of a Node.js checkout that have a `testcfg.py`.
+/// A Node.js checkout. Its suites are the directories that have a `testcfg.py`.
 #[derive(Debug)]
-pub struct NodeLoader {
+pub struct NodeTree {
     run: Arc<RunFacts>,
     /// Opened with the first suite.
     checkout: OnceLock<Arc<NodeCheckout>>,
 }
 
-impl NodeLoader {
-    /// Returns the loader for a run.
-    pub fn new(run: Arc<RunFacts>) -> Self {
-        Self {
-            run,
+impl NodeTree {
+    /// Reads a checkout.
+    ///
+    /// # Errors
+    /// An invalid option, or a file of the tree that cannot be read.
+    pub fn read(options: Options) -> Result<Self, OpenError> {
+        Ok(Self {
+            run: Arc::new(facts(options)?),
             checkout: OnceLock::new(),
-        }
+        })
     }
 
     fn test_root(&self) -> ReadRoot {
-        self.run.root().at(self.run.test_root())
+        self.run.root().at(&self.run.test_root)
     }
 
     fn checkout(&self, warnings: &mut Vec<String>) -> Result<&Arc<NodeCheckout>, OpenError> {
@@ -53,7 +61,7 @@ impl NodeLoader {
     }
 
     fn open(&self, Opening { name, dir, .. }: &Opening<'_>) -> Result<Opened, OpenError> {
-        let shown = relative(self.run.root(), dir.path());
+        let shown = self.run.relative(dir.path());
         let file = shown.join(TESTCFG);
         let config = match testcfg(&self.run.root().at(dir.path())) {
             Ok(config) => config,
@@ -87,7 +95,7 @@ impl NodeLoader {
             name: (*name).into(),
             dir: dir.clone(),
             serial: is_serial(config.class, &checkout),
-            variants: VariantChoice::default(),
+
             checkout,
             config,
             tests,
@@ -101,36 +109,16 @@ impl NodeLoader {
     }
 }
 
-impl Loader for NodeLoader {
-    fn is_root(dir: &Path) -> bool {
-        is_tree(dir)
+impl TreeKind for NodeTree {
+    fn facts(&self) -> &Arc<RunFacts> {
+        &self.run
     }
 
-    fn is_suite(dir: &Path, _: &str) -> bool {
-        dir.join(TESTCFG).symlink_metadata().is_ok()
-    }
-
-    fn recognizes(&self, dir: &Path, name: &str) -> bool {
-        Self::is_suite(dir, name)
-    }
-
-    fn unused_options(&self) -> Option<&'static str> {
-        let features = &self.run.options.features;
-        (!features.is_empty())
-            .then_some("--features is ignored: it applies only to a checkout of test262")
-    }
-
-    fn pattern(&self, _: &Path, _: &str, Typed { path, inside, .. }: Typed<'_>) -> Option<Pattern> {
-        // The files beside a test with expected output stand for it.
-        let name = inside
-            .strip_suffix(".out")
-            .or_else(|| inside.strip_suffix(".in"));
-        let name = name.unwrap_or_else(|| without_extension(inside));
-        let has_file = |extension| Path::new(&format!("{}.{extension}", path.display())).is_file();
-        if path.is_file() || has_file("js") || has_file("mjs") {
-            return Some(Pattern::Exact(name.into()));
+    fn warnings(&self) -> Vec<String> {
+        if self.run.options.features.is_empty() {
+            return Vec::new();
         }
-        path.is_dir().then(|| Pattern::of_path(inside, true))
+        vec!["--features is ignored: it applies only to a checkout of test262".into()]
     }
 
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
@@ -143,6 +131,29 @@ impl Loader for NodeLoader {
 
     fn nearest(&self, word: &str, suites: &[String]) -> Option<String> {
         select::suggestion(word, &self.test_root(), suites)
+    }
+
+    fn query(&self, _: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        Ok(own_listing::query(&self.run))
+    }
+}
+
+impl Loader for NodeTree {
+    fn recognizes(&self, dir: &Path, _: &str) -> bool {
+        is_suite(dir)
+    }
+
+    fn pattern(&self, _: &Path, _: &str, Typed { path, inside, .. }: Typed<'_>) -> Option<Pattern> {
+        // The files beside a test with expected output stand for it.
+        let name = inside
+            .strip_suffix(".out")
+            .or_else(|| inside.strip_suffix(".in"));
+        let name = name.unwrap_or_else(|| without_extension(inside));
+        let has_file = |extension| Path::new(&format!("{}.{extension}", path.display())).is_file();
+        if path.is_file() || has_file("js") || has_file("mjs") {
+            return Some(Pattern::Exact(name.into()));
+        }
+        path.is_dir().then(|| Pattern::from_path(inside, true))
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
@@ -163,22 +174,14 @@ impl SuiteKind for Arc<NodeSuite> {
         visit: &mut dyn FnMut(&str, TestKey),
         _: &mut Vec<String>,
     ) -> Result<(), ReadError> {
-        (0..)
-            .zip(&self.tests)
-            .for_each(|(number, test)| visit(test.name(), TestKey(number)));
+        for (number, test) in (0..).zip(&self.tests) {
+            visit(test.name(), TestKey(number));
+        }
         Ok(())
-    }
-
-    fn variants(&self) -> &VariantChoice {
-        &self.variants
     }
 
     fn programs(&self) -> Vec<&Program> {
         vec![&self.checkout.program]
-    }
-
-    fn runs(&self, _: TestKey, _: &Program) -> bool {
-        true
     }
 
     fn is_serial(&self) -> bool {
@@ -212,8 +215,13 @@ impl SuiteKind for Arc<NodeSuite> {
         false
     }
 
-    fn has_labels(&self) -> bool {
-        self.checkout.run.options.node.by_module
+    fn scoring(&self) -> Option<Scoring> {
+        self.checkout
+            .run
+            .options
+            .node
+            .by_module
+            .then_some(Scoring::ByModule)
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {
@@ -224,10 +232,10 @@ impl SuiteKind for Arc<NodeSuite> {
         )
     }
 
-    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
         Ok(Box::new(NodePrepared::read(
             self,
-            self.test(test.key).ok_or("there is no such test")?,
+            self.test(test.key).ok_or(FileError::NoSuchTest)?,
         )?))
     }
 

@@ -30,7 +30,7 @@ mod expression;
 mod loader;
 mod modules;
 mod outcomes;
-pub mod own_listing;
+mod own_listing;
 mod path_pattern;
 mod probe;
 mod runtime;
@@ -42,7 +42,7 @@ mod test_files;
 mod testcfg;
 mod tree;
 
-pub use loader::NodeLoader;
+pub use loader::NodeTree;
 pub use runtime::Runtime;
 pub use status::NodeStatus;
-pub use tree::{ground, is_tree};
+pub use tree::{is_root, is_suite};

@@ -43,6 +43,9 @@ impl RuledSuite<'_> {
             words,
         } in rules
         {
+            // Every rule of every status file is matched against every suite, and rules are regular
+            // expressions. To keep that quick, a binary search finds the tests whose names begin
+            // with the rule's fixed start, and only those are matched.
             let is_about = rule.pattern.matches_suite(self.name);
             let start = rule.pattern.start_of_name();
             let stem = if self.by_file_too {
@@ -67,10 +70,10 @@ impl RuledSuite<'_> {
             }
             let mut outcomes = Outcomes::default();
             for word in words.iter().map(|word| word.to_uppercase()) {
-                match Outcomes::word(&word).filter(|_| WORDS.contains(&&*word)) {
+                match Outcomes::from_name(&word) {
                     Some(Outcomes::SLOW) => outcomes |= Outcomes::SLOW | Outcomes::PASS,
-                    Some(known) => outcomes |= known,
-                    None => {
+                    Some(known) if WORDS.contains(&word.as_str()) => outcomes |= known,
+                    _ => {
                         let near = hint(nearest(&word, WORDS));
                         warnings.push(format!(
                             "{}:{}: unknown outcome '{word}'{near}",

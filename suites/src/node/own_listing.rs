@@ -6,11 +6,10 @@ use std::path::Path;
 use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 
-use super::checkout::relative;
 use crate::files::python::{PythonScript, option};
+use crate::kind::RunFacts;
 use crate::kind::RunnerQuery;
 use crate::kit::node_options::FlakyTests;
-use crate::v8::facts::RunFacts;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
@@ -20,12 +19,16 @@ const SCRIPT: PythonScript = PythonScript {
 
 /// Returns the question for a run.
 pub fn query(run: &RunFacts) -> RunnerQuery {
-    let is_built = run.missing("", run.dialect.shell).is_none();
+    let is_built = match run.engine() {
+        Program::Shell(binary) => Path::new(&binary.resolve(run.root())).exists(),
+        Program::Builtin => true,
+    };
     RunnerQuery {
         runner: "tools/test.py",
         script: SCRIPT,
         args: arguments(run),
         is_built,
+        widened: Vec::new(),
     }
 }
 
@@ -40,12 +43,12 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
         FlakyTests::KeepRetrying => "keep_retrying",
     };
     let mut args = vec![
-        option("--test-root", run.test_root()),
+        option("--test-root", &run.test_root),
         option("--mode", run.build.mode.label()),
         option("--flaky-tests", flaky_tests),
         option("--skip-tests", node.skip_tests.join(",")),
     ];
-    if let Program::Shell(binary) = run.program(run.dialect.shell) {
+    if let Program::Shell(binary) = run.engine() {
         args.push(option("--shell", binary.resolve(run.root())));
     }
     args.extend(
@@ -81,11 +84,10 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
 
 /// Returns one of TESTS as Node's runner understands it, which takes no paths from the current directory.
 fn from_test_root(text: &str, run: &RunFacts) -> OsString {
-    let test_root = run.test_root();
     let path = normalize(&run.options.here.as_deref().unwrap_or(run.root()).join(text));
-    if !path.exists() || !path.starts_with(&test_root) {
-        return text.into();
+    match path.strip_prefix(&run.test_root) {
+        // The prefix keeps the name of a directory from being taken for a subsystem.
+        Ok(inside) if path.exists() => Path::new("test").join(inside).into(),
+        _ => text.into(),
     }
-    // The prefix keeps the name of a directory from being taken for a subsystem.
-    Path::new("test").join(relative(&test_root, &path)).into()
 }

@@ -9,8 +9,8 @@ use flotilla_messages::{ListCommand, ListOutput};
 use serde::Deserialize;
 
 use super::runtime::Runtime;
+use crate::kit::error::ListError;
 use crate::kit::options::Listings;
-use crate::v8::build::host_arch;
 
 /// Prints the fields of [`BinaryFacts`] as JSON.
 const SCRIPT: &str = "const p = process, v = (p.config || {}).variables || {}, f = p.features || {}; \
@@ -19,6 +19,16 @@ const SCRIPT: &str = "const p = process, v = (p.config || {}).variables || {}, f
     pointer_compression: v.v8_enable_pointer_compression == 1 }))";
 /// The variables of the caller that Node's runner keeps from the binary.
 pub const UNSET: [&str; 3] = ["NODE_OPTIONS", "NODE_PATH", "NODE_REPL_EXTERNAL_MODULE"];
+
+/// Why nothing is known about a runtime.
+#[derive(Debug, thiserror::Error)]
+pub enum ProbeError {
+    #[error(transparent)]
+    NotStarted(#[from] ListError),
+    /// How it ended, and what it printed instead.
+    #[error("{0}")]
+    NoAnswer(String),
+}
 
 /// What a runtime says about itself.
 #[derive(Clone, Debug, Deserialize)]
@@ -44,14 +54,12 @@ pub struct BinaryFacts {
 }
 
 impl BinaryFacts {
-    /// Returns the facts of an ordinary build for this architecture, or else for this host.
-    pub fn assumed(arch: Option<&str>) -> Self {
-        let arch = arch.unwrap_or(host_arch()).into();
-        let openssl = Some(String::new());
+    /// Returns the facts of an ordinary build for this architecture.
+    pub fn assumed(arch: &str) -> Self {
         Self {
-            arch,
+            arch: arch.into(),
             version: None,
-            openssl,
+            openssl: Some(String::new()),
             inspector: true,
             ffi: true,
             asan: false,
@@ -59,12 +67,12 @@ impl BinaryFacts {
         }
     }
 
-    /// Runs the binary. The outer error is why it was not started, the inner one why it gave no answer.
-    pub fn ask(
-        binary: &Path,
-        runtime: &Runtime,
-        listings: &Listings,
-    ) -> Result<Result<Self, String>, String> {
+    /// Runs the binary.
+    ///
+    /// # Errors
+    ///
+    /// The binary does not start, or gives no answer.
+    pub fn ask(binary: &Path, runtime: &Runtime, listings: &Listings) -> Result<Self, ProbeError> {
         let words = runtime
             .eval
             .iter()
@@ -85,27 +93,23 @@ impl BinaryFacts {
             stdout,
             stderr,
             ..
-        } = listings
-            .runner
-            .as_ref()
-            .ok_or("commands cannot run here")?
-            .run(&command)?;
+        } = listings.run(&command)?;
         let answer = stdout
             .split(|byte| *byte == b'\n')
             .find_map(|line| serde_json::from_slice(line).ok());
-        Ok(answer.ok_or_else(|| {
+        answer.ok_or_else(|| {
             let how = match (timed_out, exit.success()) {
                 (true, _) => format!("it did not finish {limit}"),
                 (false, true) => "it printed no answer".into(),
                 (false, false) => format!("it ended with {exit}"),
             };
-            format!(
-                "{how}\n{}",
-                untrusted_lines([stdout, stderr].concat(), LONG)
+            let printed = untrusted_lines([stdout, stderr].concat(), LONG);
+            ProbeError::NoAnswer(
+                format!("{how}\n{printed}")
+                    .trim_end()
+                    .replace('\n', "\n    "),
             )
-            .trim_end()
-            .replace('\n', "\n    ")
-        }))
+        })
     }
 
     /// Whether the binary would refuse one of these flags. Node's runner then passes none, and the test skips itself.

@@ -181,12 +181,10 @@ impl Runtime {
         uses_node_test: bool,
         env: &mut BTreeMap<String, String>,
     ) -> Vec<String> {
-        let mut args = self
-            .test_args
-            .as_ref()
-            .filter(|_| uses_node_test)
-            .unwrap_or(&self.args)
-            .clone();
+        let mut args = match &self.test_args {
+            Some(args) if uses_node_test => args.clone(),
+            _ => self.args.clone(),
+        };
         let mut joined: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         let mut rule = None;
         for flag in flags {

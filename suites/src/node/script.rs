@@ -2,6 +2,7 @@
 
 use flotilla_os::ReadRoot;
 
+use crate::files::read_text_if_there;
 use crate::kit::error::OpenError;
 
 /// The suites that do not run by default (Node 24).
@@ -46,20 +47,14 @@ impl OwnRunner {
     /// # Errors
     /// A script exists, but cannot be read.
     pub fn read(root: &ReadRoot) -> Result<Self, OpenError> {
-        let text = |file: &str| {
-            let path = root.join(file);
-            let bytes = root
-                .read_if_there(&path)
-                .map_err(|source| OpenError::Read { path, source })?;
-            Ok::<_, OpenError>(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-        };
-        Ok(Self::of(
+        let text = |file| read_text_if_there(root, &root.join(file));
+        Ok(Self::from_scripts(
             text("tools/test.py")?.as_deref(),
             &text("test/testpy/__init__.py")?.unwrap_or_default(),
         ))
     }
 
-    fn of(runner: Option<&str>, testpy: &str) -> Self {
+    fn from_scripts(runner: Option<&str>, testpy: &str) -> Self {
         let has = |text: &str, newest: bool| runner.map_or(newest, |runner| runner.contains(text));
         let env = [
             (
@@ -136,7 +131,7 @@ mod tests {
     fn the_text_of_the_scripts_decides_and_without_them_the_newest_rules_hold() {
         let runner =
             "os.environ['NODE_OPTIONS'] = ''\nIGNORED_SUITES = [\n  'a',  # why\n  \"b-c\"\n]\n";
-        let old = OwnRunner::of(Some(runner), "");
+        let old = OwnRunner::from_scripts(Some(runner), "");
         assert_eq!(
             (old.ignored_suites, old.env),
             (
@@ -149,13 +144,15 @@ mod tests {
         );
 
         let testpy = "NODE_TEST_PATTERN\nclass Parallel:\n t.parallel = True\nclass AddonTestConfiguration:\n";
-        let new = OwnRunner::of(None, testpy);
+        let new = OwnRunner::from_scripts(None, testpy);
         assert!(
             new.ignored_suites.contains(&"sqlite".to_owned())
                 && new.env.len() == 2
                 && !new.parallel_addons
         );
         assert_eq!(new.error_reporter, ErrorReporter::WhereUsed);
-        assert!(OwnRunner::of(None, &format!("{testpy} t.parallel = True\n")).parallel_addons);
+        assert!(
+            OwnRunner::from_scripts(None, &format!("{testpy} t.parallel = True\n")).parallel_addons
+        );
     }
 }

@@ -52,13 +52,12 @@ impl NodeStatus {
     /// # Errors
     /// A malformed line, condition, value or pattern, with its position.
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
-        let (conditions, rules, definitions) = Default::default();
         let mut status = Self {
             path: path.into(),
             text: text.into(),
-            conditions,
-            rules,
-            definitions,
+            conditions: Vec::new(),
+            rules: Vec::new(),
+            definitions: Vec::new(),
         };
         let mut start = 0;
         let mut prefix = "";

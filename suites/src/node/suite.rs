@@ -9,7 +9,7 @@ use flotilla_messages::Program;
 use super::checkout::NodeCheckout;
 use super::test_files::NodeTest;
 use super::testcfg::{SuiteClass, Testcfg};
-use crate::kind::{Bound, Engine, Needs, TestKey, VariantChoice};
+use crate::kind::{Bound, Engine, Needs, TestKey};
 use crate::kit::place::Place;
 
 /// The files of V8 that tests of Node 18 to 25 read: `parallel/test-icu-minimum-version` and
@@ -35,8 +35,6 @@ pub struct NodeSuite {
     pub tests: Vec<NodeTest>,
     /// Whether only one of them may run at a time.
     pub serial: bool,
-    /// There is only the default variant.
-    pub variants: VariantChoice,
 }
 
 impl NodeSuite {

@@ -38,6 +38,17 @@ pub struct Testcfg {
     pub is_exact: bool,
 }
 
+/// Why a `testcfg.py` is of no use.
+#[derive(Debug, thiserror::Error)]
+pub enum TestcfgError {
+    #[error(transparent)]
+    Read(#[from] std::io::Error),
+    #[error("`{0}` is not understood")]
+    Line(String),
+    #[error("it names no kind of suite")]
+    NoKind,
+}
+
 /// The files that are programs: the kind, its last line, and the hashes of its [`code`] in Node 18 to 25.
 const PROGRAMS: [(SuiteClass, &str, &[u64]); 3] = [
     (
@@ -63,19 +74,15 @@ impl Testcfg {
     /// Reads the text of a `testcfg.py`.
     ///
     /// # Errors
-    /// What is not understood.
-    pub fn read(text: &str) -> Result<Self, String> {
+    /// The text is neither of the usual form nor one of the known programs.
+    pub fn read(text: &str) -> Result<Self, TestcfgError> {
         let lines = code(text);
-        Self::of_six_lines(&lines).or_else(|line| {
-            Self::of_program(&lines).ok_or_else(|| match line {
-                Some(line) => format!("`{line}` is not understood"),
-                None => "it names no kind of suite".into(),
-            })
-        })
+        Self::from_usual_form(&lines).or_else(|error| Self::from_program(&lines).ok_or(error))
     }
 
     /// Reads the usual form. The error is the first line that differs from it.
-    fn of_six_lines(lines: &[String]) -> Result<Self, Option<&str>> {
+    fn from_usual_form(lines: &[String]) -> Result<Self, TestcfgError> {
+        let differs = |line: &str| TestcfgError::Line(line.into());
         let is_module = |name: &str| ["sys", "os", "copy", "testpy"].contains(&name.trim());
         let is_import = |line: &str| {
             line.strip_prefix("import ")
@@ -85,6 +92,10 @@ impl Testcfg {
             .iter()
             .map(String::as_str)
             .skip_while(|line| is_import(line) || *line == SEARCH_PATH);
+        // The usual file imports `testpy`, and has one function that returns
+        // `testpy.KINDTestConfiguration(context, root, SECTION)`. A suite whose tests must fail
+        // first copies the context and sets `expect_fail` in it. Any other line could change which
+        // tests run, so the suite is refused rather than guessed at.
         let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,
@@ -94,8 +105,8 @@ impl Testcfg {
                 ref more @ ..,
             ] => ("myContext", last, more.first().copied()),
             &[FUNCTION, last, ref more @ ..] => ("context", last, more.first().copied()),
-            &[] | &[FUNCTION] => return Err(None),
-            &[other, ..] => return Err(Some(other)),
+            &[] | &[FUNCTION] => return Err(TestcfgError::NoKind),
+            &[other, ..] => return Err(differs(other)),
         };
         let call = last
             .strip_prefix("return testpy.")
@@ -104,14 +115,14 @@ impl Testcfg {
             call.and_then(|call| call.split_once(&format!("TestConfiguration({context}, root, '")));
         let (class, section) = parts
             .filter(|(_, section)| !section.contains(['\'', '/']))
-            .ok_or(Some(last))?;
+            .ok_or(differs(last))?;
         let class = match class {
             "Parallel" => SuiteClass::Parallel,
             "Simple" => SuiteClass::Simple,
             "Abort" => SuiteClass::Abort,
             "WasmAllocation" => SuiteClass::WasmAllocation,
             "Addon" => SuiteClass::Addon,
-            _ => return Err(Some(last)),
+            _ => return Err(differs(last)),
         };
         let negative = context != "context";
         let read = Self {
@@ -121,10 +132,10 @@ impl Testcfg {
             reads_env: false,
             is_exact: true,
         };
-        more.map_or(Ok(read), |line| Err(Some(line)))
+        more.map_or(Ok(read), |line| Err(differs(line)))
     }
 
-    fn of_program(lines: &[String]) -> Option<Self> {
+    fn from_program(lines: &[String]) -> Option<Self> {
         let (class, last, hashes) = PROGRAMS
             .iter()
             .find(|(_, last, _)| lines.last().is_some_and(|it| it == last))?;
@@ -155,7 +166,9 @@ mod tests {
         let text = format!(
             "import sys, os\n{SEARCH_PATH}\nimport testpy\n\n# why\n{FUNCTION}\n  {body}\n"
         );
-        Testcfg::read(&text).map(|read| (read.class, read.section, read.negative))
+        Testcfg::read(&text)
+            .map(|read| (read.class, read.section, read.negative))
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -191,7 +204,10 @@ mod tests {
         ] {
             assert!(read(body).unwrap_err().contains(line), "{body}");
         }
-        assert_eq!(Testcfg::read(""), Err("it names no kind of suite".into()));
+        assert_eq!(
+            Testcfg::read("").unwrap_err().to_string(),
+            "it names no kind of suite"
+        );
     }
 
     #[test]

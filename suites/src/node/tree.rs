@@ -6,13 +6,11 @@ use flotilla_os::ReadRoot;
 
 use super::script::OwnRunner;
 use crate::expectations::Vocabulary;
+use crate::kind::{DEFAULT, RunFacts, TreeRules};
 use crate::kit::error::OpenError;
-use crate::kit::options::{Options, Shell};
+use crate::kit::options::Options;
 use crate::kit::shard::Sharding;
-use crate::v8::build::Build;
-use crate::v8::dialect::{BARE_TEST262, Detected, Dialect, Layout, Suites, Timeouts, Version};
-use crate::v8::facts::TreeFacts;
-use crate::v8::tables::{DEFAULT, Tables};
+use crate::v8::foreign_build;
 
 /// The file that makes a directory of tests a suite.
 pub const TESTCFG: &str = "testcfg.py";
@@ -21,27 +19,11 @@ pub const TESTPY: &str = "test/testpy/__init__.py";
 const HEADER: &str = "src/node_version.h";
 const NODE: &str = "node";
 
-/// The rules that Node's trees share with others: one variant, no flags of the runner, no seed.
-const DIALECT: Dialect = Dialect {
-    name: "Node.js",
-    shell: NODE,
-    layout: Layout::Node,
-    // The factors depend on the host, not on the build: see `case`.
-    timeouts: Timeouts {
-        default: 120.0,
-        debug: 1.0,
-        slow_archs: &[],
-        builds: &[],
-        ..BARE_TEST262.timeouts
-    },
-    suites: &Suites::new(&[]),
-    vocabulary: Vocabulary::Classic,
-    sharding: Sharding::Files,
-    ..BARE_TEST262
-};
+/// The time limit in seconds. Its factors depend on the machine and the suite.
+const TIMEOUT: f64 = 120.0;
 
 /// Whether a directory is a checkout of Node.js, or a copy of its tests such as denoland/node_test.
-pub fn is_tree(root: &Path) -> bool {
+pub fn is_root(root: &Path) -> bool {
     root.join(TESTPY).is_file() || root.join(HEADER).is_file() && root.join("test/testpy").is_dir()
 }
 
@@ -112,46 +94,48 @@ fn arch(options: &Options) -> Option<&str> {
 /// Reads the facts about a checkout. A missing binary is no error yet: tests can be listed without it.
 ///
 /// # Errors
-/// An unknown `--mode`, or a file of the tree that cannot be read.
-pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
-    let root = &options.root;
-    let numbers = |text: String| {
-        let mut numbers = text.split('.').map(str::parse);
-        Some(Version::new(numbers.next()?.ok()?, numbers.next()?.ok()?))
-    };
-    let version = version(root).and_then(numbers);
-    let detected = Detected {
-        dialect: DIALECT,
-        version,
-        newer: false,
-        assumed: false,
-        doubts: Vec::new(),
-    };
-    let dirs = build_dirs(options);
-    let is_own = options.shell == Shell::FromTree && options.shell_dir.is_none();
+/// An invalid option, or a file of the tree that cannot be read.
+pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
+    let dirs = build_dirs(&options);
     let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());
-    let found = built.filter(|_| is_own).or(dirs.first());
-    let chosen = Options {
-        arch: arch(options).map(String::from),
-        mode: found.map(|(_, mode)| (*mode).to_owned()),
-        ..options.clone()
+    let chosen = match built {
+        Some(built) if options.uses_own_engine() => Some(built),
+        _ => dirs.first(),
     };
-    let mut build = Build::read(&chosen, &DIALECT, false)?;
+    let mut build = foreign_build(&Options {
+        arch: arch(&options).map(String::from),
+        mode: chosen.map(|(_, mode)| (*mode).to_owned()),
+        ..options.clone()
+    })?;
     // A build keeps the history and the records of all runs in the tree, also of those on another runtime.
-    build.dir = if is_own { found } else { built }.map(|(dir, _)| dir.clone());
-    let mut tables = Tables::read(root, &DIALECT, options.framework)?;
-    let ignored = OwnRunner::read(root)?.ignored_suites;
-    let test_root = root.join(options.test_root.as_deref().unwrap_or(Path::new("test")));
-    let default = suites(&test_root)
-        .into_iter()
-        .filter(|suite| !ignored.contains(suite))
-        .collect();
-    tables.groups = Some(vec![(DEFAULT.to_owned(), default)]);
-    Ok(TreeFacts {
-        detected,
-        build,
-        tables,
-        has_runner: false,
+    let dir = if options.uses_own_engine() {
+        chosen
+    } else {
+        built
+    };
+    build.dir = dir.map(|(dir, _)| dir.clone());
+
+    let ignored = OwnRunner::read(&options.root)?.ignored_suites;
+    let mut by_default = suites(&options.test_root());
+    by_default.retain(|suite| !ignored.contains(suite));
+
+    let release = version(&options.root).and_then(|version| {
+        let mut numbers = version.split('.').map(str::parse::<u32>);
+        Some(format!(
+            "Node.js {}.{}",
+            numbers.next()?.ok()?,
+            numbers.next()?.ok()?
+        ))
+    });
+    let rules = TreeRules {
+        vocabulary: Vocabulary::Classic,
+        sharding: Sharding::Files,
+        has_product: release.is_some(),
+        ..TreeRules::new(NODE, TIMEOUT)
+    };
+    Ok(RunFacts {
+        groups: vec![(DEFAULT.into(), by_default)],
+        ..RunFacts::new(options, release.unwrap_or("Node.js".into()), rules, build)?
     })
 }
 
@@ -169,4 +153,9 @@ pub fn suites(test_root: &Path) -> Vec<String> {
         .collect();
     names.sort_unstable();
     names
+}
+
+/// Whether a directory has the file of one of Node's suites.
+pub fn is_suite(dir: &Path) -> bool {
+    dir.join(TESTCFG).symlink_metadata().is_ok()
 }

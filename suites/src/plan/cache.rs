@@ -1,11 +1,13 @@
 //! A cache of recently read sources.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use super::skipped::lock;
 use crate::kind::PreparedTest;
+use crate::kind::TestError;
 
 /// A test whose source was read, or the reason why it cannot run.
-pub type PrepareResult = Result<Box<dyn PreparedTest>, String>;
+pub type PrepareResult = Result<Box<dyn PreparedTest>, TestError>;
 
 /// Recently read sources. Instances of one test usually follow one another.
 #[derive(Debug)]
@@ -28,15 +30,14 @@ impl Cache {
     /// once; neither waits for the other.
     pub fn get(&self, index: u32, read: impl FnOnce() -> PrepareResult) -> Arc<PrepareResult> {
         let slot = index as usize % Self::SLOTS;
-        // The lock may be poisoned, but a panic elsewhere cannot leave a slot half written.
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((have, found)) = &lock()[slot]
+
+        if let Some((have, found)) = &lock(&self.0)[slot]
             && *have == index
         {
             return Arc::clone(found);
         }
         let found = Arc::new(read());
-        lock()[slot] = Some((index, Arc::clone(&found)));
+        lock(&self.0)[slot] = Some((index, Arc::clone(&found)));
         found
     }
 }

@@ -6,18 +6,17 @@ use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::opening::Typed;
-use crate::kind::{Candidate, Loader};
+use crate::kind::Candidate;
+use crate::kind::Typed;
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
-use crate::plan::kinds::SUITE_FILE;
+use crate::plan::kinds::{Kinds, SUITE_FILE};
 use crate::plan::narrow::Exclusion;
 use crate::plan::paths::Places;
 use crate::syntax::text::glob::Glob;
-use crate::v8::build::Build;
-use crate::v8::dialect::Property;
-use crate::v8::facts::RunFacts;
-use crate::v8::tables::DEFAULT;
+
+use crate::kind::DEFAULT;
+use crate::kind::RunFacts;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::with_bytes_shown;
@@ -49,7 +48,7 @@ pub struct SelectionContext<'a> {
     /// The directory that contains the suites.
     pub test_root: &'a Path,
     /// The kinds of suites.
-    pub kinds: &'a [Box<dyn Loader>],
+    pub kinds: &'a Kinds,
 }
 
 /// Suites that groups name and that are left out.
@@ -62,15 +61,27 @@ struct LeftOut {
 }
 
 impl<'a> SelectionContext<'a> {
+    /// Returns the context for a tree.
+    pub fn new(kinds: &'a Kinds) -> Self {
+        let run = kinds.run();
+        Self {
+            run,
+            test_root: &run.test_root,
+            kinds,
+        }
+    }
+
     /// Resolves groups, and returns the selectors and the suites that they select, in order of first mention.
     ///
     /// # Errors
     /// A suite does not exist or no kind recognizes it, a `suite.toml` is broken, or no suite is selected at all.
     pub fn select(self, warnings: &mut Vec<String>) -> Result<Selected<'a>, OpenError> {
-        if let Some((kind, name)) = self.whole_tree() {
+        if let Some(name) = self.kinds.own.only_suite() {
             return Ok(Selected {
                 selectors: self.selectors_of_whole_tree(name),
-                suites: kind
+                suites: self
+                    .kinds
+                    .own
                     .choose(self.run.root().to_path_buf(), name)?
                     .into_iter()
                     .collect(),
@@ -91,10 +102,8 @@ impl<'a> SelectionContext<'a> {
             self.check_all()?;
             ignored = self.nested_suites(&directories, &known);
         }
-        for kind in self.kinds {
-            for text in tests {
-                ignored.extend(kind.check_typed(text, &known)?);
-            }
+        for text in tests {
+            ignored.extend(self.kinds.own.check_typed(text, &known)?);
         }
         if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text, &known)) {
             return Err(OpenError::NoMatch {
@@ -109,22 +118,26 @@ impl<'a> SelectionContext<'a> {
             unsupported,
             without_shell,
         } = left_out;
-        let without_shell = (!without_shell.is_empty()).then(|| {
-            format!(
-                "skipped, because there is no build with their shell: {}",
-                without_shell.join(" ")
-            )
-        });
+        if !without_shell.is_empty() {
+            let names = without_shell.join(" ");
+            ignored.insert(
+                0,
+                format!("skipped, because there is no build with their shell: {names}"),
+            );
+        }
+        // What was passed over is a warning as long as something runs, and the explanation if nothing does.
         if suites.is_empty() {
-            let mut why: Vec<String> = without_shell.into_iter().chain(ignored).collect();
-            why.extend(
+            ignored.extend(
                 unsupported
                     .iter()
                     .map(|suite| format!("the suite {suite} is not supported")),
             );
-            return Err(OpenError::NoSuites { why, known });
+            return Err(OpenError::NoSuites {
+                why: ignored,
+                known,
+            });
         }
-        warnings.extend(without_shell.into_iter().chain(ignored));
+        warnings.extend(ignored);
         let exclusions = self.exclusions(&directories, &known)?;
         Ok(Selected {
             selectors,
@@ -148,6 +161,9 @@ impl<'a> SelectionContext<'a> {
         let mut exclusions = Vec::new();
         for text in &self.run.options.exclude {
             let before = exclusions.len();
+            // A text such as `s/a (stress)` has two readings: the test `s/a` in one variant, or a
+            // test whose own name ends in brackets. Both are kept here.
+            // `Narrowing::prefer_printed_names` decides when the suites are open.
             let printed = PrintedName::parse(text);
             if let Some(PrintedName {
                 written, variation, ..
@@ -186,7 +202,9 @@ impl<'a> SelectionContext<'a> {
         }
         let is_unknown = |one: &&Exclusion| {
             let Selector { suite, origin, .. } = &one.selector;
-            *origin == Origin::Named && !directories.contains(suite) && self.whole_tree().is_none()
+            *origin == Origin::Named
+                && !directories.contains(suite)
+                && self.kinds.own.only_suite().is_none()
         };
         match exclusions.iter().find(is_unknown) {
             Some(Exclusion { selector, .. }) => Err(self.unknown_suite(selector, known.to_vec())),
@@ -197,7 +215,7 @@ impl<'a> SelectionContext<'a> {
     /// True if a text with a `*` is neither a path nor about one suite, nor about a tree that is one suite.
     fn is_pattern_of_names(self, text: &str) -> bool {
         unquote(text).is_none()
-            && self.whole_tree().is_none()
+            && self.kinds.own.only_suite().is_none()
             && self.places().selector(text).is_none()
     }
 
@@ -209,7 +227,7 @@ impl<'a> SelectionContext<'a> {
         if self.run.options.tests.is_empty() {
             return Ok(Vec::new());
         }
-        if let Some((_, name)) = self.whole_tree() {
+        if let Some(name) = self.kinds.own.only_suite() {
             return Ok(self.selectors_of_whole_tree(name));
         }
         Ok(self.typed_selectors(&self.known(&self.directories()?)))
@@ -219,7 +237,7 @@ impl<'a> SelectionContext<'a> {
     fn matches_nothing(self, text: &str, known: &[String]) -> bool {
         text.contains('*')
             && !self.places().is_all(text)
-            && self.group(text).is_none()
+            && self.run.group(text).is_none()
             && self.selectors_of_text(text, known).is_empty()
     }
 
@@ -228,7 +246,7 @@ impl<'a> SelectionContext<'a> {
     /// # Errors
     /// The first suite that does not, or the directory of suites cannot be read.
     pub fn check_suites(self) -> Result<(), OpenError> {
-        if self.whole_tree().is_some() {
+        if self.kinds.own.only_suite().is_some() {
             return Ok(());
         }
         let directories = self.directories()?;
@@ -251,13 +269,6 @@ impl<'a> SelectionContext<'a> {
             here,
             kinds: self.kinds,
         }
-    }
-
-    /// Returns the kind and the name of the suite if the whole tree is one suite.
-    fn whole_tree(self) -> Option<(&'a dyn Loader, &'static str)> {
-        self.kinds
-            .iter()
-            .find_map(|kind| Some((&**kind, kind.whole_tree()?)))
     }
 
     fn selectors_of_whole_tree(self, name: &str) -> Vec<Selector> {
@@ -294,7 +305,7 @@ impl<'a> SelectionContext<'a> {
                     .map(|name| Selector::exact(name, Origin::Group)),
             );
         } else if options.tests.is_empty() {
-            selectors.extend(of_suites(&self.default_suites(known)));
+            selectors.extend(whole_suites(&self.default_suites(known)));
         }
         selectors.extend(self.typed_selectors(known));
         if !options.recalled.is_empty() {
@@ -330,6 +341,8 @@ impl<'a> SelectionContext<'a> {
             if suites.iter().any(|suite| suite.name == selector.suite) {
                 continue;
             }
+            // A suite that the user has named must run, or the run fails. One that only a group or
+            // a pattern brought in is left out with a note if it cannot run.
             match self.candidate(&selector.suite)? {
                 Some(suite) if exists && !is_named && only_d8 && suite.needs_build => {
                     left_out.without_shell.push(selector.suite.clone());
@@ -353,7 +366,7 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the suite of this name, from the first kind that recognizes it.
     fn candidate(self, name: &str) -> Result<Option<Candidate<'a>>, OpenError> {
-        for kind in self.kinds {
+        for kind in self.kinds.loaders() {
             if let Some(candidate) = kind.choose(self.test_root.join(name), name)? {
                 return Ok(Some(candidate));
             }
@@ -392,12 +405,10 @@ impl<'a> SelectionContext<'a> {
     /// Checks, for a run of all suites, that none of them is passed over because its name or directory cannot be used. A
     /// tree with a runner of its own is listed as that runner lists it.
     fn check_all(self) -> Result<(), OpenError> {
-        for path in self
-            .entries()?
-            .iter()
-            .map(DirEntry::path)
-            .filter(|_| !self.run.has_runner)
-        {
+        if self.run.rules.has_runner {
+            return Ok(());
+        }
+        for path in self.entries()?.iter().map(DirEntry::path) {
             let name = path.file_name().unwrap_or_default().as_encoded_bytes();
             let text = with_bytes_shown(name);
             if text.starts_with('.') {
@@ -406,8 +417,8 @@ impl<'a> SelectionContext<'a> {
             if let Err(source) = path.metadata() {
                 return Err(OpenError::Read { path, source });
             }
-            let is_suite = || self.kinds.iter().any(|kind| kind.recognizes(&path, &text));
-            if matches!(text, Cow::Owned(_)) && is_suite() {
+
+            if matches!(text, Cow::Owned(_)) && self.kinds.loader(&path, &text).is_some() {
                 let file = self.test_root.join(&*text);
                 return Err(OpenError::Suite {
                     file,
@@ -433,14 +444,11 @@ impl<'a> SelectionContext<'a> {
                 let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
                 if entry.file_name() == SUITE_FILE {
                     let path = entry.path();
-                    let shown = path.strip_prefix(self.run.root()).unwrap_or(&path);
+
                     found.push(format!(
                         "{} is ignored: suites must be directly below {}",
-                        shown.display(),
-                        self.test_root
-                            .strip_prefix(self.run.root())
-                            .unwrap_or(self.test_root)
-                            .display()
+                        self.run.relative(&path).display(),
+                        self.run.relative(self.test_root).display()
                     ));
                 } else if !is_hidden && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     below.push(entry.path());
@@ -467,15 +475,15 @@ impl<'a> SelectionContext<'a> {
     fn known(self, directories: &BTreeSet<String>) -> Vec<String> {
         let is_known = |name: &&String| {
             self.kinds
-                .iter()
-                .any(|kind| kind.recognizes(&self.test_root.join(name), name))
+                .loader(&self.test_root.join(name), name)
+                .is_some()
         };
         directories.iter().filter(is_known).cloned().collect()
     }
 
     /// Returns the suites that run if none is named: the group `default`, or all.
     fn default_suites(self, known: &[String]) -> Vec<String> {
-        self.group(DEFAULT).unwrap_or_else(|| known.to_vec())
+        self.run.group(DEFAULT).unwrap_or(known).to_vec()
     }
 
     /// Returns the selectors for what was typed, with groups resolved.
@@ -490,6 +498,10 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for one of TESTS. They select a test if any of them matches it.
     pub fn selectors_of_text(self, text: &str, known: &[String]) -> Vec<Selector> {
+        // The forms are tried from the least to the most ambiguous: a name in quotes, a path in a
+        // tree that is one suite, a group, the directory of all suites, a form of the tree's own
+        // kind, a path, a pattern, and last a name.
+        //
         // What follows a name in quotes is its variant, which the caller heeds.
         if let Some(Ok((name, _))) = unquote(text) {
             return vec![Selector {
@@ -499,7 +511,7 @@ impl<'a> SelectionContext<'a> {
         }
         let root = self.run.root();
         let test_root = self.test_root;
-        if let Some((kind, name)) = self.whole_tree() {
+        if let Some(name) = self.kinds.own.only_suite() {
             let is_name = text.split_once('/').is_some_and(|(suite, _)| suite == name)
                 && !text.ends_with('/');
             let typed = Typed {
@@ -513,24 +525,22 @@ impl<'a> SelectionContext<'a> {
                 pattern,
                 origin: Origin::Named,
             };
-            return kind
+            return self
+                .kinds
+                .own
                 .pattern(root, name, typed)
                 .map(selector)
                 .into_iter()
                 .collect();
         }
-        if let Some(group) = self.group(text) {
-            return of_suites(&group);
+        if let Some(group) = self.run.group(text) {
+            return whole_suites(group);
         }
         let places = self.places();
         if places.is_all(text) {
-            return of_suites(known);
+            return whole_suites(known);
         }
-        if let Some(selectors) = self
-            .kinds
-            .iter()
-            .find_map(|kind| kind.selectors(text, known))
-        {
+        if let Some(selectors) = self.kinds.own.selectors(text, known) {
             return selectors;
         }
         if let Some(selector) = places
@@ -544,10 +554,10 @@ impl<'a> SelectionContext<'a> {
             return self.selectors_of_pattern(text, &self.default_suites(known));
         }
         // A name that begins with a suite's is meant to.
-        let from_here = (!test_root.join(&named.suite).is_dir())
-            .then(|| places.name_from_here(text))
-            .flatten();
-        vec![from_here.unwrap_or(named)]
+        if test_root.join(&named.suite).is_dir() {
+            return vec![named];
+        }
+        vec![places.name_from_here(text).unwrap_or(named)]
     }
 
     /// Returns the selectors for a pattern of whole names, such as `*array*`, in those of these suites that it may match.
@@ -582,74 +592,28 @@ impl<'a> SelectionContext<'a> {
         } else {
             name
         };
-        let groups = self.run.tables.groups.as_deref().unwrap_or_default();
+        let groups = &self.run.groups;
         let candidates = known
             .iter()
             .chain(groups.iter().map(|(name, _)| name))
             .map(String::as_str);
-        let of_kinds = || {
-            self.kinds
-                .iter()
-                .find_map(|kind| kind.nearest(name, &known))
-        };
+
         let nearest = nearest(name, candidates)
             .map(String::from)
-            .or_else(of_kinds);
+            .or_else(|| self.kinds.own.nearest(name, &known));
         OpenError::UnknownSuite {
             name: name.to_owned(),
             nearest,
             known,
         }
     }
-
-    /// Returns the members of the group called `name`, if it exists.
-    fn group(self, name: &str) -> Option<Vec<String>> {
-        group(
-            self.run.tables.groups.as_deref().unwrap_or_default(),
-            name,
-            &self.run.build,
-        )
-    }
 }
 
-fn of_suites(suites: &[String]) -> Vec<Selector> {
+fn whole_suites(suites: &[String]) -> Vec<Selector> {
     suites
         .iter()
         .map(|suite| Selector::new(suite, Origin::Group))
         .collect()
-}
-
-/// Returns the members of a group. Builds without internationalization lack `intl` in the groups that run by default.
-fn group(groups: &[(String, Vec<String>)], name: &str, build: &Build) -> Option<Vec<String>> {
-    let (_, shard_members) = groups.iter().find(|(group, _)| group == name)?;
-    let without_intl = build.has(Property::NoI18n) && matches!(name, "bot_default" | "default");
-    Some(
-        shard_members
-            .iter()
-            .filter(|suite| !(without_intl && *suite == "intl"))
-            .cloned()
-            .collect(),
-    )
-}
-
-/// Returns why a suite does not run unless it is named, if that is so.
-pub fn outside_default_group(run: &RunFacts, suite: &str) -> Option<String> {
-    let groups = run.tables.groups.as_deref()?;
-    let has = |members: &[String]| {
-        members
-            .iter()
-            .any(|member| member.split('/').next() == Some(suite))
-    };
-    let is_written = groups
-        .iter()
-        .any(|(name, members)| name == "default" && has(members));
-    let because = if is_written {
-        ", because the build has no i18n"
-    } else {
-        ""
-    };
-    (!has(&group(groups, "default", &run.build)?))
-        .then(|| format!("{suite} is not in the group 'default'{because}"))
 }
 
 /// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.

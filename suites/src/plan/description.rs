@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use flotilla_messages::Program;
 
+use super::kinds::{Kinds, has_only_custom_suites};
+use super::tree::Tree;
+use crate::kind::RunFacts;
+use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
-use crate::plan::kinds::has_only_custom_suites;
-use crate::v8::build::Build;
-use crate::v8::dialect::Detected;
-use crate::v8::facts::{RunFacts, TreeFacts, program};
 
 /// A description of a tree for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,74 +45,61 @@ impl Description {
         format!("{}.{}", self.arch, self.mode)
     }
 
-    /// Describes a tree without looking at its suites.
-    pub(crate) fn of_ground(options: &Options, ground: &TreeFacts) -> Self {
-        let shell = program(
-            options,
-            &ground.build,
-            &ground.detected.dialect,
-            ground.detected.dialect.shell,
-        );
+    /// Describes a tree and its build. Looks at no suite, so the selected tests make no difference.
+    ///
+    /// # Errors
+    /// Any problem with the build's configuration or the tree's tables.
+    pub fn read(mut options: Options) -> Result<Self, OpenError> {
+        // A description depends neither on the tables, which Python then need not evaluate, nor on the commands of tests.
+        options.listings.runner = None;
+        options.extra_flags.clear();
+        options.command_prefix.clear();
+        Ok(Self::new(Kinds::read(options)?.run()))
+    }
+
+    fn new(run: &RunFacts) -> Self {
+        let RunFacts { options, build, .. } = run;
+        let engine = shown(&run.engine());
+        let needs_no_engine =
+            options.shell == Shell::FromTree && has_only_custom_suites(run.root());
         Self {
-            has_product: has_product(options, ground.has_runner, &ground.detected, &ground.build),
-            build_dir: existing_dir(&ground.build),
-            arch: ground.build.arch.clone(),
-            mode: ground.build.mode.label().into(),
-            detected: ground.build.detected(),
+            has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
+            // The directory may only be where a build was looked for, and records must not create it.
+            build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
+            arch: build.arch.clone(),
+            mode: build.mode.label().into(),
+            detected: build.detected.clone(),
             variants: Vec::new(),
-            engine: shown(&shell),
-            main_engine: main_engine(options, &shell),
-            suites: Vec::new(),
-            dialect: ground.detected.to_string(),
-            assumed: ground.detected.assumed,
-        }
-    }
-
-    /// Describes a tree whose suites were opened: takes their names, the selected variants, and the programs of the
-    /// tests.
-    pub(crate) fn of_run<'a>(
-        run: &RunFacts,
-        suites: impl Iterator<Item = &'a str>,
-        variants: impl Iterator<Item = &'a str>,
-        programs: impl Iterator<Item = &'a Program>,
-    ) -> Self {
-        let engines: BTreeSet<String> = programs.map(shown).collect();
-        Self {
-            has_product: has_product(&run.options, run.has_runner, &run.detected, &run.build),
-            build_dir: existing_dir(&run.build),
-            arch: run.build.arch.clone(),
-            mode: run.build.mode.label().into(),
-            detected: run.build.detected(),
-            variants: variants.map(String::from).collect(),
-            engine: match engines.into_iter().collect::<Vec<_>>().join(", ") {
-                // Custom suites whose tests are programs.
-                none if none.is_empty() => "programs of their own".into(),
-                engines => engines,
+            main_engine: if needs_no_engine {
+                "custom suites".into()
+            } else {
+                engine.clone()
             },
-            main_engine: main_engine(&run.options, &run.program(run.dialect.shell)),
-            suites: suites.map(String::from).collect(),
-            dialect: run.detected.to_string(),
-            assumed: run.detected.assumed,
+            engine,
+            suites: Vec::new(),
+            dialect: run.version.clone(),
+            assumed: run.rules.is_assumed,
         }
     }
 }
 
-/// Returns the directory of a build, unless it is only where one was looked for: records must not create it.
-fn existing_dir(build: &Build) -> Option<PathBuf> {
-    build.dir.clone().filter(|dir| dir.is_dir())
-}
-
-/// Returns whether architecture and mode mean something to the tests: V8's status files depend on them.
-fn has_product(options: &Options, has_runner: bool, detected: &Detected, build: &Build) -> bool {
-    let is_v8 = has_runner || detected.version.is_some() || build.config.is_some();
-    is_v8 || options.arch.is_some() || options.mode.is_some()
-}
-
-/// Names the engine that runs scripts. `shell` is what would run them.
-fn main_engine(options: &Options, shell: &Program) -> String {
-    match options.shell {
-        Shell::FromTree if has_only_custom_suites(&options.root) => "custom suites".into(),
-        _ => shown(shell),
+impl Tree {
+    /// Returns a description of this tree and of the selected tests.
+    pub fn description(&self) -> Description {
+        let programs = self.suites.iter().flat_map(|suite| suite.kind.programs());
+        let engines: BTreeSet<String> = programs.map(shown).collect();
+        let selected = self.variants.iter().take(self.selected_variants);
+        Description {
+            variants: selected.map(|variant| variant.name.clone()).collect(),
+            // Only custom suites whose tests are programs have no engine.
+            engine: if engines.is_empty() {
+                "programs of their own".into()
+            } else {
+                Vec::from_iter(engines).join(", ")
+            },
+            suites: self.suites.iter().map(|suite| suite.name.clone()).collect(),
+            ..Description::new(&self.run)
+        }
     }
 }
 

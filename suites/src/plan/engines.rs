@@ -1,48 +1,53 @@
 //! Checks that the programs that tests run exist.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
 use flotilla_messages::Program;
 
-use crate::kind::TestKey;
+use super::tree::Tree;
+use crate::kind::RunFacts;
 use crate::kit::error::EngineError;
-use crate::kit::options::Shell;
 use crate::plan::suite::Suite;
-use crate::v8::facts::RunFacts;
 
-/// Returns the programs that at least one of the tests `used` runs, each with its suite. `used` yields the tests that
-/// will run, as the index of their suite and their key.
-pub fn used(
-    suites: &[Suite],
-    used: impl Iterator<Item = (u16, TestKey)>,
-) -> Vec<(&Suite, &Program)> {
-    let mut programs: Vec<(usize, &Suite, &Program, bool)> = Vec::new();
-    for (index, suite) in suites.iter().enumerate() {
-        programs.extend(
-            suite
-                .kind
-                .programs()
-                .into_iter()
-                .map(|program| (index, suite, program, false)),
-        );
-    }
-    let mut left: BTreeSet<usize> = (0..programs.len()).collect();
-    for (index, key) in used {
-        if left.is_empty() {
-            break;
+impl Tree {
+    /// Checks that each shell that the selected tests need exists, and that it can be executed. Walks the suites.
+    ///
+    /// # Errors
+    /// The first shell that fails the check, or a missing build that no other engine stands in for.
+    pub fn check_engines(&self) -> Result<(), EngineError> {
+        let run = &self.run;
+        let mut programs = Vec::new();
+        for suite in &self.suites {
+            programs.extend(
+                suite
+                    .kind
+                    .programs()
+                    .into_iter()
+                    .map(|program| (suite, program)),
+            );
         }
-        left.retain(|at| {
-            let (of_suite, suite, program, is_used) = &mut programs[*at];
-            *is_used = usize::from(index) == *of_suite && suite.kind.runs(key, program);
-            !*is_used
+        // The tests of a tree with a runner of its own run on another engine only on request.
+        if run.rules.has_runner
+            && run.build.dir.is_none()
+            && run.options.uses_own_engine()
+            && programs
+                .iter()
+                .any(|(_, program)| **program == Program::Builtin)
+        {
+            return Err(EngineError::NoBuild {
+                outdir: run.root().join(&run.options.outdir),
+            });
+        }
+        programs.retain(|(suite, program)| {
+            self.tests().any(|test| {
+                test.suite.name == suite.name
+                    && suite.kind.runs(test.key, program)
+                    && !test.is_left_out()
+            })
         });
+        check(run, &programs)
     }
-    let found = programs.into_iter().filter(|(.., is_used)| *is_used);
-    found
-        .map(|(_, suite, program, _)| (suite, program))
-        .collect()
 }
 
 /// Checks that each of these programs exists, and that it can be executed unless `--command-prefix` names the program
@@ -50,7 +55,7 @@ pub fn used(
 ///
 /// # Errors
 /// The first program that fails the check.
-pub fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineError> {
+fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineError> {
     for (suite, program) in programs {
         let Program::Shell(shell) = program else {
             continue;
@@ -70,7 +75,7 @@ pub fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), Engi
                 Ok(found) if !is_executable(&found) => "is not executable".into(),
                 Ok(_) => continue,
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-                    format!("does not exist{}", run.build.how_to_make(&path, run.root()))
+                    format!("does not exist{}", run.how_to_make(&path))
                 }
                 Err(e) => format!("cannot be used: {e}"),
             }
@@ -88,22 +93,6 @@ pub fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), Engi
         });
     }
     Ok(())
-}
-
-/// Returns an error if a tree with a runner of its own lacks a build, and no option names an engine in its place.
-pub fn lacks_build(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Option<EngineError> {
-    let options = &run.options;
-    let stands_in = options.shell == Shell::FromTree && options.shell_dir.is_none();
-    // The tree's tests run on an engine other than its own only on request.
-    let lacks = run.has_runner
-        && run.build.dir.is_none()
-        && stands_in
-        && programs
-            .iter()
-            .any(|(_, program)| **program == Program::Builtin);
-    lacks.then(|| EngineError::NoBuild {
-        outdir: options.root.join(&options.outdir),
-    })
 }
 
 #[cfg(unix)]

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
 
+use super::tree::Tree;
 use crate::kind::{Bound, Engine, Needs};
-use crate::plan::suite::Suite;
-use crate::v8::dialect::SANITIZED;
-use crate::v8::facts::{RunFacts, SYMBOLIZER};
+
+use crate::kind::RunFacts;
 
 /// Extensions of files beside V8's engine that it loads: snapshots, ICU's data, shared libraries of component builds.
 const LOADED: [&str; 3] = ["bin", "dat", "so"];
@@ -44,70 +44,74 @@ pub struct Outside {
     pub place: PathBuf,
 }
 
-/// Returns the inputs that another machine needs to run the selected tests of these suites. Reads the engines'
-/// directories.
-///
-/// # Errors
-/// [`Bound`] if something exists only on this machine.
-pub fn inputs(run: &RunFacts, suites: &[Suite]) -> Result<Inputs, Bound> {
-    let root = run.root();
-    if !run.prefix.is_empty() {
-        return Err(Bound::Prefix);
-    }
-    if run.options.coverage_dir.is_some() {
-        return Err(Bound::Coverage);
-    }
-    let mut inputs = Inputs {
-        builds: Vec::from_iter(run.build.dir.clone()),
-        ..Inputs::default()
-    };
-    let mut dirs = Vec::new();
-    let mut may_need_more = false;
-    for suite in suites {
-        let Needs {
-            paths,
-            engines,
-            native,
-            rest,
-        } = suite.kind.needs(&suite.name, &suite.filter)?;
-        inputs.chosen.extend(paths);
-        inputs.native |= native;
-        may_need_more |= rest;
-        for engine in engines {
-            inputs.add(&engine, root, &mut dirs)?;
+impl Tree {
+    /// Returns the inputs that another machine needs to run the selected tests. Reads the engines' directories.
+    ///
+    /// These are the inputs of each suite, `tools`, whose scripts tests load, and the engines with the files that they
+    /// load. A tree that is not a V8 checkout is needed as a whole, except its build and hidden files, unless the kind
+    /// of its suites knows better.
+    ///
+    /// # Errors
+    /// [`Bound`] if something exists only on this machine.
+    pub fn inputs(&self) -> Result<Inputs, Bound> {
+        let run = &self.run;
+        let root = run.root();
+        if !run.prefix.is_empty() {
+            return Err(Bound::Prefix);
         }
+        if run.options.coverage_dir.is_some() {
+            return Err(Bound::Coverage);
+        }
+        let mut inputs = Inputs {
+            builds: Vec::from_iter(run.build.dir.clone()),
+            ..Inputs::default()
+        };
+        let mut dirs = Vec::new();
+        let mut may_need_more = false;
+        for suite in &self.suites {
+            let Needs {
+                paths,
+                engines,
+                native,
+                rest,
+            } = suite.kind.needs(&suite.name, &suite.filter)?;
+            inputs.chosen.extend(paths);
+            inputs.native |= native;
+            may_need_more |= rest;
+            for engine in engines {
+                inputs.add(&engine, root, &mut dirs)?;
+            }
+        }
+        if may_need_more {
+            inputs.chosen.push("tools".into());
+        }
+        inputs
+            .chosen
+            .extend(run.build.symbolizer.map(PathBuf::from));
+        // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any file.
+        if !root.join("tools/testrunner").is_dir() && may_need_more {
+            inputs.chosen.extend(all_but_the_build(run));
+        }
+
+        inputs
+            .chosen
+            .retain(|path| root.join(path).symlink_metadata().is_ok());
+        inputs.sort();
+        Ok(inputs)
     }
-    if may_need_more {
-        inputs.chosen.push("tools".into());
-    }
-    if run.build.is(SANITIZED) {
-        inputs.chosen.push(SYMBOLIZER.into());
-    }
-    // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any file.
-    if !root.join("tools/testrunner").is_dir() && may_need_more {
-        inputs.chosen.extend(all_but_the_build(run));
-    }
-    inputs.chosen.sort();
-    inputs.chosen.dedup();
-    inputs
-        .chosen
-        .retain(|path| root.join(path).symlink_metadata().is_ok());
-    inputs.engines.sort();
-    inputs.engines.dedup();
-    inputs.outside.sort();
-    inputs.outside.dedup();
-    Ok(inputs)
 }
 
 impl Inputs {
     /// Returns the inputs of a command that is no test, by the absolute paths of its programs.
-    pub fn of_programs(root: &Path, programs: Vec<PathBuf>) -> Self {
+    pub fn from_programs(root: &Path, programs: Vec<PathBuf>) -> Self {
         let mut inputs = Self::default();
         let mut dirs = Vec::new();
         for program in &programs {
             match program.strip_prefix(root) {
                 Ok(inside) => inputs.engines.extend(with_what_it_loads(root, inside)),
-                Err(_) => drop(inputs.add_outside(program, &mut dirs)),
+                Err(_) => {
+                    inputs.add_outside(program, &mut dirs);
+                }
             }
         }
         Self { programs, ..inputs }
@@ -124,6 +128,9 @@ impl Inputs {
             native,
             builds,
         } = other;
+        // Each product has numbered its outside directories from 0, so both may have an `engine/0`
+        // with different contents. The numbers of `other` are therefore shifted past the highest
+        // one here.
         let number = |place: &Path| -> Option<usize> {
             let below = place.strip_prefix(Path::new(RESERVED).join(ENGINES)).ok()?;
             below.iter().next()?.to_str()?.parse().ok()
@@ -134,7 +141,8 @@ impl Inputs {
             .filter_map(|known| number(&known.place))
             .max()
             .map_or(0, |last| last + 1);
-        // Files of one directory stay together in one place.
+        // If both products use the same outside directory, its files go to the place that it has
+        // here already: an engine finds its libraries and data only beside itself.
         let moved = |place: &Path| -> PathBuf {
             let name = place.file_name().unwrap_or_default();
             let source = outside.iter().find(|outside| outside.place == place);
@@ -177,6 +185,11 @@ impl Inputs {
         }
         self.native |= native;
         self.builds.extend(builds);
+        self.sort();
+    }
+
+    /// Sorts the lists of files, and removes what occurs twice.
+    fn sort(&mut self) {
         for paths in [&mut self.chosen, &mut self.engines] {
             paths.sort();
             paths.dedup();
@@ -308,7 +321,6 @@ mod tests {
     use super::*;
     use crate::kind::EMPTY;
     use crate::kit::options::{Listings, Options, Shell};
-    use crate::plan::tree::Tree;
 
     fn tree() -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();

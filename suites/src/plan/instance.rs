@@ -1,12 +1,23 @@
-//! Instances of a test, and their ids.
+//! One instance of a test: whether it runs, its names and its id, and its test case.
 
-use flotilla_messages::CaseId;
+use std::collections::BTreeMap;
 
-use crate::kind::Strictness;
+use flotilla_messages::{
+    CaseId, Entry, Expectation, Outcome, Skip, TestCase, TestName, Unrunnable, history_key,
+};
 
-/// One of a test's instances. It is packed into the low 16 bits of a [`CaseId`].
+use super::narrow::Exclusion;
+use super::test::Test;
+use crate::expectations::{AppliedRule, Outcomes, TestSettings};
+use crate::kind::{CaseContext, Strictness, TestError, TestFlags, Variant};
+
+use crate::kit::options::{Filter, Framework};
+use crate::syntax::filter::TestProperty;
+
+/// What tells an instance from the others of its test. It is packed into the low 16 bits of a
+/// [`CaseId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TestInstance {
+pub struct InstanceKey {
     /// Index of the variant in the run's list; `None` before variants are applied.
     pub variant: Option<usize>,
     /// test262: whether the instance runs with `--use-strict`.
@@ -15,7 +26,7 @@ pub struct TestInstance {
     pub second_phase: bool,
 }
 
-impl TestInstance {
+impl InstanceKey {
     /// The test itself, before variants are applied.
     pub const BASE: Self = Self {
         variant: None,
@@ -27,7 +38,7 @@ impl TestInstance {
     pub const MAX_VARIANTS: usize = 1 << 13;
 
     /// Creates the instance of a test in a variant.
-    pub fn of(variant: usize, strict: bool, second_phase: bool) -> Self {
+    pub fn new(variant: usize, strict: bool, second_phase: bool) -> Self {
         Self {
             variant: Some(variant),
             strict,
@@ -35,32 +46,456 @@ impl TestInstance {
         }
     }
 
-    /// Returns the id of this instance of the test with the number `base`.
-    pub fn id(self, test_file: u32) -> CaseId {
+    /// Returns the id of this instance of the test with this number.
+    pub fn id(self, test: u32) -> CaseId {
         let bits = match self.variant.map(u16::try_from) {
             Some(Ok(variant)) => {
                 variant << 2 | u16::from(self.strict) << 1 | u16::from(self.second_phase)
             }
             _ => Self::BASE_BITS,
         };
-        CaseId(u64::from(test_file) << 16 | u64::from(bits))
+        CaseId(u64::from(test) << 16 | u64::from(bits))
     }
 
     /// Splits an id into the test's number and the instance. Returns `None` if the number needs more than 32 bits.
     pub fn from_id(id: CaseId) -> Option<(u32, Self)> {
-        let test_file = u32::try_from(id.0 >> 16).ok()?;
+        let test = u32::try_from(id.0 >> 16).ok()?;
         let bits = (id.0 & 0xffff) as u16;
         let instance = match bits {
             Self::BASE_BITS => Self::BASE,
-            bits => Self::of(usize::from(bits >> 2), bits & 2 != 0, bits & 1 != 0),
+            bits => Self::new(usize::from(bits >> 2), bits & 2 != 0, bits & 1 != 0),
         };
-        Some((test_file, instance))
+        Some((test, instance))
     }
 
     /// True if this is the reverse half of a FAIL_PHASE_ONLY test. If a test has both a sloppy and a strict half, V8's
     /// generator omits the phase from the sloppy half's id, so that its second phase equals the first.
     pub fn is_reverse(self, strictness: Strictness) -> bool {
         self.second_phase && (self.strict || strictness != Strictness::Both)
+    }
+}
+
+/// A selected test that exists, and the reason if it is skipped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// Identifies the test. [`Cases::case`] also makes the cases of skipped tests. A test that is skipped before
+    /// variants has an empty variant name, and an id without a variant.
+    pub id: CaseId,
+    /// True if the test is marked HEAVY.
+    pub heavy: bool,
+    /// The reason why the test will not run, or `None` if it will.
+    pub skipped: Option<Skip>,
+}
+
+/// The kind of reason that leaves a test out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkipReason {
+    /// A rule says SKIP.
+    Rule,
+    /// The option `--slow-tests`.
+    Slow,
+    /// The option `--pass-fail-tests`.
+    PassFail,
+    /// The option `--flaky-tests`.
+    Flaky,
+    /// test262 by itself: the host, or `--features`.
+    SkippedByHost,
+    /// The build, which can run no test of the suite.
+    Build,
+}
+
+/// Whether the history of earlier runs counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Past {
+    Known,
+    Ignored,
+}
+
+/// A test in one variant, mode and phase.
+#[derive(Clone, Copy)]
+pub struct Instance<'a> {
+    pub test: Test<'a>,
+    pub key: InstanceKey,
+    /// The words that the expectations have for this instance.
+    pub outcomes: Outcomes,
+}
+
+impl<'a> Instance<'a> {
+    /// Returns the number by which the run knows the instance.
+    pub fn id(self) -> CaseId {
+        self.key.id(self.test.index)
+    }
+
+    /// Returns the instance's variant; `None` for a test that is skipped before it has variants.
+    pub fn variant(self) -> Option<&'a Variant> {
+        self.test.tree.variants.get(self.key.variant?)
+    }
+
+    fn variant_name(self) -> Option<&'a str> {
+        Some(&self.variant()?.name)
+    }
+
+    /// Returns the flags of the instance's variant.
+    pub fn variant_flags(self) -> Vec<String> {
+        let Some(variant) = self.variant() else {
+            return Vec::new();
+        };
+        let mut fast = self.test.tree.run.variants.fast.iter();
+        match fast.find(|fast| fast.name == variant.name) {
+            Some(fast) if self.test.is_fast() => fast.flags.clone(),
+            _ => variant.flags.clone(),
+        }
+    }
+
+    fn settings(self) -> TestSettings {
+        self.test
+            .suite
+            .status
+            .settings(self.test.subject(), self.key.variant, self.key.strict)
+    }
+
+    /// Returns the rule that gives the instance any of these outcomes.
+    pub fn rule_with(self, words: Outcomes) -> Option<AppliedRule<'a>> {
+        self.test.suite.status.why(
+            self.test.subject(),
+            self.key.variant,
+            self.key.strict,
+            words,
+        )
+    }
+
+    /// Returns the instance's names.
+    pub fn name(self) -> TestName {
+        self.name_for(self.test.strictness())
+    }
+
+    fn name_for(self, strictness: Strictness) -> TestName {
+        let test = self.test;
+        let detail = match (self.key.strict, self.key.is_reverse(strictness)) {
+            _ if strictness == Strictness::Module => Some("module"),
+            (false, false) => test.suite.kind.detail(test.key),
+            (true, false) => Some("strict"),
+            (false, true) => Some("fail-phase-reverse"),
+            (true, true) => Some("strict fail-phase-reverse"),
+        };
+        TestName {
+            suite: test.suite.name.clone(),
+            name: test.name.into(),
+            variant: self.variant_name().unwrap_or_default().into(),
+            detail: detail.map(String::from),
+        }
+    }
+
+    /// Returns the id that is the same in all runs (V8's `procid`).
+    pub fn stable_id(self) -> String {
+        let mut id = self.id_up_to_variant();
+        if self.is_fuzzed() {
+            id.push_str(".no-timeout-no_timeout");
+        }
+        if let Some(product) = &self.test.tree.product {
+            id.push('@');
+            id.push_str(product);
+        }
+        id
+    }
+
+    /// Returns the part of the stable id by which V8 assigns shards, such as `mjsunit/a.VariantProc-stress-1`.
+    pub fn id_up_to_variant(self) -> String {
+        let test = self.test;
+        let mut id = test.full_name();
+        let Some(variant) = self.variant_name() else {
+            return id;
+        };
+        id.extend([".VariantProc-", variant, "-"]);
+        if let Some(detail) = test.suite.kind.detail(test.key) {
+            id.extend([detail, "-"]);
+        }
+        if self.key.strict {
+            id.push_str("strict-");
+        }
+        // V8 numbers the variants of each test by themselves, not those of the run.
+        let number = test
+            .variants()
+            .take_while(|&earlier| Some(earlier) < self.key.variant)
+            .count();
+        id.push_str(&number.to_string());
+        if self.key.second_phase && self.key.is_reverse(test.strictness()) {
+            id.push_str("-fail-phase-reverse");
+        }
+        id
+    }
+
+    /// Returns what the scheduler needs to know about the instance.
+    pub fn entry(self) -> Entry {
+        Entry {
+            id: self.id(),
+            slow: self.test.tree.is_slow(self.outcomes),
+            heavy: self.outcomes.has(Outcomes::HEAVY),
+            serial: self.test.suite.kind.is_serial(),
+            group: self.settings().test_group(),
+            history_key: history_key(&self.stable_id()),
+        }
+    }
+
+    /// Returns what a listing needs to know about the instance.
+    pub fn listed(self) -> Listed {
+        Listed {
+            id: self.id(),
+            heavy: self.outcomes.has(Outcomes::HEAVY),
+            skipped: self.skip(),
+        }
+    }
+
+    /// Returns why the instance's outcomes leave it out, if they do.
+    pub fn skip_reason(self) -> Option<SkipReason> {
+        let Test {
+            tree, suite, name, ..
+        } = self.test;
+        let reason = tree.skip_reason(self.outcomes)?;
+        if !tree.run.rules.is_newer || reason == SkipReason::Rule {
+            return Some(reason);
+        }
+        // In a tree that is newer than the known versions, some rules have conditions that cannot be evaluated. If such a rule
+        // might give the test the outcomes that an option selects, the test runs: too many tests are better than too few.
+        let possible = self.outcomes | suite.status.own().may(name, self.key.variant);
+        let options = &tree.run.options;
+        let may_be_selected = match reason {
+            SkipReason::Slow => options.slow_tests == Filter::Run && tree.is_slow(possible),
+            _ => options.pass_fail_tests == Filter::Run && possible.is_pass_or_fail(),
+        };
+        if may_be_selected { None } else { Some(reason) }
+    }
+
+    /// Describes why the instance is skipped, if it is.
+    pub fn skip(self) -> Option<Skip> {
+        let test = self.test;
+        let reason = match self.key.variant {
+            Some(_) => self.skip_reason(),
+            None => test
+                .skipped_before_variants()
+                .or_else(|| test.skipped_by_host().map(|_| SkipReason::SkippedByHost))
+                .or_else(|| test.tree.skip_reason(self.outcomes)),
+        };
+        let mut skip = Skip {
+            variant: self.variant_name().map(String::from),
+            ..Skip::default()
+        };
+        let option = |name: &str, value: Filter| format!("{name}={}", value.as_str());
+        let options = &test.tree.run.options;
+        match reason? {
+            SkipReason::Rule => {
+                if let Some(rule) = self.rule_with(test.tree.skip_words()) {
+                    skip.rule = rule.rule.into();
+                    skip.condition = rule.condition.into();
+                    // A test's own name may skip it, which is on no line.
+                    skip.place = (rule.line > 0).then(|| (rule.file.to_owned(), rule.line));
+                    skip.reason = rule.reason.map(String::from);
+                }
+            }
+            SkipReason::Slow => skip.rule = option("--slow-tests", options.slow_tests),
+            SkipReason::PassFail => {
+                skip.rule = option("--pass-fail-tests", options.pass_fail_tests)
+            }
+            SkipReason::Flaky => skip.rule = option("--flaky-tests", Filter::Skip),
+            SkipReason::SkippedByHost => {
+                skip.rule = test
+                    .skipped_by_host()
+                    .map(|skipped| skipped.reason)
+                    .unwrap_or_default()
+            }
+            SkipReason::Build => {
+                skip.rule = test
+                    .suite
+                    .kind
+                    .skipped_on_build()
+                    .unwrap_or_default()
+                    .into()
+            }
+        }
+        Some(skip)
+    }
+
+    /// Whether `--exclude` and `--filter` leave the instance in.
+    ///
+    /// A condition that cannot be decided counts as true: one on the variant, for a test that is skipped before it has
+    /// variants, and one on the history, if the past is ignored.
+    pub fn passes_filters(self, past: Past) -> bool {
+        let test = self.test;
+        let narrowing = &test.tree.narrowing;
+        if !narrowing.by_instance {
+            return true;
+        }
+        let excludes = |exclusion: &Exclusion| {
+            exclusion.names(test) && exclusion.variation == Some(self.name().variation())
+        };
+        let has = |property: &TestProperty| match property {
+            TestProperty::Variant(pattern) => match self.variant_name() {
+                Some(variant) => Some(pattern.matches(variant)),
+                // The test would run in some of the run's variants, but in no others.
+                None if test
+                    .tree
+                    .variants
+                    .iter()
+                    .any(|variant| pattern.matches(&variant.name)) =>
+                {
+                    None
+                }
+                None => Some(false),
+            },
+            TestProperty::Slow => Some(test.tree.is_slow(self.outcomes)),
+            TestProperty::Heavy => Some(self.outcomes.has(Outcomes::HEAVY)),
+            TestProperty::Expected(outcome) => Some(self.expects(*outcome)),
+            TestProperty::FailedLast if past == Past::Ignored => None,
+            TestProperty::FailedLast => Some(
+                narrowing
+                    .facts
+                    .failed
+                    .contains(&history_key(&self.stable_id())),
+            ),
+            _ => narrowing.has(test.suite, test.to_ref(), property),
+        };
+        !narrowing.exclusions.iter().any(excludes) && narrowing.may_select(&has)
+    }
+
+    /// Whether an outcome is as expected. Reads the source only if that can change the answer.
+    fn expects(self, outcome: Outcome) -> bool {
+        let stated = self.outcomes.expected(self.key.strict).contains(&outcome);
+        // Flags that contradict each other replace the stated outcomes by FAIL. That changes nothing if FAIL is asked for and
+        // stated, or if another outcome is asked for and not stated. The number fuzzer adds outcomes of its own.
+        if stated == (outcome == Outcome::Fail) && !self.is_fuzzed() {
+            return stated;
+        }
+        self.case()
+            .map_or(stated, |case| case.expectation.outcomes.contains(&outcome))
+    }
+
+    /// Whether a predictable build lists the instance. A skipped one stays in, so that it is reported as skipped.
+    pub fn suits_predictable_build(self) -> bool {
+        let test = self.test;
+        if self.outcomes.has(Outcomes::SKIP) && !test.tree.run.options.run_skipped {
+            return true;
+        }
+        let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
+        test.suite.kind.is_predictable()
+            && test
+                .ask(|source| source.is_predictable(&self.context(&expects)))
+                .unwrap_or(true)
+    }
+
+    /// Whether the number fuzzer's expectations apply. They apply to all instances that run (V8 13.3
+    /// `standard_runner.py`: `_create_expectation_proc`).
+    fn is_fuzzed(self) -> bool {
+        self.test.tree.run.options.framework == Framework::NumFuzzer && self.runs()
+    }
+
+    /// Whether the instance runs, as opposed to being only listed.
+    fn runs(self) -> bool {
+        self.key.variant.is_some() && self.test.tree.skip_reason(self.outcomes).is_none()
+    }
+
+    /// Makes the instance's test case.
+    ///
+    /// # Errors
+    /// The instance cannot run.
+    pub fn case(self) -> Result<TestCase, Box<Unrunnable>> {
+        let Test { tree, suite, .. } = self.test;
+        let unrunnable = |reason: &TestError| {
+            Box::new(Unrunnable {
+                name: self.name_for(Strictness::Sloppy),
+                id: self.stable_id(),
+                reason: reason.to_string(),
+            })
+        };
+        let prepared = self.test.prepared();
+        let source = prepared.as_deref().map_err(unrunnable)?;
+        let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
+        let mut case = source
+            .case(self.context(&expects))
+            .map_err(|error| unrunnable(&error))?;
+        self.settings().apply(&mut case);
+        if suite.kind.keeps_lang() && !tree.keeps_lang() {
+            let lang = tree.run.options.lang.as_deref();
+            set_lang(&mut case.env, &mut case.unset_env, lang);
+            if let Some(setup) = &mut case.setup {
+                set_lang(&mut setup.env, &mut setup.unset_env, lang);
+            }
+        }
+        Ok(case)
+    }
+
+    /// Returns the inputs from which the suite's kind makes the case.
+    fn context(self, expects: &'a dyn Fn(Option<TestFlags<'_>>) -> Expectation) -> CaseContext<'a> {
+        let test = self.test;
+        CaseContext {
+            run: &test.tree.run,
+            name: self.name(),
+            id: self.stable_id(),
+            variant_flags: self.variant_flags(),
+            status_flags: test.suite.status.flags(
+                test.subject(),
+                self.key.variant,
+                self.key.strict,
+            ),
+            outcomes: self.outcomes,
+            slow: test.tree.is_slow(self.outcomes),
+            strict: self.key.strict,
+            reverse: self.key.is_reverse(test.strictness()),
+            runs: self.runs(),
+            expects,
+        }
+    }
+
+    /// Returns the expectation for the instance with these flags. Without flags, contradictions between them are not checked.
+    pub fn expectation(self, flags: Option<TestFlags<'_>>) -> Expectation {
+        let Test {
+            tree, suite, name, ..
+        } = self.test;
+        let fails = Outcomes::FAIL | Outcomes::FAIL_OK | Outcomes::FAIL_SLOPPY | Outcomes::CRASH;
+        let mut outcomes = self.outcomes.expected(self.key.strict);
+        let mut reason =
+            flags.and_then(|flags| tree.kinds.own.contradiction(self.variant_name(), flags));
+        if reason.is_some() {
+            outcomes = vec![Outcome::Fail];
+        } else if self.outcomes.has(fails) {
+            reason = self.rule_with(fails).map(|rule| rule.to_string());
+        }
+        // The number fuzzer tolerates timeouts and passes (V8 13.3 `testproc/expectation.py`).
+        if self.is_fuzzed() {
+            for forgiven in [Outcome::Timeout, Outcome::Pass] {
+                if !outcomes.contains(&forgiven) {
+                    outcomes.push(forgiven);
+                }
+            }
+        }
+        let status = suite.status.own();
+        let doubt = match status.doubt(name, self.key.variant) {
+            Some((rule, unknown)) => Some(format!(
+                "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
+                rule.rule,
+                rule.condition,
+                status.path().display(),
+                rule.line
+            )),
+            None => suite.doubt.clone(),
+        };
+        Expectation {
+            outcomes,
+            reason,
+            doubt,
+        }
+    }
+}
+
+/// Gives a command the caller's LANG, in a run that sets another one for V8's tests.
+fn set_lang(env: &mut BTreeMap<String, String>, unset_env: &mut Vec<String>, lang: Option<&str>) {
+    const LANG: &str = "LANG";
+    if !env.contains_key(LANG) && !unset_env.iter().any(|name| name == LANG) {
+        match lang {
+            Some(lang) => {
+                env.insert(LANG.into(), lang.into());
+            }
+            None => unset_env.push(LANG.into()),
+        }
     }
 }
 
@@ -71,16 +506,16 @@ mod tests {
     #[test]
     fn ids_name_their_subtests() {
         for instance in [
-            TestInstance::BASE,
-            TestInstance::of(0, false, false),
-            TestInstance::of(TestInstance::MAX_VARIANTS, true, true),
-            TestInstance::of(31, true, false),
+            InstanceKey::BASE,
+            InstanceKey::new(0, false, false),
+            InstanceKey::new(InstanceKey::MAX_VARIANTS, true, true),
+            InstanceKey::new(31, true, false),
         ] {
             assert_eq!(
-                TestInstance::from_id(instance.id(70_000)),
+                InstanceKey::from_id(instance.id(70_000)),
                 Some((70_000, instance))
             );
         }
-        assert_eq!(TestInstance::from_id(CaseId(u64::MAX)), None);
+        assert_eq!(InstanceKey::from_id(CaseId(u64::MAX)), None);
     }
 }

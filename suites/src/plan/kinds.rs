@@ -1,138 +1,119 @@
-//! Lists the kinds of suites.
+//! The kinds of trees and suites. Nothing else in `plan` names one.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_messages::case::normalize;
+
 use crate::custom::{self, CustomLoader};
-use crate::kind::{Loader, RunnerQuery};
-use crate::kit::error::OpenError;
+use crate::kind::{Loader, RunFacts, TreeKind, any_suite};
+use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::Options;
-use crate::node::{self, NodeLoader};
-use crate::test262::Test262Loader;
-use crate::v8::dialect::Layout;
-use crate::v8::facts::{RunFacts, TreeFacts};
-use crate::v8::suites::V8Loader;
+use crate::node::{self, NodeTree};
+use crate::test262::{self, Test262Tree};
+use crate::v8::{self, V8Tree};
 
 /// The file with which users describe a suite that no other kind recognizes.
 pub const SUITE_FILE: &str = custom::FILE;
 
-/// A kind of suite.
-struct KnownKind {
-    /// The kind's [`Loader::is_root`].
-    is_root: fn(&Path) -> bool,
-    /// The kind's [`Loader::is_suite`].
-    is_suite: fn(&Path, &str) -> bool,
-    /// Whether trees of a layout can have such suites. V8 and Node both have files called `testcfg.py`.
-    occurs: fn(Layout) -> bool,
-    /// Creates the kind's loader for a run.
-    loader: fn(&Arc<RunFacts>) -> Box<dyn Loader>,
+/// The kinds of the suites in one tree.
+#[derive(Debug)]
+pub struct Kinds {
+    /// The kind of the tree itself.
+    pub own: Box<dyn TreeKind>,
+    custom: CustomLoader,
 }
 
-/// All kinds, in the order in which they are tried for a directory. A `suite.toml` comes before the built-in rules for
-/// a suite of that name.
-const KINDS: &[KnownKind] = &[
-    KnownKind {
-        is_root: CustomLoader::is_root,
-        is_suite: CustomLoader::is_suite,
-        occurs: |_| true,
-        loader: |run| Box::new(custom(run)),
-    },
-    KnownKind {
-        is_root: NodeLoader::is_root,
-        is_suite: NodeLoader::is_suite,
-        occurs: |layout| layout == Layout::Node,
-        loader: |run| Box::new(NodeLoader::new(Arc::clone(run))),
-    },
-    KnownKind {
-        is_root: Test262Loader::is_root,
-        is_suite: Test262Loader::is_suite,
-        occurs: |layout| layout != Layout::Node,
-        loader: |run| Box::new(Test262Loader::new(Arc::clone(run))),
-    },
-    KnownKind {
-        is_root: V8Loader::is_root,
-        is_suite: V8Loader::is_suite,
-        occurs: |layout| layout != Layout::Node,
-        loader: |run| Box::new(V8Loader::new(Arc::clone(run))),
-    },
-];
+impl Kinds {
+    /// Reads the tree and the build that the options select.
+    ///
+    /// # Errors
+    /// A problem with the options, the build's configuration or the tree's tables.
+    pub fn read(mut options: Options) -> Result<Self, OpenError> {
+        options.root = options.root.at(normalize(&options.root));
+        // V8 comes last: Node has files called `testcfg.py` too, and custom suites may use V8's variants and builds.
+        let own: Box<dyn TreeKind> = if node::is_root(&options.root) {
+            Box::new(NodeTree::read(options)?)
+        } else if test262::is_root(&options.root) {
+            Box::new(Test262Tree::read(options)?)
+        } else {
+            Box::new(Arc::new(V8Tree::read(options)?))
+        };
+        let run = Arc::clone(own.facts());
+        // The history is written there, and a directory may be a build although no file of it was read.
+        if let Some(dir) = &run.build.dir
+            && dir.exists()
+        {
+            run.root().check(dir).map_err(ReadError::at(dir))?;
+        }
+        Ok(Self {
+            own,
+            custom: CustomLoader { run },
+        })
+    }
 
-/// Returns whether a directory is the root of a tree with suites of any kind.
-pub fn is_root(dir: &Path) -> bool {
-    KINDS.iter().any(|kind| (kind.is_root)(dir))
+    /// Returns the facts that all tests of the run share.
+    pub fn run(&self) -> &Arc<RunFacts> {
+        self.own.facts()
+    }
+
+    /// Returns the loaders in the order in which they are tried for a directory. A `suite.toml` comes before the built-in rules
+    /// for a suite of that name.
+    pub fn loaders(&self) -> [&dyn Loader; 2] {
+        [&self.custom, &*self.own]
+    }
+
+    /// Returns the loader that recognizes a directory as the suite called `name`.
+    pub fn loader(&self, dir: &Path, name: &str) -> Option<&dyn Loader> {
+        self.loaders()
+            .into_iter()
+            .find(|loader| loader.recognizes(dir, name))
+    }
+}
+
+/// What a command line must know about a tree before it is opened.
+#[derive(Clone, Copy, Debug)]
+pub struct TreeFeatures {
+    /// Whether [`NodeOptions`](crate::NodeOptions) and the variables of Node's runner have a meaning in the tree.
+    pub takes_node_options: bool,
+    /// Whether the tree's tests can be marked FLAKY.
+    pub marks_flaky_tests: bool,
+    /// Whether each test gets a temporary directory, even if no option says where.
+    pub supplies_temp_dirs: bool,
+}
+
+impl TreeFeatures {
+    /// Looks at the tree in `root`.
+    pub fn at(root: &Path) -> Self {
+        let is_node = node::is_root(root);
+        Self {
+            takes_node_options: is_node,
+            marks_flaky_tests: is_node,
+            supplies_temp_dirs: is_node,
+        }
+    }
+}
+
+/// Returns the nearest directory, from `start` upwards, that is the root of a tree with suites of any kind.
+pub fn find_root(start: &Path) -> Option<PathBuf> {
+    let is_root = |dir: &&Path| has_native_suites(dir) || any_suite(dir, custom::is_suite);
+    start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 
 /// Returns whether a directory is the root of a tree all of whose suites are described by a `suite.toml`.
 pub fn has_only_custom_suites(dir: &Path) -> bool {
-    // In a tree of V8, the first check ends at the first suite.
-    !V8Loader::is_root(dir)
-        && !Test262Loader::is_root(dir)
-        && !is_node(dir)
-        && CustomLoader::is_root(dir)
+    !has_native_suites(dir) && any_suite(dir, custom::is_suite)
+}
+
+fn has_native_suites(root: &Path) -> bool {
+    node::is_root(root) || test262::is_root(root) || any_suite(root, v8::is_suite)
 }
 
 /// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which
 /// files are there, so that the tree need not be one that can be opened.
 pub fn has_suite(suites: &Path, name: &str) -> bool {
-    KINDS
-        .iter()
-        .any(|kind| (kind.is_suite)(&suites.join(name), name))
-}
-
-/// Returns the loaders of all kinds, in the order in which they are tried for a directory.
-pub fn kinds(run: &Arc<RunFacts>) -> Vec<Box<dyn Loader>> {
-    KINDS
-        .iter()
-        .filter(|kind| (kind.occurs)(run.dialect.layout))
-        .map(|kind| (kind.loader)(run))
-        .collect()
-}
-
-/// Returns whether a directory is a checkout of Node.js.
-pub fn is_node(root: &Path) -> bool {
-    node::is_tree(root)
-}
-
-/// Reads the tree and the build that the options select.
-///
-/// # Errors
-/// A problem with the build's configuration or the tree's tables.
-pub fn ground(options: &Options) -> Result<TreeFacts, OpenError> {
-    let facts = if is_node(&options.root) {
-        node::ground(options)?
-    } else {
-        TreeFacts::read(options)?
-    };
-    // The history is written there, and a directory may be a build although no file of it was read.
-    if let Some(dir) = facts.build.dir.as_ref().filter(|dir| dir.exists()) {
-        options.root.check(dir).map_err(|source| OpenError::Read {
-            path: dir.clone(),
-            source,
-        })?;
-    }
-    Ok(facts)
-}
-
-/// Returns the question to the runner of a Node.js checkout; `None` in other trees.
-pub fn node_query(run: &RunFacts) -> Option<RunnerQuery> {
-    (run.dialect.layout == Layout::Node).then(|| node::own_listing::query(run))
-}
-
-/// Creates the loader of custom suites. They do not use V8's rules.
-fn custom(run: &RunFacts) -> CustomLoader {
-    let build = run
-        .options
-        .shell_dir
-        .as_ref()
-        .map(|dir| run.root().join(dir));
-    CustomLoader {
-        root: run.root().to_owned(),
-        shell: run.program(run.dialect.shell),
-        build: build.or_else(|| run.build.dir.clone()),
-        prefix: run.prefix.clone(),
-        on_predictable_build: run.is_predictable(),
-        listings: run.options.listings.clone(),
-    }
+    let dir = suites.join(name);
+    custom::is_suite(&dir, name) || node::is_suite(&dir) || v8::is_suite(&dir, name)
 }
 
 #[cfg(test)]
@@ -164,12 +145,19 @@ mod tests {
             (["harness/assert.js", "tests/a.js"], NONE),
         ] {
             let root = tree(&files);
-            let found: Vec<bool> = KINDS
-                .iter()
-                .map(|kind| (kind.is_root)(root.path()))
-                .collect();
+            let root = root.path();
+            let found = [
+                any_suite(root, custom::is_suite),
+                node::is_root(root),
+                test262::is_root(root),
+                any_suite(root, v8::is_suite),
+            ];
             assert_eq!(found, expected, "{files:?}");
-            assert_eq!(is_root(root.path()), expected != NONE, "{files:?}");
+            assert_eq!(
+                find_root(root).as_deref() == Some(root),
+                expected != NONE,
+                "{files:?}"
+            );
         }
     }
 
@@ -195,7 +183,7 @@ mod tests {
             ("test/mozilla/suite.toml", suite),
             ("test/mozilla/a.js", ""),
         ]);
-        assert!(v8.limits_failures() && !v8.has_labels());
+        assert!(v8.limits_failures() && v8.scoring().is_none());
         assert!(
             v8.may_lack_data("mjsunit")
                 && v8.may_lack_data("mozilla")
@@ -215,7 +203,9 @@ mod tests {
             ("features.txt", "Temporal\n"),
         ]);
         assert!(
-            !test262.limits_failures() && test262.has_labels() && !test262.may_lack_data("test262")
+            !test262.limits_failures()
+                && test262.scoring() == Some(crate::Scoring::ByFeature)
+                && !test262.may_lack_data("test262")
         );
         assert!(!ignored(&test262), "{:?}", test262.warnings());
     }

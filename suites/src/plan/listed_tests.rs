@@ -8,11 +8,11 @@ use std::fmt;
 use crate::expectations::entries::Layer;
 use crate::expectations::plain::written;
 use crate::expectations::{Entry, Outcomes};
-use crate::kind::Strictness;
+
 use crate::plan::products::Products;
-use crate::plan::test_files::TestFile;
-use crate::plan::tree::Tree;
-use crate::v8::tables::DEFAULT;
+
+use super::test::Test;
+use crate::kind::DEFAULT;
 
 /// A variant and a mode in which a test runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,10 +74,7 @@ pub fn listed_key(path: &str, detail: Option<&str>) -> String {
 impl Products {
     /// Returns whether the `index`th file of `--expectations` is a plain list.
     pub fn is_plain_list(&self, index: usize) -> bool {
-        self.trees()
-            .next()
-            .and_then(|tree| tree.given.get(index))
-            .is_some_and(|file| file.plain)
+        self.first().given.get(index).is_some_and(|file| file.plain)
     }
 
     /// Returns those of these tests (see [`listed_key`]) that are selected, with the entries of the `index`th file of
@@ -87,52 +84,41 @@ impl Products {
         index: Option<usize>,
         tests: &BTreeSet<String>,
     ) -> BTreeMap<String, ListedTest> {
-        let Some(tree) = self.trees().next() else {
-            return BTreeMap::new();
-        };
+        let tree = self.first();
         let file = index.and_then(|index| tree.given.get(index));
-        let layers: Vec<Option<Layer>> = tree
-            .suites
-            .iter()
-            .map(|suite| file.map(|file| Layer::new(file, &suite.name)))
-            .collect();
         let mut found = BTreeMap::new();
-        for (number, test_file) in tree.test_files().iter() {
-            let Some(suite) = tree.suite(test_file) else {
-                continue;
-            };
-            let test = tree.subject(suite, test_file);
-            let path = format!("{}/{}", suite.name, test.name);
-            let key = listed_key(&path, suite.kind.detail(test_file.key));
-            if !tests.contains(&key) {
-                continue;
+        for suite in &tree.suites {
+            let layer = file.map(|file| Layer::new(file, &suite.name));
+            for test in tree.tests().filter(|test| test.suite.name == suite.name) {
+                let path = test.full_name();
+                let key = listed_key(&path, suite.kind.detail(test.key));
+                if !tests.contains(&key) {
+                    continue;
+                }
+                let has_twin = suite.kind.has_twin(test.key);
+                let name = match (written(&path), test.subject().file) {
+                    // In quotes, an extension would be part of the name.
+                    (Cow::Borrowed(_), Some(file)) if has_twin => format!("{}/{file}", suite.name),
+                    (name, _) => name.into_owned(),
+                };
+                let parts = parts(test);
+                let entries: BTreeSet<usize> = layer
+                    .iter()
+                    .flat_map(|layer| layer.entries_of(test.subject()))
+                    .collect();
+                let entries = entries.into_iter().filter_map(|i| file?.entries.get(i));
+                let entries = entries
+                    .map(|entry| ListedEntry::new(entry, &parts, has_twin))
+                    .collect();
+                found.insert(
+                    key,
+                    ListedTest {
+                        name,
+                        parts,
+                        entries,
+                    },
+                );
             }
-            let has_twin = suite.kind.has_twin(test_file.key);
-            let name = match (written(&path), test.file) {
-                // In quotes, an extension would be part of the name.
-                (Cow::Borrowed(_), Some(file)) if has_twin => format!("{}/{file}", suite.name),
-                (name, _) => name.into_owned(),
-            };
-            let parts = tree.parts(number, test_file);
-            let layer = layers
-                .get(usize::from(test_file.suite))
-                .and_then(Option::as_ref);
-            let entries: BTreeSet<usize> = layer
-                .into_iter()
-                .flat_map(|layer| layer.entries_of(test))
-                .collect();
-            let entries = entries.into_iter().filter_map(|i| file?.entries.get(i));
-            let entries = entries
-                .map(|entry| ListedEntry::new(entry, &parts, has_twin))
-                .collect();
-            found.insert(
-                key,
-                ListedTest {
-                    name,
-                    parts,
-                    entries,
-                },
-            );
         }
         found
     }
@@ -151,37 +137,22 @@ impl ListedEntry {
     }
 }
 
-impl Tree {
-    /// Returns all variants and modes in which a test can run, whether selected or not.
-    fn parts(&self, index: u32, test_file: &TestFile) -> BTreeSet<TestPart> {
-        let only = self
-            .suite(test_file)
-            .map(|suite| suite.kind.variants().only.clone())
-            .unwrap_or_default();
-        let variants: Vec<String> = if test_file.outcomes.has(Outcomes::NO_VARIANTS) {
-            vec![DEFAULT.to_owned()]
-        } else if only.is_empty() {
-            self.run
-                .tables
-                .variants
-                .iter()
-                .map(|variant| variant.name.clone())
-                .collect()
-        } else {
-            only
-        };
-        let modes: &[bool] = match self.strictness(index, test_file) {
-            Some((Strictness::Both, _)) => &[false, true],
-            Some((Strictness::Strict, _)) => &[true],
-            _ => &[false],
-        };
-        let part = |variant: &String, strict: &bool| TestPart {
-            variant: variant.clone(),
-            strict: *strict,
-        };
-        variants
-            .iter()
-            .flat_map(|variant| modes.iter().map(move |strict| part(variant, strict)))
-            .collect()
+/// Returns all variants and modes in which a test can run, whether selected or not.
+fn parts(test: Test<'_>) -> BTreeSet<TestPart> {
+    let only = &test.suite.kind.variants().only;
+    let variants = if test.outcomes.has(Outcomes::NO_VARIANTS) {
+        vec![DEFAULT]
+    } else if only.is_empty() {
+        test.tree.run.variants.names()
+    } else {
+        only.iter().map(String::as_str).collect()
+    };
+    let mut parts = BTreeSet::new();
+    for &strict in test.running_strictness().unwrap_or_default().modes() {
+        parts.extend(variants.iter().map(|&variant| TestPart {
+            variant: variant.into(),
+            strict,
+        }));
     }
+    parts
 }

@@ -24,15 +24,15 @@
 mod cache;
 mod choose;
 pub mod description;
-mod dividing;
+
 mod engines;
 pub mod inputs;
-mod instance;
-pub mod instances;
+pub mod instance;
+
 pub mod kinds;
-mod left;
+
 pub mod listed_tests;
-mod make;
+
 mod narrow;
 mod open;
 pub mod own_listing;
@@ -44,6 +44,7 @@ mod shard;
 mod shuffle;
 mod skipped;
 mod suite;
+mod test;
 mod test_files;
 pub mod tree;
 mod unmatched;

@@ -8,14 +8,15 @@ use std::sync::Arc;
 
 use flotilla_messages::nearest::{hint, nearest};
 
+use super::test::Test;
 use crate::files::select::{NameFilter, Pattern, Selector};
+use crate::kind::RunFacts;
 use crate::kind::{Source, TestRef};
 use crate::kit::error::OpenError;
 use crate::kit::facts::FilterFacts;
 use crate::kit::options::Options;
 use crate::plan::suite::Suite;
 use crate::syntax::filter::{FilterError, NamePattern, TestFilter, TestProperty};
-use crate::v8::facts::RunFacts;
 
 /// One selector of `--exclude`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +25,19 @@ pub struct Exclusion {
     pub selector: Selector,
     /// The only variation of them that is left out, such as `stress`; `None`: all.
     pub variation: Option<String>,
+}
+
+impl Exclusion {
+    /// Whether the selector is the name of this very test.
+    pub fn names(&self, test: Test<'_>) -> bool {
+        self.selector.suite == test.suite.name
+            && matches!(&self.selector.pattern, Pattern::Exact(name) if name == test.name)
+    }
+
+    /// Returns the only variant that is left out, if not all are.
+    pub fn variant(&self) -> Option<&str> {
+        self.variation.as_deref()?.split(',').next()
+    }
 }
 
 /// What a run's `--exclude` and `--filter` take away.
@@ -41,8 +55,6 @@ pub struct Narrowing {
     pub any_filtered: bool,
     /// Whether tests must be looked at by instance.
     pub by_instance: bool,
-    /// The text after the id of each test that tells the tree's product from others.
-    pub id_suffix: String,
 }
 
 impl Narrowing {
@@ -56,12 +68,7 @@ impl Narrowing {
         known: &[String],
     ) -> Result<Self, FilterError> {
         let filters = run.options.filters.clone();
-        let variants: Vec<&str> = run
-            .tables
-            .variants
-            .iter()
-            .map(|variant| variant.name.as_str())
-            .collect();
+        let variants: Vec<&str> = run.variants.names();
         let suites: Vec<&str> = known.iter().map(String::as_str).collect();
         let mut by_instance = exclusions.iter().any(|one| one.variation.is_some());
         for filter in &filters {
@@ -98,14 +105,11 @@ impl Narrowing {
     /// one. `variants` are the selected ones.
     pub fn prefer_printed_names(&mut self, suites: &[Suite], variants: &[&str]) {
         let is_printed = |one: &&Exclusion| {
-            let variant = one
-                .variation
-                .as_deref()
-                .and_then(|variation| variation.split(',').next());
             let Pattern::Exact(name) = &one.selector.pattern else {
                 return false;
             };
-            variant.is_some_and(|variant| variants.contains(&variant))
+            one.variant()
+                .is_some_and(|variant| variants.contains(&variant))
                 && suites
                     .iter()
                     .any(|suite| suite.name == one.selector.suite && suite.has_test(name))
@@ -137,10 +141,7 @@ impl Narrowing {
             TestProperty::Suite(name) => Some(name.matches(suite)),
             _ => None,
         };
-        let filtered = self
-            .filters
-            .iter()
-            .any(|filter| filter.expr.selects(&has) == Some(false));
+        let filtered = !self.may_select(&has);
         if excluded || filtered {
             self.any_filtered |= !excluded;
             self.dropped.insert(suite.to_owned());
@@ -163,19 +164,19 @@ impl Narrowing {
 
     /// Returns whether any instance of a test may match the filters.
     pub fn may_match(&self, suite: &Suite, test: TestRef<'_>) -> bool {
-        let has = |property: &TestProperty| self.of_test(suite, test, property);
+        let has = |property: &TestProperty| self.has(suite, test, property);
+        self.may_select(&has)
+    }
+
+    /// Returns whether no filter is false for something with these properties. `has` returns `None` for an unknown one.
+    pub fn may_select(&self, has: &impl Fn(&TestProperty) -> Option<bool>) -> bool {
         self.filters
             .iter()
-            .all(|filter| filter.expr.selects(&has) != Some(false))
+            .all(|filter| filter.expr.selects(has) != Some(false))
     }
 
     /// Returns whether a test has a property, if that is the same for all of its instances.
-    pub fn of_test(
-        &self,
-        suite: &Suite,
-        test: TestRef<'_>,
-        property: &TestProperty,
-    ) -> Option<bool> {
+    pub fn has(&self, suite: &Suite, test: TestRef<'_>, property: &TestProperty) -> Option<bool> {
         match property {
             TestProperty::Suite(name) => Some(name.matches(&suite.name)),
             TestProperty::Name(name) => Some(name.matches_test(&suite.name, test.name)),

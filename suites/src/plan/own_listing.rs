@@ -6,10 +6,9 @@ use serde::Deserialize;
 
 use crate::files::python::ScriptOutput;
 use crate::kind::RunnerQuery;
-use crate::kit::error::ListError;
-use crate::plan::kinds::{SUITE_FILE, node_query};
+use crate::kit::error::OwnRunnerError;
+use crate::plan::kinds::SUITE_FILE;
 use crate::plan::tree::Tree;
-use crate::v8::own_listing as v8_listing;
 
 /// A test as the tree's own runner would run it.
 #[derive(Clone, Debug, Deserialize)]
@@ -26,35 +25,6 @@ pub struct OwnTest {
     pub facts: BTreeMap<String, serde_json::Value>,
 }
 
-/// The reason why the tree's own runner cannot say what it would run.
-#[derive(Debug, thiserror::Error)]
-pub enum OwnRunnerError {
-    /// The tree is neither V8's nor Node's, or lacks its runner.
-    #[error(
-        "there is nothing to compare with: the tree has neither V8's tools/run-tests.py nor Node's tools/test.py"
-    )]
-    Missing,
-    /// The tree is too old.
-    #[error("cannot ask tools/run-tests.py: before V8 9.8 it needs Python 2")]
-    Python2,
-    /// The user has forbidden to run the tree's code.
-    #[error(
-        "cannot ask the tree's own runner: that runs its Python, which --untrusted-tree forbids"
-    )]
-    Untrusted,
-    /// The runner needs a build.
-    #[error("cannot ask {0}: it needs a build; choose one with --outdir")]
-    NoBuild(&'static str),
-    /// The runner has failed.
-    #[error("cannot ask {runner} with python3: {source}")]
-    Failed {
-        /// The runner, relative to the root.
-        runner: &'static str,
-        /// The reason.
-        source: ListError,
-    },
-}
-
 /// The answer of the tree's own runner.
 #[derive(Debug)]
 pub struct OwnListing<'a> {
@@ -64,7 +34,7 @@ pub struct OwnListing<'a> {
     pub left_out: BTreeMap<String, &'static str>,
     tree: &'a Tree,
     /// The suites of which it has listed all tests, because it has no way to select the requested ones.
-    widened: Vec<&'a str>,
+    widened: Vec<String>,
     output: ScriptOutput,
 }
 
@@ -76,17 +46,13 @@ impl Tree {
     /// [`OwnRunnerError`]
     pub fn own_listing(&self) -> Result<OwnListing<'_>, OwnRunnerError> {
         let run = &self.run;
-        let mut widened = Vec::new();
         let RunnerQuery {
             runner,
             script,
             mut args,
             is_built,
-        } = match node_query(run) {
-            Some(query) => query,
-            None if run.detected.needs_python2() => return Err(OwnRunnerError::Python2),
-            None => v8_listing::query(run, self.v8_selection(&mut widened)),
-        };
+            widened,
+        } = self.kinds.own.query(&self.selectors)?;
         if !run.root().join(runner).is_file() {
             return Err(OwnRunnerError::Missing);
         }
@@ -110,38 +76,17 @@ impl Tree {
     /// Returns the selected suites that the tree's own runner cannot list, with the reason.
     fn suites_not_to_ask_for(&self) -> BTreeMap<String, &'static str> {
         let names = self.suites.iter().map(|suite| &suite.name);
-        let custom = names.filter(|name| self.run.test_root().join(name).join(SUITE_FILE).exists());
+        let custom = names.filter(|name| self.run.test_root.join(name).join(SUITE_FILE).exists());
         let custom =
             custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
         custom
             .chain(
-                self.missing
+                self.gaps
+                    .missing
                     .iter()
                     .map(|missing| (missing.suite.clone(), "its program is not built")),
             )
             .collect()
-    }
-
-    /// Returns TESTS for V8's runner, and adds the suites of which they select too much to `widened`.
-    fn v8_selection<'a>(&'a self, widened: &mut Vec<&'a str>) -> Vec<String> {
-        // The runner resolves groups itself, so that a wrong table of them shows.
-        let groups = self.run.tables.groups.iter().flatten();
-        let typed_groups = groups
-            .map(|(name, _)| name)
-            .filter(|name| self.run.options.tests.contains(name));
-        let mut tests: Vec<String> = typed_groups.cloned().collect();
-        let has_only_groups = tests.len() == self.run.options.tests.len();
-        for selector in self
-            .selectors
-            .iter()
-            .filter(|selector| selector.is_typed() || !has_only_groups)
-        {
-            tests.push(v8_listing::selection(selector).unwrap_or_else(|| {
-                widened.push(&selector.suite);
-                format!("{}/*", selector.suite)
-            }));
-        }
-        tests
     }
 }
 
@@ -161,8 +106,10 @@ impl OwnListing<'_> {
 
     fn is_requested(&self, test: &OwnTest) -> bool {
         let (suite, name) = test.name.split_once('/').unwrap_or_default();
-        let mut suites = self.tree.suites.iter();
-        !self.widened.contains(&suite)
-            || suites.any(|own| own.name == suite && own.filter.takes(name, |_| ()))
+        !self.widened.iter().any(|widened| widened == suite)
+            || self
+                .tree
+                .suite(suite)
+                .is_some_and(|suite| suite.filter.takes(name, |_| ()))
     }
 }

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 
+use super::kinds::Kinds;
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::Loader;
-use crate::kind::opening::Typed;
+
+use crate::kind::Typed;
 
 /// The directories that paths can be relative to, and the kinds that interpret paths.
 pub struct Places<'a> {
@@ -18,7 +19,7 @@ pub struct Places<'a> {
     /// The current directory, if paths may be relative to it.
     pub here: Option<&'a Path>,
     /// The kinds of suites.
-    pub kinds: &'a [Box<dyn Loader>],
+    pub kinds: &'a Kinds,
 }
 
 impl Places<'_> {
@@ -42,7 +43,7 @@ impl Places<'_> {
             }
             None => self
                 .candidates(text)
-                .find_map(|path| self.of_path(&path, text))?,
+                .find_map(|path| self.selector_for(&path, text))?,
         };
         Some(Selector {
             text: text.to_owned(),
@@ -82,17 +83,14 @@ impl Places<'_> {
     }
 
     /// Returns the selector for a path in a suite. `text` is what was typed for it.
-    fn of_path(&self, path: &Path, text: &str) -> Option<Selector> {
+    fn selector_for(&self, path: &Path, text: &str) -> Option<Selector> {
         let inside = self.within(path)?.to_str()?;
         let (suite, rest) = inside.split_once('/').unwrap_or((inside, ""));
         let dir = self.test_root.join(suite);
         if !dir.is_dir() {
             return None;
         }
-        let kind = self
-            .kinds
-            .iter()
-            .find(|kind| kind.recognizes(&dir, suite))?;
+        let kind = self.kinds.loader(&dir, suite)?;
         let pattern = kind.pattern(
             &dir,
             suite,
@@ -113,7 +111,7 @@ impl Places<'_> {
     /// Returns the selector for a name relative to the current directory, if that lies in a suite. The test may have no
     /// file of this name, or none at all.
     pub fn name_from_here(&self, text: &str) -> Option<Selector> {
-        let here = self.of_path(self.here?, ".")?;
+        let here = self.selector_for(self.here?, ".")?;
         let dir = match &here.pattern {
             Pattern::All => String::new(),
             Pattern::Below(dir) => format!("{dir}/"),
@@ -130,13 +128,10 @@ impl Places<'_> {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::sync::Arc;
 
     use super::*;
     use crate::kit::for_tests::tree;
     use crate::kit::options::Options;
-    use crate::plan::kinds::kinds;
-    use crate::v8::facts::{RunFacts, TreeFacts};
 
     /// Returns the meaning of a path typed in `here`, as `suite: pattern`.
     fn means(root: &Path, here: &str, text: &str) -> Option<String> {
@@ -146,13 +141,12 @@ mod tests {
             root: root.into(),
             ..Options::default()
         };
-        let ground = TreeFacts::read(&options).unwrap();
-        let run = Arc::new(RunFacts::new(options, ground).unwrap());
+
         let places = Places {
             root,
             test_root: &test_root,
             here: Some(&here),
-            kinds: &kinds(&run),
+            kinds: &Kinds::read(options).unwrap(),
         };
         let selector = places.selector(text)?;
         assert_eq!(selector.text, text, "messages name what was typed");

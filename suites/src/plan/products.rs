@@ -8,27 +8,23 @@
 mod tests;
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::hash::Hasher;
-use std::path::PathBuf;
-use std::sync::Arc;
 
-use flotilla_messages::hash::Fnv;
+use std::path::PathBuf;
+
 use flotilla_messages::{
     CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
 };
 
 use crate::files::select::Unmatched;
-use crate::kind::{Bound, Labels, Missing};
+use crate::kind::{Bound, Conventions, Labels, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::plan::description::Description;
 use crate::plan::inputs::Inputs;
-use crate::plan::instances::Listed;
+use crate::plan::instance::{Instance, Listed};
 use crate::plan::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed};
 use crate::plan::shuffle::shuffled;
 use crate::plan::suite::Suite;
-use crate::plan::tree::Tree;
-use crate::v8::dialect::Layout;
+use crate::plan::tree::{Gaps, Tree};
 
 /// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
 /// until the run ends.
@@ -60,21 +56,14 @@ pub enum ProductsError {
 /// With one tree whose tests run once, all ids and names are the tree's own. With several trees, the product is part of
 /// each test's id and of its name's detail, so that history, JUnit and JSON keep them apart. The runs of a repeated
 /// test share its id, because they all concern the same test; their names differ.
+#[derive(Debug)]
 pub struct Products {
-    trees: Vec<(String, Arc<Tree>)>,
+    /// Never empty.
+    trees: Vec<Tree>,
+    gaps: Gaps,
     repeats: Repeats,
     /// The seed of a random order.
     shuffle: Option<u32>,
-}
-
-impl fmt::Debug for Products {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let labels: Vec<&str> = self.trees.iter().map(|(label, _)| label.as_str()).collect();
-        f.debug_struct("Products")
-            .field("trees", &labels)
-            .field("repeats", &self.repeats)
-            .finish()
-    }
 }
 
 impl Products {
@@ -82,7 +71,7 @@ impl Products {
     ///
     /// # Errors
     /// [`ProductsError`] if there are no trees, too many, or two of the same name.
-    pub fn new(trees: Vec<Tree>, repeats: Repeats) -> Result<Self, ProductsError> {
+    pub fn new(mut trees: Vec<Tree>, repeats: Repeats) -> Result<Self, ProductsError> {
         let count = u32::try_from(trees.len()).unwrap_or(u32::MAX);
         let rounds = repeats.rounds(count);
         if trees.is_empty() {
@@ -94,19 +83,25 @@ impl Products {
                 rounds,
             });
         }
-        let labels = labels(&trees);
-        let mut named: Vec<(String, Arc<Tree>)> = Vec::with_capacity(trees.len());
-        for (label, mut tree) in labels.into_iter().zip(trees) {
-            if count > 1 {
-                tree.narrowing.id_suffix = id_suffix(&label);
+        if count > 1 {
+            let labels = labels(&trees);
+            for (number, (tree, label)) in trees.iter_mut().zip(&labels).enumerate() {
+                if labels[..number].contains(label) {
+                    return Err(ProductsError::Twice(label.clone()));
+                }
+                tree.product = Some(label.clone());
             }
-            if named.iter().any(|(known, _)| *known == label) {
-                return Err(ProductsError::Twice(label));
-            }
-            named.push((label, Arc::new(tree)));
+        }
+        // The builds are of one tree, so all of them refuse the same suites.
+        let mut gaps = trees[0].gaps.clone();
+        for tree in &trees[1..] {
+            gaps.missing.extend_from_slice(&tree.gaps.missing);
+            gaps.unsupported.extend_from_slice(&tree.gaps.unsupported);
+            gaps.not_understood += tree.gaps.not_understood;
         }
         Ok(Self {
-            trees: named,
+            trees,
+            gaps,
             repeats,
             shuffle: None,
         })
@@ -136,20 +131,17 @@ impl Products {
     /// # Errors
     /// The first directory that cannot be read.
     pub fn find_tests(&self) -> Result<(), &ReadError> {
-        self.trees().try_for_each(|tree| tree.find_tests())
+        self.trees().try_for_each(Tree::find_tests)
     }
 
     /// Returns a description of each tree and its selected tests, in order.
     pub fn descriptions(&self) -> Vec<Description> {
-        self.trees().map(|tree| tree.description()).collect()
+        self.trees().map(Tree::description).collect()
     }
 
     /// Returns the programs of suites that have a setup command, which may build them.
     pub fn programs_with_setup(&self) -> impl Iterator<Item = &Program> {
-        let kinds = self
-            .trees()
-            .flat_map(|tree| &tree.suites)
-            .map(|suite| &suite.kind);
+        let kinds = self.suites().map(|suite| &suite.kind);
         kinds
             .filter(|kind| kind.has_setup())
             .flat_map(|kind| kind.programs())
@@ -157,37 +149,21 @@ impl Products {
 
     /// Returns all selected tests including skipped ones, product after product. Each is listed once, however often it
     /// will run.
-    pub fn listing(&self) -> Box<dyn Iterator<Item = Listed> + Send + '_> {
-        let products = (0..).zip(self.trees());
-        Box::new(products.flat_map(|(product, tree)| {
+    pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
+        (0..).zip(self.trees()).flat_map(|(product, tree)| {
             tree.listing().map(move |listed| Listed {
                 id: with_index(listed.id, product),
                 ..listed
             })
-        }))
+        })
     }
 
     /// Returns the skipped tests that were requested by name and of which no instance runs, each once.
     pub fn skipped_by_name(&self) -> Vec<SkippedTest> {
-        let products = (0..).zip(self.trees());
-        let listed = products.flat_map(|(product, tree)| {
-            let listed = tree.skipped_by_name().into_iter();
-            listed.map(move |listed| Listed {
-                id: with_index(listed.id, product),
-                ..listed
-            })
-        });
-        listed
-            .filter_map(|listed| self.skipped_test(listed))
+        self.trees()
+            .flat_map(Tree::skipped_by_name)
+            .filter_map(skipped_test)
             .collect()
-    }
-
-    fn skipped_test(&self, Listed { id, skipped, .. }: Listed) -> Option<SkippedTest> {
-        Some(SkippedTest {
-            name: self.name_of(id)?,
-            id: self.stable_id(id)?,
-            skip: skipped?,
-        })
     }
 
     /// Makes the case of a listed test, without the text in its name that identifies a round.
@@ -200,36 +176,12 @@ impl Products {
 
     /// Returns a listed test's names without making its case, or `None` if there is no such test.
     pub fn name_of(&self, id: CaseId) -> Option<TestName> {
-        let (product, _, own) = self.parts(id);
-        let (label, tree) = self.trees.get(product)?;
-        let mut name = tree.name_of(own)?;
-        let product = (self.trees.len() > 1).then(|| label.clone());
-        add_to_detail(&mut name, product.as_slice());
-        Some(name)
+        self.instance(id).map(name_with_product)
     }
 
-    /// Returns the programs that builds lack, of suites that were selected only through groups.
-    pub fn missing(&self) -> Vec<Missing> {
-        self.trees()
-            .flat_map(|tree| tree.missing().iter().cloned())
-            .collect()
-    }
-
-    /// Returns the suites that groups name but that no kind recognizes. They are left out.
-    pub fn unsupported(&self) -> Vec<String> {
-        self.trees()
-            .flat_map(|tree| tree.unsupported().iter().cloned())
-            .collect()
-    }
-
-    /// Returns why selected suites are refused, each with its name. Their tests are left out.
-    pub fn refused(&self) -> &[String] {
-        self.trees().next().map_or(&[], |tree| &tree.refused)
-    }
-
-    /// Returns the number of things that were not understood in trees newer than the known versions.
-    pub fn not_understood(&self) -> usize {
-        self.trees().map(|tree| tree.not_understood()).sum()
+    /// Returns what the run lacks of the tests that it was asked for.
+    pub fn gaps(&self) -> &Gaps {
+        &self.gaps
     }
 
     /// Returns whether many unexpected outcomes end a run by default.
@@ -243,23 +195,23 @@ impl Products {
             .any(|selected| selected.name == suite && selected.kind.may_lack_data())
     }
 
-    /// Returns whether any tests have labels.
-    pub fn has_labels(&self) -> bool {
-        self.suites().any(|suite| suite.kind.has_labels())
+    /// Returns how the [labels](Self::labels) of tests are summed up, if any tests have labels.
+    pub fn scoring(&self) -> Option<Scoring> {
+        self.suites().find_map(|suite| suite.kind.scoring())
     }
 
-    /// Returns the labels of a test; see [`Tree::labels`].
+    /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read. Reads the
+    /// test's source unless it was read recently.
     pub fn labels(&self, id: CaseId) -> Option<Labels> {
-        let (product, _, own) = self.parts(id);
-        self.trees
-            .get(product)
-            .and_then(|(_, tree)| tree.labels(own))
+        let test = self.instance(id)?.test;
+        test.suite.kind.scoring()?;
+        test.ask(|source| source.labels(test.name))?
     }
 
     /// Returns the reasons why the engine's host cannot run tests, with the number of tests met so far for each.
     pub fn withheld_by_host(&self) -> Vec<(String, u64)> {
         self.trees()
-            .flat_map(|tree| tree.withheld_by_host())
+            .flat_map(|tree| tree.skipped.unable())
             .collect()
     }
 
@@ -268,23 +220,14 @@ impl Products {
     /// # Errors
     /// The source cannot be read, or there is no such test.
     pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
-        match self.tree_of(id) {
-            Some((tree, own)) => tree.source(own),
-            None => Err(ReadError {
-                path: Default::default(),
-                source: std::io::ErrorKind::NotFound.into(),
-            }),
-        }
+        let (tree, _, own) = self.parts(id);
+        tree.source(own)
     }
 
     /// Returns the typed selectors that matched no test in any product.
     pub fn unmatched(&self) -> Vec<Unmatched> {
-        let mut trees = self.trees();
-        let mut unmatched = trees
-            .next()
-            .map(|tree| tree.unmatched())
-            .unwrap_or_default();
-        for tree in trees {
+        let mut unmatched = self.first().unmatched();
+        for tree in self.trees().skip(1) {
             if unmatched.is_empty() {
                 break;
             }
@@ -296,34 +239,28 @@ impl Products {
 
     /// Returns the texts of TESTS that select the test with this full name.
     pub fn selected_by(&self, name: &str) -> Vec<&str> {
-        self.trees()
-            .next()
-            .map(|tree| tree.selected_by(name))
-            .unwrap_or_default()
+        self.first().selected_by(name)
     }
 
     /// Returns the texts of `--exclude` that left out no test in any product: first those that match no test of the tree,
     /// with suggestions, then those whose tests are not selected anyway.
     pub fn idle_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
-        let mut of_trees = self.trees().map(|tree| tree.idle_exclusions());
-        let first = of_trees.next().unwrap_or_default();
-        of_trees.fold(
-            first,
-            |(mut unmatched, mut idle), (unmatched_here, idle_here)| {
-                let is_unmatched =
-                    |text: &str| unmatched_here.iter().any(|one| one.selector == text);
-                // What matches in one tree exists.
-                idle.extend(
-                    unmatched
-                        .iter()
-                        .map(|one| one.selector.clone())
-                        .filter(|text| idle_here.contains(text)),
-                );
-                idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
-                unmatched.retain(|one| is_unmatched(&one.selector));
-                (unmatched, idle)
-            },
-        )
+        let (mut unmatched, mut idle) = self.first().idle_exclusions();
+        for tree in self.trees().skip(1) {
+            let (unmatched_here, idle_here) = tree.idle_exclusions();
+            let is_unmatched = |text: &str| unmatched_here.iter().any(|one| one.selector == text);
+            // A text that matches a test in any one build is no mistake, so it moves from the first list to the second.
+            idle.extend(
+                unmatched
+                    .iter()
+                    .map(|one| one.selector.clone())
+                    .filter(|text| idle_here.contains(text)),
+            );
+            unmatched.retain(|one| is_unmatched(&one.selector));
+            // A text that is in neither list of this build has left out one of its tests.
+            idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
+        }
+        (unmatched, idle)
     }
 
     /// Fails if `--exclude` and `--filter` leave none of the tests that `is_selected` accepts. Lists tests up to the first
@@ -337,25 +274,23 @@ impl Products {
             return Ok(());
         }
         self.trees()
-            .find_map(|tree| tree.nothing_left())
+            .find_map(Tree::nothing_left)
             .map_or(Ok(()), Err)
     }
 
     /// Returns a test's stable id without making its case, or `None` if there is no such test.
     pub fn stable_id(&self, id: CaseId) -> Option<String> {
-        let (product, _, own) = self.parts(id);
-        let (_, tree) = self.trees.get(product)?;
-        Some(tree.id_of(own)? + &self.suffix(product).unwrap_or_default())
+        self.instance(id).map(Instance::stable_id)
     }
 
     /// Returns warnings that stop no test from running, each once.
     pub fn warnings(&self) -> Vec<String> {
-        once(self.trees().flat_map(|tree| tree.warnings()))
+        once(self.trees().flat_map(Tree::warnings))
     }
 
     /// Returns messages about expectations without effect in any product, each once; see [`Tree::unused_rules`].
     pub fn unused_rules(&self) -> Vec<String> {
-        once(self.trees().flat_map(|tree| tree.unused_rules()))
+        once(self.trees().flat_map(Tree::unused_rules))
     }
 
     /// Checks that each shell that the selected suites need exists and can be executed; see [`Tree::check_engines`].
@@ -363,12 +298,14 @@ impl Products {
     /// # Errors
     /// The first shell that does not.
     pub fn check_engines(&self) -> Result<(), EngineError> {
-        self.trees().try_for_each(|tree| tree.check_engines())
+        self.trees().try_for_each(Tree::check_engines)
     }
 
-    /// Returns the trials of all products; see [`Tree::trials`].
+    /// Returns a test for each engine that may be unable to run any test of its suite.
     pub fn trials(&self) -> Vec<Trial> {
-        self.trees().flat_map(|tree| tree.trials()).collect()
+        self.suites()
+            .filter_map(|suite| suite.kind.trial())
+            .collect()
     }
 
     /// Returns the inputs that another machine needs to run the selected tests of all products.
@@ -385,46 +322,32 @@ impl Products {
 
     /// True if all tests get the caller's LANG; see [`Tree::keeps_lang`].
     pub fn keeps_lang(&self) -> bool {
-        self.trees().all(|tree| tree.keeps_lang())
+        self.trees().all(Tree::keeps_lang)
     }
 
-    /// True if seeds make a difference. Trees of 2012 pass none to their tests.
-    pub fn passes_seeds(&self) -> bool {
-        self.trees().all(|tree| tree.passes_seed())
+    /// Returns whether the run follows one of the habits of the tree's own runner.
+    pub fn follows(&self, convention: Conventions) -> bool {
+        self.trees()
+            .any(|tree| tree.run.rules.conventions.contains(convention))
     }
 
-    /// True if a test that fails and then passes in a rerun makes the run fail by default: in V8 from 12.0 on.
-    pub fn flaky_fails(&self) -> bool {
-        self.is_v8() && self.trees().any(|tree| tree.run.dialect.flaky_fails)
-    }
-
-    /// True if this is a tree of V8: it has a runner of its own, a version of V8, or a build of V8.
-    pub fn is_v8(&self) -> bool {
-        self.trees().any(|tree| {
-            let run = &tree.run;
-            let has_version = run.detected.version.is_some() && run.dialect.layout != Layout::Node;
-            run.has_runner || has_version || run.build.config.is_some()
-        })
-    }
-
-    /// True if V8's own runner writes logs beside its JSON results: from V8 12.0 on.
-    pub fn writes_logs(&self) -> bool {
-        self.trees().any(|tree| tree.run.dialect.writes_logs)
+    /// Returns whether the whole tree is one suite, in which any word of TESTS is taken for a test.
+    pub fn is_one_suite(&self) -> bool {
+        self.first().kinds.own.only_suite().is_some()
     }
 
     /// Returns the trees, in order.
-    pub fn trees(&self) -> impl Iterator<Item = &Arc<Tree>> + Send {
-        self.trees.iter().map(|(_, tree)| tree)
+    pub fn trees(&self) -> impl Iterator<Item = &Tree> + Send {
+        self.trees.iter()
+    }
+
+    /// Returns the first tree, for what is the same in all builds.
+    pub(super) fn first(&self) -> &Tree {
+        &self.trees[0]
     }
 
     fn suites(&self) -> impl Iterator<Item = &Suite> {
         self.trees().flat_map(|tree| &tree.suites)
-    }
-
-    /// Returns the tree that a test belongs to, with the test's id in that tree.
-    pub fn tree_of(&self, id: CaseId) -> Option<(&Arc<Tree>, CaseId)> {
-        let (product, _, own) = self.parts(id);
-        self.trees.get(product).map(|(_, tree)| (tree, own))
     }
 
     fn count(&self) -> u32 {
@@ -432,124 +355,99 @@ impl Products {
         u32::try_from(self.trees.len()).unwrap_or(u32::MAX)
     }
 
-    /// Splits an id into the product, the round, and the tree's own id.
-    fn parts(&self, id: CaseId) -> (usize, u32, CaseId) {
+    /// Splits an id into the product's tree, the round, and the tree's own id.
+    fn parts(&self, id: CaseId) -> (&Tree, u32, CaseId) {
         let index = (id.0 >> TREE_BITS) as u32;
         let own = CaseId(id.0 & ((1 << TREE_BITS) - 1));
-        ((index % self.count()) as usize, index / self.count(), own)
+        (
+            &self.trees[(index % self.count()) as usize],
+            index / self.count(),
+            own,
+        )
     }
 
-    /// Returns the suffix of a product's test ids that keeps them apart from another product's.
-    fn suffix(&self, product: usize) -> Option<String> {
-        let several = self.trees.len() > 1;
-        self.trees
-            .get(product)
-            .filter(|_| several)
-            .map(|(label, _)| id_suffix(label))
+    fn instance(&self, id: CaseId) -> Option<Instance<'_>> {
+        let (tree, _, own) = self.parts(id);
+        tree.instance(own)
     }
 
-    fn made(&self, id: CaseId, in_rounds: bool) -> Result<TestCase, Box<Unrunnable>> {
-        let (product, round, own) = self.parts(id);
-        let Some((label, tree)) = self.trees.get(product) else {
-            return Err(Box::new(Unrunnable::no_such_test(id)));
-        };
-        let first = tree.random_seed();
+    /// Makes a case with the seed of its round. With `names_round`, its name also says which round that is.
+    fn made(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<Unrunnable>> {
+        let (tree, round, own) = self.parts(id);
+        let first = tree.run.options.random_seed;
         let seed = self.repeats.seed(first, round);
-        let product_words = (self.trees.len() > 1).then(|| label.clone());
-        let round_words = self.repeats.words(round, seed).filter(|_| in_rounds);
-        let more: Vec<String> = product_words.into_iter().chain(round_words).collect();
-        let suffix = self.suffix(product);
-        let decorate = |name: &mut TestName, id: &mut String| {
-            add_to_detail(name, &more);
-            id.push_str(suffix.as_deref().unwrap_or_default());
+        let mut made = tree.case(own);
+        let name = match &mut made {
+            Ok(case) => &mut case.name,
+            Err(unrunnable) => &mut unrunnable.name,
         };
-        match tree.case(own) {
-            Ok(mut case) => {
-                decorate(&mut case.name, &mut case.id);
-                if seed != first {
-                    reseed(&mut case, first, seed);
-                }
-                Ok(case)
-            }
-            Err(mut unrunnable) => {
-                let Unrunnable { name, id, .. } = &mut *unrunnable;
-                decorate(name, id);
-                Err(unrunnable)
-            }
+        add_to_detail(name, tree.product.as_deref());
+        if names_round {
+            add_to_detail(name, self.repeats.words(round, seed).as_deref());
         }
+        if seed != first
+            && let Ok(case) = &mut made
+        {
+            reseed(case, first, seed);
+        }
+        made
     }
 
-    /// Returns one product's entries in one round.
-    fn round(&self, product: u32, round: u32) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        let Some((_, tree)) = self.trees.get(product as usize) else {
-            return Box::new(std::iter::empty());
+    /// Yields entries round by round and, within a round, product by product in V8's order. A run that ends early has
+    /// run all tests about equally often.
+    fn in_order(&self) -> impl Iterator<Item = Entry> + Send {
+        let round = move |round: u32| {
+            (0..).zip(self.trees()).flat_map(move |(product, tree)| {
+                let index = round * self.count() + product;
+                tree.entries().map(move |entry| Entry {
+                    id: with_index(entry.id, index),
+                    ..entry
+                })
+            })
         };
-        let suffix = self.suffix(product as usize);
-        let index = round * self.count() + product;
-        if index == 0 && suffix.is_none() {
-            return tree.entries();
-        }
-        Box::new(tree.entries().map(move |entry| Entry {
-            id: with_index(entry.id, index),
-            history_key: match &suffix {
-                Some(suffix) => {
-                    let mut hash = Fnv::with_key(entry.history_key);
-                    hash.write(suffix.as_bytes());
-                    hash.finish()
+        let mut later_rounds = 1..self.repeats.rounds(self.count());
+        let mut current = round(0);
+        let mut listed = 0;
+        std::iter::from_fn(move || {
+            let entry = match current.next() {
+                Some(entry) => entry,
+                // The limit is checked only between rounds, so that no round is cut short.
+                None if self.repeats.is_endless() && listed >= MAX_ENDLESS_TESTS => return None,
+                None => {
+                    current = round(later_rounds.next()?);
+                    // If a whole round has no tests, no later round has any.
+                    current.next()?
                 }
-                None => entry.history_key,
-            },
-            ..entry
-        }))
+            };
+            listed += 1;
+            Some(entry)
+        })
+        .fuse()
     }
-}
-
-/// Returns the suffix of the ids of a product's tests.
-fn id_suffix(label: &str) -> String {
-    format!("@{label}")
 }
 
 /// Appends words to a name's detail.
-fn add_to_detail(name: &mut TestName, more: &[String]) {
-    if !more.is_empty() {
-        let detail = name.detail.take().into_iter().chain(more.iter().cloned());
-        name.detail = Some(detail.collect::<Vec<_>>().join(", "));
+fn add_to_detail(name: &mut TestName, words: Option<&str>) {
+    match (&mut name.detail, words) {
+        (_, None) => {}
+        (Some(detail), Some(words)) => detail.extend([", ", words]),
+        (None, Some(words)) => name.detail = Some(words.into()),
     }
 }
 
-impl Products {
-    /// Yields entries round by round and, within a round, product by product in V8's order. A run that ends early has
-    /// run all tests about equally often.
-    fn in_order(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        if self.count() == 1 && !self.repeats.is_several() {
-            return self.round(0, 0);
-        }
-        let endless = self.repeats.is_endless();
-        let rounds = self.repeats.rounds(self.count());
-        let mut passes = (0..rounds)
-            .flat_map(move |round| (0..self.count()).map(move |product| (product, round)));
-        let mut current = self.round(u32::MAX, 0);
-        let mut listed = 0_u64;
-        let mut at_last_round = 0;
-        Box::new(std::iter::from_fn(move || {
-            loop {
-                if let Some(entry) = current.next() {
-                    listed += 1;
-                    return Some(entry);
-                }
-                let (product, round) = passes.next()?;
-                if product == 0 {
-                    // If a whole round has no tests, no later round has any.
-                    let in_vain = round > 0 && listed == at_last_round;
-                    if in_vain || endless && listed >= MAX_ENDLESS_TESTS {
-                        return None;
-                    }
-                    at_last_round = listed;
-                }
-                current = self.round(product, round);
-            }
-        }))
-    }
+/// Returns an instance's names, with its product if the run has several.
+fn name_with_product(instance: Instance<'_>) -> TestName {
+    let mut name = instance.name();
+    add_to_detail(&mut name, instance.test.tree.product.as_deref());
+    name
+}
+
+fn skipped_test(instance: Instance<'_>) -> Option<SkippedTest> {
+    Some(SkippedTest {
+        skip: instance.skip()?,
+        name: name_with_product(instance),
+        id: instance.stable_id(),
+    })
 }
 
 impl Cases for Products {
@@ -558,7 +456,7 @@ impl Cases for Products {
             Some(seed) => Box::new(shuffled(self.in_order(), seed, |entry| {
                 self.parts(entry.id).1
             })),
-            None => self.in_order(),
+            None => Box::new(self.in_order()),
         }
     }
 
@@ -570,37 +468,29 @@ impl Cases for Products {
         let Some(mut name) = self.name_of(id) else {
             return Unrunnable::no_such_test(id).name;
         };
-        let (product, round, _) = self.parts(id);
-        let first = self
-            .trees
-            .get(product)
-            .map_or(0, |(_, tree)| tree.random_seed());
-        add_to_detail(
-            &mut name,
-            self.repeats
-                .words(round, self.repeats.seed(first, round))
-                .as_slice(),
-        );
+        let (tree, round, _) = self.parts(id);
+        let seed = self.repeats.seed(tree.run.options.random_seed, round);
+        add_to_detail(&mut name, self.repeats.words(round, seed).as_deref());
         name
     }
 
     fn source_file(&self, id: CaseId) -> Option<PathBuf> {
-        let (tree, own) = self.tree_of(id)?;
+        let (tree, _, own) = self.parts(id);
         tree.source_file(own)
     }
 
     fn skipped(&self) -> u64 {
-        self.trees().map(|tree| tree.skipped_ids.count()).sum()
+        self.trees().map(|tree| tree.skipped.count()).sum()
     }
 
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
-        let products = (0..).zip(self.trees());
-        Box::new(products.flat_map(move |(product, tree)| {
-            tree.skipped_ids.ids().into_iter().filter_map(move |id| {
-                let (id, heavy, skipped) = (with_index(id, product), false, tree.skip_of(id));
-                self.skipped_test(Listed { id, heavy, skipped })
-            })
-        }))
+        let instances = self.trees().flat_map(|tree| {
+            tree.skipped
+                .ids()
+                .into_iter()
+                .filter_map(|id| tree.instance(id))
+        });
+        Box::new(instances.filter_map(skipped_test))
     }
 }
 
@@ -611,7 +501,7 @@ fn labels(trees: &[Tree]) -> Vec<String> {
         .map(|tree| tree.description().product())
         .collect();
     let is_alike = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
-    let label = |(label, tree): (&String, &Tree)| match tree.build_place() {
+    let label = |(label, tree): (&String, &Tree)| match tree.run.build_place() {
         place if is_alike(label) && !place.is_empty() => format!("{label} {place}"),
         _ => label.clone(),
     };

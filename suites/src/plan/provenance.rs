@@ -2,20 +2,17 @@
 
 use std::path::Path;
 
-use flotilla_messages::{CaseId, Outcome, Skip, TestCase, TestName};
+use flotilla_messages::{Expectation, Skip, TestCase};
 use serde::Serialize;
 
+use super::instance::Instance;
+use super::test::Test;
+use super::tree::Tree;
 use crate::expectations::{Outcomes, SourceRule};
 use crate::files::select::Pattern;
+use crate::kind::DEFAULT;
 use crate::kind::Source;
 use crate::kit::cause::Cause;
-use crate::plan::choose::outside_default_group;
-use crate::plan::instance::TestInstance;
-use crate::plan::instances::Listed;
-use crate::plan::suite::Suite;
-use crate::plan::test_files::TestFile;
-use crate::plan::tree::Tree;
-use crate::v8::tables::VARIANTS_FILE;
 
 /// What a tree says about one test, and where.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -93,10 +90,7 @@ impl Tree {
     /// Returns the full names (`suite/name`) of the selected tests, with those of files that were asked for by name but
     /// that their suite leaves out.
     pub fn selected_names(&self) -> Vec<String> {
-        let found = self
-            .test_files()
-            .iter()
-            .filter_map(|(_, file)| self.full_name(file));
+        let found = self.tests().map(Test::full_name);
         let unlisted = self.selectors.iter().filter_map(|selector| {
             let Pattern::Exact(name) = &selector.pattern else {
                 return None;
@@ -108,129 +102,108 @@ impl Tree {
 
     /// Explains one of [`Self::selected_names`]. Reads the files that it names.
     pub fn provenance(&self, path: &str) -> Option<Provenance> {
-        let is_it =
-            |(_, file): &(u32, &TestFile)| self.full_name(file).is_some_and(|name| name == path);
-        let Some((index, file)) = self.test_files().iter().find(is_it) else {
-            return Some(Provenance {
+        match self.tests().find(|test| test.full_name() == path) {
+            Some(test) => Some(Explained(test).provenance()),
+            None => Some(Provenance {
                 left_out: Some(self.unlisted(path)?),
                 ..Provenance::default()
-            });
-        };
-        Some(
-            Explained {
-                tree: self,
-                suite: self.suite(file)?,
-                index,
-                file,
-            }
-            .provenance(),
-        )
-    }
-
-    fn full_name(&self, file: &TestFile) -> Option<String> {
-        Some(format!(
-            "{}/{}",
-            self.suite(file)?.name,
-            self.test_files().name(file)
-        ))
+            }),
+        }
     }
 
     fn unlisted(&self, path: &str) -> Option<Cause> {
         let (suite, name) = path.split_once('/')?;
-        let suite = self.suites.iter().find(|one| one.name == suite)?;
-        suite.kind.unlisted(name).filter(|_| !suite.has_test(name))
+        let suite = self.suite(suite)?;
+        let cause = suite.kind.unlisted(name)?;
+        if suite.has_test(name) {
+            None
+        } else {
+            Some(cause)
+        }
     }
 }
 
 /// The test that is being explained.
-struct Explained<'a> {
-    tree: &'a Tree,
-    suite: &'a Suite,
-    index: u32,
-    file: &'a TestFile,
-}
+struct Explained<'a>(Test<'a>);
 
 impl Explained<'_> {
     fn provenance(&self) -> Provenance {
-        let Self {
-            tree,
-            suite,
-            index,
-            file,
-        } = *self;
-        let listed: Vec<Listed> = tree.listed(index, file).collect();
-        let names: Vec<TestName> = listed
-            .iter()
-            .filter_map(|one| tree.name_of(one.id))
-            .collect();
-        let left_out = self.withheld().filter(|_| listed.is_empty());
-        let has_variants = left_out.is_none() && names.iter().all(|name| !name.variant.is_empty());
+        let listed = self.0.listed();
+        let left_out = if listed.is_empty() {
+            self.withheld()
+        } else {
+            None
+        };
+        let has_variants =
+            left_out.is_none() && listed.iter().all(|instance| instance.variant().is_some());
         Provenance {
             source: self.source(),
             left_out,
-            not_by_default: outside_default_group(&tree.run, &suite.name),
+            not_by_default: self.not_by_default(),
             instances: listed
-                .into_iter()
-                .filter_map(|one| self.instance(one.id, one.skipped))
+                .iter()
+                .map(|instance| self.instance(*instance))
                 .collect(),
             lacks: if has_variants {
-                self.lacks(&names)
+                self.lacks(&listed)
             } else {
                 Vec::new()
             },
         }
     }
 
-    fn source(&self) -> Option<String> {
-        let Source::File(path) = self.suite.kind.source(self.tree.test_ref(self.file)) else {
+    /// Returns why the test's suite does not run unless it is named, if that is so.
+    fn not_by_default(&self) -> Option<String> {
+        let tree = self.0.tree;
+        let suite = &self.0.suite.name;
+        if tree
+            .run
+            .group(DEFAULT)?
+            .iter()
+            .any(|member| member.split('/').next() == Some(suite))
+        {
             return None;
-        };
-        Some(
-            path.strip_prefix(self.tree.run.root())
-                .unwrap_or(&path)
-                .display()
-                .to_string(),
-        )
+        }
+        let because = tree
+            .kinds
+            .own
+            .why_not_by_default(suite)
+            .map(|why| format!(", because {why}"));
+        Some(format!(
+            "{suite} is not in the group 'default'{}",
+            because.unwrap_or_default()
+        ))
+    }
+
+    fn source(&self) -> Option<String> {
+        match self.0.source() {
+            Source::File(path) => Some(self.0.tree.run.relative(&path).display().to_string()),
+            Source::Text(_) => None,
+        }
     }
 
     fn withheld(&self) -> Option<Cause> {
-        self.tree
-            .prepared(self.index, self.file)
-            .as_ref()
-            .as_ref()
-            .ok()?
-            .withheld()
+        self.0.ask(|source| source.withheld())?
     }
 
-    fn instance(&self, id: CaseId, skip: Option<Skip>) -> Option<InstanceProvenance> {
-        let (_, instance) = TestInstance::from_id(id)?;
+    fn instance(&self, instance: Instance<'_>) -> InstanceProvenance {
         let rules = self.rules(instance);
-        let made = match skip {
+        let made = match instance.skip() {
             Some(skip) => Err(self.skip_cause(&skip, &rules)),
-            None => self
-                .tree
-                .make_case(id)
+            None => instance
+                .case()
                 .map_err(|why| Cause::new(format!("it cannot run: {why}"))),
         };
         let case = made.as_ref().ok();
         let expectation = case.map(|case| &case.expectation);
-        let outcomes = self.tree.outcomes(self.file, instance);
-        let by_rules = self
-            .tree
-            .expectation((self.suite, self.file, instance), outcomes, None);
-        Some(InstanceProvenance {
-            variation: self.tree.name_of(id)?.variation(),
-            expected: expectation
-                .iter()
-                .flat_map(|one| &one.outcomes)
-                .copied()
-                .map(Outcome::as_str)
-                .collect(),
-            expected_because: expectation.and_then(|one| {
-                one.reason
-                    .clone()
-                    .filter(|_| one.reason != by_rules.reason)
-                    .or_else(|| one.doubt.clone())
+        // The reason that the rules give is among `rules` already.
+        let by_rules = instance.expectation(None).reason;
+        InstanceProvenance {
+            variation: instance.name().variation(),
+            expected: expectation.map(Expectation::words).unwrap_or_default(),
+            expected_because: expectation.and_then(|it| match &it.reason {
+                Some(reason) if it.reason != by_rules => Some(reason.clone()),
+                _ => it.doubt.clone(),
             }),
             time_limit: case.map(|case| case.timeout.as_secs_f64()),
             flags: case
@@ -238,7 +211,7 @@ impl Explained<'_> {
                 .unwrap_or_default(),
             skipped: made.err(),
             rules,
-        })
+        }
     }
 
     fn skip_cause(&self, skip: &Skip, rules: &[MatchedRule]) -> Cause {
@@ -258,19 +231,20 @@ impl Explained<'_> {
         cause.unwrap_or_else(|| Cause::new(skip.to_string()))
     }
 
-    fn rules(&self, instance: TestInstance) -> Vec<MatchedRule> {
-        let name = self.tree.test_files().name(self.file);
-        let own = self.suite.status.own();
+    fn rules(&self, instance: Instance<'_>) -> Vec<MatchedRule> {
+        let Test {
+            tree, suite, name, ..
+        } = self.0;
+        let own = suite.status.own();
         let sources = own
-            .matching(name, instance.variant)
+            .matching(name, instance.key.variant)
             .flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
             let conditions: Vec<&String> = [&source.condition]
                 .into_iter()
                 .chain(&source.inner_conditions)
                 .collect();
-            let text = self
-                .tree
+            let text = tree
                 .run
                 .root()
                 .read(own.path_of(source))
@@ -286,9 +260,12 @@ impl Explained<'_> {
             .map(of_source)
             .collect();
         rules.sort_by_key(|matched| matched.rule.line);
-        let test = self.tree.subject(self.suite, self.file);
-        for layer in self.suite.status.layers() {
-            let part = instance.variant.map(|variant| (variant, instance.strict));
+        let test = self.0.subject();
+        for layer in suite.status.layers() {
+            let part = instance
+                .key
+                .variant
+                .map(|variant| (variant, instance.key.strict));
             // A test's own name may skip it, which is on no line.
             let mut entries: Vec<_> = layer
                 .matching(test, part)
@@ -314,22 +291,12 @@ impl Explained<'_> {
     fn flags(
         &self,
         case: &TestCase,
-        instance: TestInstance,
+        instance: Instance<'_>,
         rules: &[MatchedRule],
     ) -> Vec<GivenFlags> {
-        let Self {
-            tree,
-            suite,
-            index,
-            file,
-        } = *self;
+        let tree = self.0.tree;
         let root = tree.run.root();
-        let own = tree
-            .prepared(index, file)
-            .as_ref()
-            .as_ref()
-            .map(|test| test.own_flags())
-            .unwrap_or_default();
+        let own = self.0.ask(|source| source.own_flags()).unwrap_or_default();
         let words = case.relative_argv();
         let mut all: Vec<GivenFlags> = Vec::new();
         let mut add = |flags: &[String], cause: &dyn Fn(&str) -> Cause| {
@@ -363,15 +330,13 @@ impl Explained<'_> {
         let variant = &case.name.variant;
         let defined = Cause::new("the variant").found_in(
             root,
-            Path::new(VARIANTS_FILE),
+            Path::new(tree.run.variants.file),
             &format!("\"{variant}\":"),
             variant,
         );
-        add(&tree.variant_flags(suite, file, instance), &|_| {
-            defined.clone()
-        });
+        add(&instance.variant_flags(), &|_| defined.clone());
         add(&own.build, &|_| Cause::new("the build's mode"));
-        add(&tree.run.extra_flags, &|flag| {
+        add(&tree.run.build.extra_flags, &|flag| {
             let is_given = tree
                 .run
                 .options
@@ -387,18 +352,16 @@ impl Explained<'_> {
         all
     }
 
-    fn lacks(&self, instances: &[TestName]) -> Vec<LackedVariants> {
+    fn lacks(&self, instances: &[Instance<'_>]) -> Vec<LackedVariants> {
         let mut all: Vec<LackedVariants> = Vec::new();
-        let known = self
-            .tree
-            .run
-            .tables
-            .variants
-            .iter()
-            .map(|variant| &variant.name);
-        for variant in
-            known.filter(|variant| instances.iter().all(|name| name.variant != **variant))
-        {
+        for variant in &self.0.tree.run.variants.all {
+            if instances
+                .iter()
+                .any(|instance| instance.variant() == Some(variant))
+            {
+                continue;
+            }
+            let variant = &variant.name;
             let because = self.why_not_in(variant);
             match all.iter_mut().find(|lacked| lacked.because == because) {
                 Some(lacked) => lacked.variants.push(variant.clone()),
@@ -412,12 +375,10 @@ impl Explained<'_> {
     }
 
     fn why_not_in(&self, variant: &str) -> Cause {
-        let Self {
-            tree, suite, file, ..
-        } = *self;
-        if !tree.may_run_in(Some(suite), file)(variant) {
+        let tree = self.0.tree;
+        if !self.0.may_run_in(variant) {
             let words = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS;
-            return match tree.why(suite, file, TestInstance::BASE, words) {
+            return match self.0.whole().rule_with(words) {
                 Some(by) => Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes))
                     .at(by.file, by.line),
                 None => Cause::new(LackedVariants::BY_SUITE),
@@ -430,7 +391,7 @@ impl Explained<'_> {
             .any(|one| one.name == variant);
         let asked = tree
             .run
-            .tables
+            .variants
             .select(tree.run.options.variants.as_deref())
             .unwrap_or_default();
         Cause::new(match is_selected {

@@ -1,76 +1,113 @@
-//! Divides the tests among several runs (`--shard-count`, `--shard-run`).
+//! Divides the tests among several runs (`--shard-count`, `--shard-run`), exactly as the tree's own runner would.
 
 use std::collections::HashSet;
-use std::sync::OnceLock;
+use std::path::PathBuf;
 
-use flotilla_messages::CaseId;
+use flotilla_messages::{CaseId, Cases};
 
-use crate::kit::shard::Shard;
-use crate::plan::instance::TestInstance;
-use crate::plan::test_files::{TestFile, TestFiles};
+use super::instance::{Instance, Past};
+use super::test::Test;
+use super::tree::Tree;
+use crate::expectations::Outcomes;
+use crate::kit::shard::{Shard, Sharding};
 
-/// The instances of a shard whose tests are assigned in turn. Computed at first use.
-#[derive(Debug, Default)]
-pub struct Members(OnceLock<HashSet<CaseId>>);
-
-impl Members {
-    /// True if an instance belongs to the shard. `make` computes all instances of the shard.
-    pub fn contain(&self, id: CaseId, make: impl FnOnce() -> HashSet<CaseId>) -> bool {
-        self.0.get_or_init(make).contains(&id)
-    }
-}
-
-/// True if an id belongs to a shard by its hash. `pieces` passes the id's pieces to its argument.
-pub fn has_hash(shard: Shard, pieces: impl FnOnce(&mut dyn FnMut(&str))) -> bool {
-    let count = u64::from(shard.count);
-    let mut hash = 0_u64;
-    pieces(&mut |piece| {
-        hash = piece.chars().fold(hash, |hash, c| {
-            (hash * 127 + u64::from(u32::from(c))) % count
-        });
-    });
-    hash == u64::from(shard.run - 1)
-}
-
-/// Returns the instances of a shard when tests are assigned to shards in turn. Without `by_suite`, all instances of a
-/// test go to the same shard. With `by_suite`, each instance is assigned by itself, and each suite starts with the
-/// first shard again. `runnable` returns the instances of a test that run, or `None` if the test is left out before
-/// variants.
-pub fn by_turns(
-    shard: Shard,
-    by_suite: bool,
-    tests: &TestFiles,
-    runnable: impl Fn(u32, &TestFile) -> Option<Vec<TestInstance>>,
-) -> HashSet<CaseId> {
-    let mut tests: Vec<(u32, &TestFile)> = tests.iter().collect();
-    if by_suite {
-        // The order in which tests were found. Slow tests are moved to the front only after sharding.
-        tests.sort_by_key(|(_, test)| (test.suite, test.found()));
-    }
-    let mut shard_members = HashSet::new();
-    let mut position = 0;
-    let mut suite = None;
-    for (index, test) in tests {
-        if by_suite && suite != Some(test.suite) {
-            position = 0;
-            suite = Some(test.suite);
-        }
-        let Some(instances) = runnable(index, test) else {
-            continue;
+impl Instance<'_> {
+    /// Whether an instance that would run belongs to this run's shard.
+    pub fn is_in_shard(self) -> bool {
+        let tree = self.test.tree;
+        let Some(shard) = tree.run.options.shard else {
+            return true;
         };
-        if by_suite {
-            for instance in instances {
-                if shard.has_position(position) {
-                    shard_members.insert(instance.id(index));
-                }
-                position += 1;
-            }
-        } else {
-            if shard.has_position(position) {
-                shard_members.extend(instances.into_iter().map(|instance| instance.id(index)));
-            }
-            position += 1;
-        }
+        let deal = match tree.run.rules.sharding {
+            Sharding::Hash => return has_hash(shard, &self.id_up_to_variant()),
+            Sharding::Tests => deal_tests,
+            Sharding::Subtests => deal_instances_by_suite,
+            Sharding::Files => deal_instances_by_file,
+        };
+        tree.shard_members
+            .get_or_init(|| deal(tree, shard))
+            .contains(&self.id())
     }
-    shard_members
+}
+
+impl<'a> Test<'a> {
+    /// Returns the instances that are divided among the shards; `None` if the test is left out before variants.
+    ///
+    /// The history has no say in this: each shard of a CI has its own, and all must divide the same list.
+    fn to_divide(mut self) -> Option<Vec<Instance<'a>>> {
+        self.outcomes = self.outcomes.without_history();
+        if self.is_left_out() {
+            return None;
+        }
+        let mut instances = self.instances(Past::Ignored);
+        instances.retain(|instance| instance.skip_reason().is_none());
+        Some(instances)
+    }
+
+    /// Whether this run's shard is the one that reports the test's skipped instances.
+    pub fn shard_reports_skips(self) -> bool {
+        let Some(shard) = self.tree.run.options.shard else {
+            return true;
+        };
+        // Other shards have another history, and do not know that such a test is skipped. So the shard that would have run it
+        // reports it.
+        if self.outcomes.has(Outcomes::FLAKY_IN_HISTORY)
+            && let Some(first) = self.to_divide().unwrap_or_default().first()
+        {
+            return first.is_in_shard();
+        }
+        shard.has_position(self.index.into())
+    }
+}
+
+/// Whether an id belongs to a shard by V8's hash of it.
+fn has_hash(shard: Shard, id: &str) -> bool {
+    let count = u64::from(shard.count);
+    shard.has_position(
+        id.chars()
+            .fold(0, |hash, char| (hash * 127 + u64::from(char)) % count),
+    )
+}
+
+/// Returns a shard's part of the items when they are dealt in turn.
+fn deal<T>(shard: Shard, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+    let own = (0..)
+        .zip(items)
+        .filter(move |(position, _)| shard.has_position(*position));
+    own.map(|(_, item)| item)
+}
+
+/// Deals whole tests. A test takes a turn even if all of its instances are skipped.
+fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
+    deal(shard, tree.tests().filter_map(Test::to_divide))
+        .flatten()
+        .map(Instance::id)
+        .collect()
+}
+
+/// Deals instances, and begins again with the first shard in each suite.
+fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
+    // These runners move slow tests to the front only after sharding, so the order in which tests were found counts.
+    let mut rows: Vec<_> = tree.test_files().iter().collect();
+    rows.sort_by_key(|(_, row)| (row.suite, row.found()));
+    let mut members = HashSet::new();
+    for suite in rows.chunk_by(|(_, one), (_, next)| one.suite == next.suite) {
+        let instances = suite
+            .iter()
+            .filter_map(|(index, _)| tree.test(*index)?.to_divide());
+        members.extend(deal(shard, instances.flatten()).map(Instance::id));
+    }
+    members
+}
+
+/// Deals instances in the order of the paths of their files.
+fn deal_instances_by_file(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
+    let mut ids: Vec<CaseId> = tree
+        .tests()
+        .filter_map(Test::to_divide)
+        .flatten()
+        .map(Instance::id)
+        .collect();
+    ids.sort_by_cached_key(|id| tree.source_file(*id).map(PathBuf::into_os_string));
+    deal(shard, ids).collect()
 }

@@ -28,26 +28,26 @@ impl Suite {
         }
     }
 
+    /// Calls `visit` for the suite's tests, selected or not, in the directories that `enter` accepts and that can be read.
+    pub fn visit(&self, enter: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, TestKey)) {
+        // If the directory has selected tests, the user gets this error when they are looked for.
+        if let Err(error) = self.kind.tests(enter, visit, &mut Vec::new()) {
+            log::debug!("not all tests of {} are known: {error}", self.name);
+        }
+    }
+
     /// Returns whether the suite has a test of this name, selected or not. Looks only into the directories above it.
     pub fn has_test(&self, name: &str) -> bool {
         let mut found = false;
         let enter = |dir: &str| name.starts_with(dir);
-        let _ = self.kind.tests(
-            &enter,
-            &mut |test, _| found |= test == name,
-            &mut Vec::new(),
-        );
+        self.visit(&enter, &mut |test, _| found |= test == name);
         found
     }
 
     /// Returns the names of all tests of the suite, whether selected or not, as far as its directories can be read.
     pub fn all_names(&self) -> Vec<String> {
         let mut names = Vec::new();
-        let _ = self.kind.tests(
-            &|_| true,
-            &mut |name, _| names.push(name.to_owned()),
-            &mut Vec::new(),
-        );
+        self.visit(&|_| true, &mut |name, _| names.push(name.to_owned()));
         names
     }
 }

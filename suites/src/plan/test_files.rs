@@ -12,7 +12,7 @@ const WALKERS: usize = 3;
 
 /// A test before variants.
 #[derive(Clone, Copy, Debug)]
-pub struct TestFile {
+pub struct TestRow {
     name_start: u32,
     name_len: u32,
     /// Index of the test's suite.
@@ -23,7 +23,7 @@ pub struct TestFile {
     pub outcomes: Outcomes,
 }
 
-impl TestFile {
+impl TestRow {
     /// Returns a sort key that restores the order in which a suite's tests were found.
     pub fn found(&self) -> u32 {
         self.name_start
@@ -47,7 +47,7 @@ pub struct TestFiles {
     /// All names, concatenated.
     names: String,
     /// The tests in the order they start. Suites are in the order of selection, tests in the order of the walk.
-    list: Vec<TestFile>,
+    list: Vec<TestRow>,
     /// For each selector, whether it matched a test.
     matched: Vec<bool>,
     /// The number of tests that selectors matched.
@@ -149,7 +149,7 @@ impl TestFiles {
                 return;
             };
             names.push_str(name);
-            list.push(TestFile {
+            list.push(TestRow {
                 name_start,
                 name_len,
                 suite: index,
@@ -171,8 +171,8 @@ impl TestFiles {
     fn followed_by(mut self, next: Self) -> Self {
         let offset = u32::try_from(self.names.len()).unwrap_or(u32::MAX);
         // The same limit as in `find_in`.
-        let moved = |test: TestFile| {
-            Some(TestFile {
+        let moved = |test: TestRow| {
+            Some(TestRow {
                 name_start: test.name_start.checked_add(offset)?,
                 ..test
             })
@@ -183,7 +183,9 @@ impl TestFiles {
             (&mut self.matched, next.matched),
             (&mut self.excluding, next.excluding),
         ] {
-            all.iter_mut().zip(own).for_each(|(all, own)| *all |= own);
+            for (all, own) in all.iter_mut().zip(own) {
+                *all |= own;
+            }
         }
         self.selected += next.selected;
         self.excluded += next.excluded;
@@ -193,7 +195,7 @@ impl TestFiles {
     }
 
     /// Returns a test's name within its suite.
-    pub fn name(&self, test_file: &TestFile) -> &str {
+    pub fn name(&self, test_file: &TestRow) -> &str {
         let start = test_file.name_start as usize;
         self.names
             .get(start..start + test_file.name_len as usize)
@@ -201,12 +203,12 @@ impl TestFiles {
     }
 
     /// Returns the test of this number, counted from 0.
-    pub fn get(&self, index: u32) -> Option<&TestFile> {
+    pub fn get(&self, index: u32) -> Option<&TestRow> {
         self.list.get(index as usize)
     }
 
     /// Returns all tests with their numbers.
-    pub fn iter(&self) -> impl Iterator<Item = (u32, &TestFile)> {
+    pub fn iter(&self) -> impl Iterator<Item = (u32, &TestRow)> {
         (0..).zip(&self.list)
     }
 

@@ -1,30 +1,24 @@
-//! Defines a test tree, opened for one run.
+//! A test tree, opened for one run.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::collections::{BTreeSet, HashSet};
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
-use flotilla_messages::{CaseId, Program, Trial};
+use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
-use crate::expectations::{EntryFile, Outcomes, Subject};
-use crate::files::select::Selector;
-use crate::kind::{Bound, Labels, Missing, Source, TestRef};
-use crate::kit::error::{EngineError, ReadError};
-use crate::plan::cache::{Cache, PrepareResult};
-use crate::plan::description::Description;
-use crate::plan::engines;
-use crate::plan::inputs::{Inputs, inputs};
-use crate::plan::instance::TestInstance;
-use crate::plan::kinds::is_root;
-use crate::plan::narrow::Narrowing;
-use crate::plan::shard::Members;
-use crate::plan::skipped::SkippedIds;
-use crate::plan::suite::Suite;
-use crate::plan::test_files::{StartOrder, TestFile, TestFiles};
-use crate::plan::unused::unused_rules;
-use crate::v8::conflict::Conflicts;
-use crate::v8::facts::RunFacts;
-use crate::v8::tables::Variant;
+use super::cache::Cache;
+use super::instance::{Instance, InstanceKey, Listed, SkipReason};
+use super::kinds::Kinds;
+use super::narrow::Narrowing;
+use super::skipped::Skipped;
+use super::suite::Suite;
+use super::test::Test;
+use super::test_files::{StartOrder, TestFiles};
+use crate::expectations::{EntryFile, Outcomes};
+use crate::files::select::{Origin, Pattern, Selector};
+use crate::kind::{Missing, RunFacts, Source, Variant};
+use crate::kit::error::{OpenError, ReadError};
+use crate::kit::node_options::FlakyTests;
 
 /// A test tree, opened for one run. It knows all selected tests, and how to run each of them.
 ///
@@ -32,50 +26,58 @@ use crate::v8::tables::Variant;
 /// a test needs them. A tree can be used from several threads.
 #[derive(Debug)]
 pub struct Tree {
+    pub(super) kinds: Kinds,
     /// The facts that all tests share.
-    pub(crate) run: Arc<RunFacts>,
-    pub(crate) unsupported: Vec<String>,
-    /// Why selected suites are refused, each with its name.
-    pub(crate) refused: Vec<String>,
-    /// Programs that the build lacks, of suites that were selected only through groups.
-    pub(crate) missing: Vec<Missing>,
-    /// What was not understood in a tree newer than the known versions, each with its place.
-    pub(crate) not_understood: Vec<String>,
+    pub(super) run: Arc<RunFacts>,
+    /// The name of the build in a run of several, which becomes part of the ids of its tests.
+    pub(super) product: Option<String>,
     /// The selected variants in the order they run, followed by variants that some suites always run in.
-    pub(crate) variants: Vec<Variant>,
+    pub(super) variants: Vec<Variant>,
     /// The number of selected variants in [`Self::variants`].
-    pub(crate) selected_variants: usize,
-    pub(crate) selectors: Vec<Selector>,
+    pub(super) selected_variants: usize,
+    pub(super) selectors: Vec<Selector>,
     /// What `--exclude` and `--filter` leave out.
-    pub(crate) narrowing: Narrowing,
-    pub(crate) suites: Vec<Suite>,
-    /// For each variant, the rules about contradictory flags.
-    pub(crate) conflicts: Vec<Conflicts>,
-    /// The rules about contradictory flags for tests without a variant.
-    pub(crate) base_conflicts: Conflicts,
-    pub(crate) warnings: Vec<String>,
-    pub(crate) test_files: OnceLock<TestFiles>,
-    pub(crate) description: OnceLock<Description>,
-    pub(crate) cache: Cache,
+    pub(super) narrowing: Narrowing,
+    pub(super) suites: Vec<Suite>,
     /// The files given with `--expectations`.
-    pub(crate) given: Vec<Arc<EntryFile>>,
+    pub(super) given: Vec<Arc<EntryFile>>,
     /// All directories that may be suites.
-    pub(crate) directories: BTreeSet<String>,
-    pub(crate) shard_members: Members,
-    pub(crate) skipped_ids: SkippedIds,
-    /// The number of tests met so far that the host or the build cannot run, by reason.
-    pub(crate) skipped_counts: Mutex<BTreeMap<String, u64>>,
+    pub(super) directories: BTreeSet<String>,
+    pub(super) gaps: Gaps,
+    pub(super) warnings: Vec<String>,
+    pub(super) test_files: OnceLock<TestFiles>,
+    pub(super) cache: Cache,
+    /// The instances of the run's shard, where tests are dealt in turn.
+    pub(super) shard_members: OnceLock<HashSet<CaseId>>,
+    pub(super) skipped: Skipped,
+}
+
+/// What a run lacks of the tests that it was asked for.
+#[derive(Clone, Debug, Default)]
+pub struct Gaps {
+    /// The programs that are not built, of suites that were selected only through groups. Their tests are left out.
+    pub missing: Vec<Missing>,
+    /// The suites that groups name but that no kind recognizes. They are left out.
+    pub unsupported: Vec<String>,
+    /// Why selected suites are refused, each with its name. Their tests are left out.
+    pub refused: Vec<String>,
+    /// The number of things that were not understood in a tree newer than the known versions. Each is also a warning.
+    pub not_understood: usize,
 }
 
 impl Tree {
-    /// Returns the seed that tests get unless a run gives them another one.
-    pub(crate) fn random_seed(&self) -> i64 {
-        self.run.options.random_seed
+    /// Returns what the run lacks of the tests that it was asked for.
+    pub fn gaps(&self) -> &Gaps {
+        &self.gaps
     }
 
-    /// Returns the build's directory relative to the root.
-    pub(crate) fn build_place(&self) -> String {
-        self.run.build_place()
+    /// Returns warnings that stop no test from running. They include the walk's warnings once the tests were listed.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.warnings.clone();
+        if let Some(found) = self.test_files.get() {
+            warnings.extend_from_slice(&found.warnings);
+        }
+        warnings
     }
 
     /// True if all tests get the caller's LANG, false if V8's runner would set it for any of them.
@@ -85,164 +87,7 @@ impl Tree {
 
     /// Returns the environment variables at which the tree's own runner turns quiet by itself.
     pub fn quiet_variables(&self) -> &[String] {
-        &self.run.tables.quiet_variables
-    }
-
-    /// True if the tree's tests get a seed.
-    pub(crate) fn passes_seed(&self) -> bool {
-        self.run.dialect.passes_seed
-    }
-
-    /// Returns a description of this tree and of the selected tests.
-    pub fn description(&self) -> Description {
-        let suites = self.suites.iter().map(|suite| suite.name.as_str());
-        let variants = self.variants.iter().take(self.selected_variants);
-        let variants = variants.map(|variant| variant.name.as_str());
-        let programs = self.suites.iter().flat_map(|suite| suite.kind.programs());
-        self.description
-            .get_or_init(|| Description::of_run(&self.run, suites, variants, programs))
-            .clone()
-    }
-
-    /// Checks that each shell that the selected suites need exists, and that it can be executed unless
-    /// `--command-prefix` names the program that is executed. Walks the suites.
-    ///
-    /// # Errors
-    /// The first shell that fails the check, or a missing build that no other engine stands in for.
-    pub fn check_engines(&self) -> Result<(), EngineError> {
-        let all: Vec<(&Suite, &Program)> = self
-            .suites
-            .iter()
-            .flat_map(|suite| {
-                suite
-                    .kind
-                    .programs()
-                    .into_iter()
-                    .map(move |program| (suite, program))
-            })
-            .collect();
-        if let Some(error) = engines::lacks_build(&self.run, &all) {
-            return Err(error);
-        }
-        let used = self
-            .test_files()
-            .iter()
-            .filter(|(_, test_file)| !self.is_left_out(test_file));
-        let used = engines::used(
-            &self.suites,
-            used.map(|(_, test_file)| (test_file.suite, test_file.key)),
-        );
-        engines::check(&self.run, &used)
-    }
-
-    /// Returns a test for each engine that may be unable to run any test of its suite.
-    pub fn trials(&self) -> impl Iterator<Item = Trial> + '_ {
-        self.suites.iter().filter_map(|suite| suite.kind.trial())
-    }
-
-    /// Returns the programs that the build lacks, of suites that were selected only through groups. Their tests are
-    /// left out.
-    pub fn missing(&self) -> &[Missing] {
-        &self.missing
-    }
-
-    /// Returns the suites that groups name but that no kind recognizes. They are left out.
-    pub fn unsupported(&self) -> &[String] {
-        &self.unsupported
-    }
-
-    /// Returns the number of things that were not understood in a tree newer than the known versions. Each is a
-    /// warning.
-    pub fn not_understood(&self) -> usize {
-        self.not_understood.len()
-    }
-
-    /// Returns the inputs that another machine needs to run the selected tests. Reads the engines' directories.
-    ///
-    /// These are the inputs of each suite, `tools`, whose scripts tests load, and the engines with the files that they
-    /// load. A tree that is not a V8 checkout is needed as a whole, except its build and hidden files, unless the kind
-    /// of its suites knows better.
-    ///
-    /// # Errors
-    /// [`Bound`] if something exists only on this machine.
-    pub fn inputs(&self) -> Result<Inputs, Bound> {
-        inputs(&self.run, &self.suites)
-    }
-
-    /// Returns a message with its place for each expectation that has no effect in this run. These are rules and
-    /// entries that match no test on disk, and words that are not outcomes, in the selected suites' status files and
-    /// the layers above them.
-    pub fn unused_rules(&self) -> Vec<String> {
-        unused_rules(&self.suites, &self.given, &self.directories)
-    }
-
-    /// Returns a test of a suite as its expectations know it.
-    pub(crate) fn subject<'a>(&'a self, suite: &'a Suite, test_file: &TestFile) -> Subject<'a> {
-        suite.subject(self.test_files().name(test_file), test_file.key)
-    }
-
-    /// Reads a test's source.
-    ///
-    /// # Errors
-    /// The source cannot be read, or there is no such test.
-    pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
-        let path = match self.source_of(id) {
-            Some(Source::Text(text)) => return Ok(text.into_bytes()),
-            Some(Source::File(path)) => path,
-            None => PathBuf::new(),
-        };
-        self.run
-            .root()
-            .read(&path)
-            .map_err(|source| ReadError { path, source })
-    }
-
-    /// Returns where a test's source is; `None` if there is no such test.
-    pub(crate) fn source_of(&self, id: CaseId) -> Option<Source> {
-        let test_file = self.test_files().get(TestInstance::from_id(id)?.0)?;
-        Some(self.suite(test_file)?.kind.source(self.test_ref(test_file)))
-    }
-
-    /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read.
-    /// Reads the test's source unless it was read recently.
-    pub fn labels(&self, id: CaseId) -> Option<Labels> {
-        let (index, _) = TestInstance::from_id(id)?;
-        let test_file = self.test_files().get(index)?;
-        if !self.suite(test_file)?.kind.has_labels() {
-            return None;
-        }
-        self.prepared(index, test_file)
-            .as_ref()
-            .as_ref()
-            .ok()?
-            .labels(self.test_files().name(test_file))
-    }
-
-    /// Returns the data that the instances of a test share. Reads the test's source unless it was read recently.
-    pub(crate) fn prepared(&self, index: u32, test_file: &TestFile) -> Arc<PrepareResult> {
-        self.cache.get(index, || match self.suite(test_file) {
-            Some(suite) => suite.kind.prepare(self.test_ref(test_file)),
-            None => Err("there is no such suite".into()),
-        })
-    }
-
-    /// Returns the reference by which a suite's kind identifies a test.
-    pub(crate) fn test_ref(&self, test_file: &TestFile) -> TestRef<'_> {
-        TestRef {
-            name: self.test_files().name(test_file),
-            key: test_file.key,
-            outcomes: test_file.outcomes,
-        }
-    }
-
-    /// Returns warnings that stop no test from running. They include the walk's warnings once the tests were listed.
-    pub fn warnings(&self) -> Vec<String> {
-        let of_walk = self
-            .test_files
-            .get()
-            .map(|test_files| test_files.warnings.as_slice())
-            .unwrap_or_default();
-        self.warnings.iter().chain(of_walk).cloned().collect()
+        &self.run.quiet_variables
     }
 
     /// Finds the tests, unless that was done before.
@@ -253,21 +98,153 @@ impl Tree {
         self.test_files().unreadable.as_ref().map_or(Ok(()), Err)
     }
 
-    /// Returns the tests, and finds them at first use.
-    pub(crate) fn test_files(&self) -> &TestFiles {
-        let order = match self.run.options.no_sorting {
-            true => StartOrder::Found,
-            false if self.run.dialect.heavy_first => StartOrder::HeavyThenSlow,
-            false => StartOrder::First(self.slow_words()),
-        };
+    /// Returns all selected tests including skipped ones, in the order they start.
+    pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
+        for suite in &self.suites {
+            if self.run.options.lists && suite.kind.sources_choose() {
+                let own = self.tests().filter(|test| test.suite.name == suite.name);
+                suite
+                    .kind
+                    .read_ahead(&own.map(|test| test.name).collect::<Vec<_>>());
+            }
+        }
+        self.tests().flat_map(Test::listed).map(Instance::listed)
+    }
+
+    /// Returns a test's names without making its case, or `None` if there is no such test.
+    pub fn name_of(&self, id: CaseId) -> Option<TestName> {
+        self.instance(id).map(Instance::name)
+    }
+
+    /// Returns an instance of each test that was requested by name and of which all instances are skipped.
+    pub(super) fn skipped_by_name(&self) -> Vec<Instance<'_>> {
+        let mut named = HashSet::new();
+        for selector in &self.selectors {
+            if selector.origin == Origin::Named
+                && let Pattern::Exact(name) = &selector.pattern
+            {
+                named.insert((selector.suite.as_str(), name.as_str()));
+            }
+        }
+        let mut skipped = Vec::new();
+        for test in self
+            .tests()
+            .filter(|test| named.contains(&(&test.suite.name, test.name)))
+        {
+            let listed = test.listed();
+            if listed.iter().all(|instance| instance.skip().is_some()) {
+                skipped.extend(listed.first());
+            }
+        }
+        skipped
+    }
+
+    /// Returns the error for a run without tests: [`OpenError::NothingLeft`] if `--exclude` or `--filter` left none,
+    /// `None` if there are no such options, or nothing was selected in the first place.
+    pub(super) fn nothing_left(&self) -> Option<OpenError> {
+        let Self { narrowing, run, .. } = self;
+        let found = self.test_files();
+        let any_selected = found.selected > 0 || !narrowing.dropped.is_empty();
+        if narrowing.is_empty() || !any_selected {
+            return None;
+        }
+        let opened = self.suites.iter().map(|suite| suite.name.as_str());
+        let suites: Vec<&str> = opened
+            .chain(narrowing.dropped.iter().map(String::as_str))
+            .collect();
+        let variants: Vec<&str> = self
+            .variants
+            .iter()
+            .map(|variant| variant.name.as_str())
+            .collect();
+        let all_excluded = found.selected == found.excluded && !narrowing.any_filtered;
+        Some(narrowing.nothing_left(&run.options, all_excluded, &suites, &variants))
+    }
+
+    /// Returns the table of the selected tests, and finds them at first use.
+    pub(super) fn test_files(&self) -> &TestFiles {
         self.test_files.get_or_init(|| {
+            let order = if self.run.options.no_sorting {
+                StartOrder::Found
+            } else if self.run.rules.heavy_first {
+                StartOrder::HeavyThenSlow
+            } else {
+                StartOrder::First(self.slow_words())
+            };
             TestFiles::find(&self.suites, self.selectors.len(), &self.narrowing, order)
         })
     }
 
+    /// Returns the selected tests in the order they start.
+    pub(super) fn tests(&self) -> impl Iterator<Item = Test<'_>> {
+        (0..).map_while(|index| self.test(index))
+    }
+
+    /// Returns the test with this number.
+    pub(super) fn test(&self, index: u32) -> Option<Test<'_>> {
+        let found = self.test_files();
+        let row = found.get(index)?;
+        Some(Test {
+            tree: self,
+            suite: self.suites.get(usize::from(row.suite))?,
+            index,
+            name: found.name(row),
+            key: row.key,
+            outcomes: row.outcomes,
+        })
+    }
+
+    /// Returns the instance with this id.
+    pub(super) fn instance(&self, id: CaseId) -> Option<Instance<'_>> {
+        let (index, key) = InstanceKey::from_id(id)?;
+        // An id of another run may name a variant that this run does not have.
+        if key
+            .variant
+            .is_some_and(|variant| variant >= self.variants.len())
+        {
+            return None;
+        }
+        Some(self.test(index)?.instance(key))
+    }
+
+    /// Returns the opened suite of this name.
+    pub(super) fn suite(&self, name: &str) -> Option<&Suite> {
+        self.suites.iter().find(|suite| suite.name == name)
+    }
+
+    /// Returns why a test with these outcomes is left out (V8's `StatusFileFilterProc`), if it is.
+    pub(super) fn skip_reason(&self, outcomes: Outcomes) -> Option<SkipReason> {
+        let options = &self.run.options;
+        if outcomes.has(self.skip_words()) && !options.run_skipped {
+            Some(SkipReason::Rule)
+        } else if options.slow_tests.leaves_out(self.is_slow(outcomes)) {
+            Some(SkipReason::Slow)
+        } else if options
+            .pass_fail_tests
+            .leaves_out(outcomes.is_pass_or_fail())
+        {
+            Some(SkipReason::PassFail)
+        } else if options.node.flaky_tests == FlakyTests::Skip
+            && outcomes.has(Outcomes::FLAKY | Outcomes::SLOW)
+        {
+            Some(SkipReason::Flaky)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the outcomes that skip a test.
+    pub(super) fn skip_words(&self) -> Outcomes {
+        if self.run.rules.skips_slow {
+            Outcomes::SKIP | Outcomes::SLOW
+        } else {
+            Outcomes::SKIP
+        }
+    }
+
     /// Returns the outcomes that mark a test as slow.
     fn slow_words(&self) -> Outcomes {
-        if self.run.dialect.heavy_is_slow {
+        if self.run.rules.heavy_is_slow {
             Outcomes::SLOW | Outcomes::HEAVY
         } else {
             Outcomes::SLOW
@@ -275,20 +252,39 @@ impl Tree {
     }
 
     /// True if a test with these outcomes is slow.
-    pub(crate) fn is_slow(&self, outcomes: Outcomes) -> bool {
+    pub(super) fn is_slow(&self, outcomes: Outcomes) -> bool {
         outcomes.has(self.slow_words())
     }
 
-    /// Returns the suite of a test.
-    pub(crate) fn suite(&self, test_file: &TestFile) -> Option<&Suite> {
-        self.suites.get(usize::from(test_file.suite))
+    /// Reads a test's source.
+    ///
+    /// # Errors
+    /// The source cannot be read, or there is no such test.
+    pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
+        let path = match self.instance(id).map(|instance| instance.test.source()) {
+            Some(Source::Text(text)) => return Ok(text.into_bytes()),
+            Some(Source::File(path)) => path,
+            None => PathBuf::new(),
+        };
+        crate::files::read(self.run.root(), &path)
     }
 }
 
-/// Returns the nearest directory, from `start` upwards, that is the root of a tree with suites of any kind.
-pub fn find_root(start: &Path) -> Option<PathBuf> {
-    start
-        .ancestors()
-        .find(|dir| is_root(dir))
-        .map(Path::to_path_buf)
+impl Cases for Tree {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        Box::new(self.tests().flat_map(Test::entries))
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        match self.instance(id)?.test.source() {
+            Source::File(path) => Some(path),
+            Source::Text(_) => None,
+        }
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        self.instance(id)
+            .ok_or_else(|| Unrunnable::no_such_test(id))?
+            .case()
+    }
 }

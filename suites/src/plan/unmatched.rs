@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::files::select::{NameFilter, Pattern, Selector, Unmatched, suggestion};
+use crate::files::select::{NameFilter, Selector, Unmatched, suggestion};
 use crate::plan::choose::SelectionContext;
-use crate::plan::kinds::kinds;
+
 use crate::plan::narrow::Exclusion;
 use crate::plan::suite::Suite;
 use crate::plan::tree::Tree;
@@ -23,8 +23,8 @@ impl<'a> SuiteNames<'a> {
         }
     }
 
-    fn of(&mut self, name: &'a str) -> Vec<&str> {
-        let suite = self.tree.suites.iter().find(|suite| suite.name == name);
+    fn in_suite(&mut self, name: &'a str) -> Vec<&str> {
+        let suite = self.tree.suite(name);
         let names = self
             .names
             .entry(name)
@@ -34,32 +34,15 @@ impl<'a> SuiteNames<'a> {
 
     /// Returns whether the tree may have a test that would be left out. What is in a suite that was not opened is not
     /// known.
-    fn may_have(
-        &mut self,
-        Exclusion {
-            selector,
-            variation,
-        }: &'a Exclusion,
-    ) -> bool {
-        let is_variant = |variation: &String| {
-            let variant = variation.split(',').next().unwrap_or_default();
-            self.tree
-                .run
-                .tables
-                .variants
-                .iter()
-                .any(|known| known.name == variant)
-        };
-        let is_opened = self
-            .tree
-            .suites
-            .iter()
-            .any(|suite| suite.name == selector.suite);
+    fn may_have(&mut self, exclusion: &'a Exclusion) -> bool {
+        let selector = &exclusion.selector;
+        let is_variant = |variant| self.tree.run.variants.names().contains(&variant);
+        let is_opened = self.tree.suite(&selector.suite).is_some();
         let filter = NameFilter::new([(0, selector)].into_iter());
-        variation.as_ref().is_none_or(is_variant)
+        exclusion.variant().is_none_or(is_variant)
             && (!is_opened
                 || self
-                    .of(&selector.suite)
+                    .in_suite(&selector.suite)
                     .iter()
                     .any(|name| filter.takes(name, |_| ())))
     }
@@ -67,7 +50,7 @@ impl<'a> SuiteNames<'a> {
     /// Returns what to report for a selector that matched nothing.
     fn unmatched(&mut self, selector: &'a Selector) -> Unmatched {
         let tree = self.tree;
-        let names = self.of(&selector.suite);
+        let names = self.in_suite(&selector.suite);
         let nearest =
             suggestion(selector, &names).filter(|text| tree.selects(text, &selector.suite, &names));
         Unmatched {
@@ -131,7 +114,7 @@ impl Tree {
     pub fn selected_by(&self, name: &str) -> Vec<&str> {
         let (suite, test) = name.split_once('/').unwrap_or((name, ""));
         let mut texts = Vec::new();
-        if let Some(suite) = self.suites.iter().find(|own| own.name == suite) {
+        if let Some(suite) = self.suite(suite) {
             suite.filter.takes(test, |i| {
                 texts.extend(self.selectors.get(i).map(|one| one.text.as_str()))
             });
@@ -141,37 +124,23 @@ impl Tree {
 
     /// Returns whether the exclusion with this index leaves out any selected test.
     fn has_effect(&self, index: usize, exclusion: &Exclusion) -> bool {
-        let Exclusion {
-            selector,
-            variation,
-        } = exclusion;
-        let Some(variation) = variation else {
-            return self.test_files().excludes(index) || self.narrowing.is_dropped(&selector.suite);
-        };
-        let variant = variation.split(',').next().unwrap_or_default();
-        let is_test = |suite: &Suite, name: &str| {
-            suite.name == selector.suite && selector.pattern == Pattern::Exact(name.to_owned())
-        };
-        self.variants
-            .iter()
-            .any(|selected| selected.name == variant)
-            && self.test_files().iter().any(|(_, test_file)| {
-                let name = self.test_files().name(test_file);
-                self.suite(test_file)
-                    .is_some_and(|suite| is_test(suite, name))
-            })
+        match exclusion.variant() {
+            Some(variant) => {
+                self.variants
+                    .iter()
+                    .any(|selected| selected.name == variant)
+                    && self.tests().any(|test| exclusion.names(test))
+            }
+            None => {
+                self.test_files().excludes(index)
+                    || self.narrowing.is_dropped(&exclusion.selector.suite)
+            }
+        }
     }
 
     /// Returns whether a text would select any of these tests of a suite.
     fn selects(&self, text: &str, suite: &str, names: &[&str]) -> bool {
-        let run = &self.run;
-        let test_root = self.run.test_root();
-        let kinds = kinds(&self.run);
-        let context = SelectionContext {
-            run,
-            test_root: &test_root,
-            kinds: &kinds,
-        };
+        let context = SelectionContext::new(&self.kinds);
         let known: Vec<String> = self.directories.iter().cloned().collect();
         let selectors = context.selectors_of_text(text, &known);
         let filter = NameFilter::new(

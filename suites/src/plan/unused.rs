@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::tree::Tree;
 use crate::expectations::entries::{Layer, matches_nothing};
 use crate::expectations::{Entry, EntryFile, StatusFile};
 use crate::plan::suite::Suite;
@@ -10,34 +11,29 @@ use crate::plan::suite::Suite;
 /// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
 const MIN_ENTRIES: usize = 10;
 
-/// Returns a message with its place for each expectation that has no effect in this run. These are rules and entries
-/// that match no test on disk, and words that are not outcomes, in the selected suites' status files and the layers
-/// above them. `given` are the run's own files.
-///
-/// `directories`: all directories that may be suites.
-pub fn unused_rules(
-    suites: &[Suite],
-    given: &[Arc<EntryFile>],
-    directories: &BTreeSet<String>,
-) -> Vec<String> {
-    let mut unused = Vec::new();
-    let mut files: Vec<&Arc<EntryFile>> = given.iter().collect();
-    for suite in suites {
-        let mut names = suite.all_names();
-        names.sort_unstable();
-        of_status(suite.status.own(), &names, &mut unused);
-        let of_layers = suite.status.layers().iter().map(Layer::file);
-        files.extend(of_layers.filter(|file| !given.iter().any(|other| Arc::ptr_eq(other, file))));
+impl Tree {
+    /// Returns a message with its place for each expectation that has no effect in this run. These are rules and entries
+    /// that match no test on disk, and words that are not outcomes, in the selected suites' status files and the layers
+    /// above them.
+    pub fn unused_rules(&self) -> Vec<String> {
+        let mut unused = Vec::new();
+        let mut files: Vec<&Arc<EntryFile>> = self.given.iter().collect();
+        for suite in &self.suites {
+            let mut names = suite.all_names();
+            names.sort_unstable();
+            add_unused_rules(suite.status.own(), &names, &mut unused);
+            let of_layers = suite.status.layers().iter().map(Layer::file);
+            files.extend(
+                of_layers.filter(|file| !self.given.iter().any(|other| Arc::ptr_eq(other, file))),
+            );
+        }
+        for file in files {
+            unused.extend_from_slice(&file.warnings);
+            let elsewhere = elsewhere(file, &self.suites, &self.directories);
+            unused.extend(unmatched(file, &self.suites, elsewhere));
+        }
+        unused
     }
-    for file in files {
-        unused.extend_from_slice(&file.warnings);
-        unused.extend(unmatched(
-            file,
-            suites,
-            elsewhere(file, suites, directories),
-        ));
-    }
-    unused
 }
 
 /// Returns the warnings about a file of `--expectations` that are shown without `--warn-unused`: the first thing in it that
@@ -85,21 +81,23 @@ fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Ve
         else {
             continue;
         };
-        let mut mark = |name: &str, key| {
+        suite.visit(&|_| true, &mut |name, key| {
             for entry in layer.entries_of(suite.subject(name, key)) {
                 used[entry] = true;
             }
-        };
-        // A directory that cannot be read is reported when the selected tests are looked for.
-        let _ = suite.kind.tests(&|_| true, &mut mark, &mut Vec::new());
+        });
     }
     file.unused(&used)
 }
 
-fn of_status(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
+/// Adds what has no effect in a status file. `names` are those of all tests of its suite, sorted.
+fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
     unused.extend_from_slice(status.warnings());
+    if status.is_resolved() {
+        return;
+    }
     let mut seen = BTreeSet::new();
-    for rule in status.sources().iter().filter(|_| !status.is_resolved()) {
+    for rule in status.sources() {
         let (text, whole) = match rule.rule.strip_suffix('*') {
             Some(prefix) => (prefix, false),
             None => (rule.rule.as_str(), true),

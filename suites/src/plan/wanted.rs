@@ -1,15 +1,10 @@
 //! Matches TESTS of a command line by name alone, so that they can select tests of a history that may no longer exist.
 
-use std::sync::Arc;
-
-use flotilla_messages::case::normalize;
-
 use crate::files::select::{NameFilter, Selector};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::plan::choose::SelectionContext;
-use crate::plan::kinds::{ground, kinds};
-use crate::v8::facts::RunFacts;
+use crate::plan::kinds::Kinds;
 
 /// The selected tests: suites, tests, globs, groups and paths, with the meaning that they have in a run.
 #[derive(Debug)]
@@ -25,13 +20,7 @@ impl Wanted {
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
-        let run = run_facts(options)?;
-        let among = SelectionContext {
-            run: &run,
-            test_root: &run.test_root(),
-            kinds: &kinds(&run),
-        };
-        let selectors = among.selectors()?;
+        let selectors = SelectionContext::new(&Kinds::read(options.clone())?).selectors()?;
         let filters = (0..)
             .zip(&selectors)
             .map(|numbered| NameFilter::new([numbered].into_iter()))
@@ -44,13 +33,7 @@ impl Wanted {
     /// # Errors
     /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the options.
     pub fn check_suites(options: &Options) -> Result<(), OpenError> {
-        let run = run_facts(options)?;
-        SelectionContext {
-            run: &run,
-            test_root: &run.test_root(),
-            kinds: &kinds(&run),
-        }
-        .check_suites()
+        SelectionContext::new(&Kinds::read(options.clone())?).check_suites()
     }
 
     /// True if a test such as `mjsunit/a` is selected. Calls `matched` with each text that selects it.
@@ -79,11 +62,4 @@ impl Wanted {
         }
         texts
     }
-}
-
-fn run_facts(options: &Options) -> Result<Arc<RunFacts>, OpenError> {
-    let mut options = options.clone();
-    options.root = options.root.at(normalize(&options.root));
-    let ground = ground(&options)?;
-    Ok(Arc::new(RunFacts::new(options, ground)?))
 }

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
@@ -14,8 +13,10 @@ use super::host::Host;
 use super::labels::labels;
 use super::suite::Test262Suite;
 use super::template::{Filling, has_harness};
-use crate::expectations::Outcomes;
-use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness, TestFlags};
+use crate::kind::TestError;
+use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
+
+use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness};
 use crate::kit::cause::Cause;
 
 /// The directory of the harness, in the root.
@@ -39,6 +40,14 @@ const OF_PROCESS: [&str; 8] = [
     "IsHTMLDDA",
 ];
 
+/// Flags that slow V8's shell down, with their factors for the time limit.
+const SLOW_FLAGS: [(&str, f64); 4] = [
+    ("--stress-opt", 4.0),
+    ("--jitless", 2.0),
+    ("--no-opt", 2.0),
+    ("--noenable-vfp3", 2.0),
+];
+
 /// The parts of a test's source that its halves are made from.
 #[derive(Clone, Debug, Default)]
 pub struct TestSource {
@@ -50,6 +59,15 @@ pub struct TestSource {
     pub imports: bool,
     /// True if it needs what belongs to a whole process.
     pub needs_process: bool,
+}
+
+/// Why the test in a file cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum Test262Error {
+    #[error("{0}:{line}: {1}", line = .1.line)]
+    Frontmatter(String, #[source] FrontmatterError),
+    #[error("{0}: {1}")]
+    Include(String, #[source] IncludeError),
 }
 
 /// One half of a test: its arguments, the file made for it, and its judge.
@@ -81,13 +99,11 @@ impl TestSource {
     ///
     /// # Errors
     /// An include outside the directory of the harness.
-    fn harness(&self) -> Result<Vec<String>, String> {
+    fn harness(&self) -> Result<Vec<String>, IncludeError> {
         if self.matter.has_flag("raw") {
             return Ok(Vec::new());
         }
-        self.matter
-            .check_includes()
-            .map_err(|why| format!("{}: {why}", self.file))?;
+        self.matter.check_includes()?;
         let async_harness = self.matter.has_flag("async").then_some(BEFORE_ASYNC);
         let includes = self.matter.includes.iter().map(String::as_str);
         let names = BEFORE_ALL.into_iter().chain(async_harness).chain(includes);
@@ -96,7 +112,7 @@ impl TestSource {
 
     /// Checks that no include leaves the harness by a symbolic link. If `assert.js` does so too, the tree is made of links,
     /// as Bazel's runfiles are, and their targets say nothing.
-    fn check_links(&self, root: &Path) -> Result<(), String> {
+    fn check_links(&self, root: &Path) -> Result<(), IncludeError> {
         let dir = root.join(HARNESS);
         let leads_out = |name: &str| {
             // Resolving costs a system call for each directory, and almost no include needs it.
@@ -105,10 +121,7 @@ impl TestSource {
                 && matches!((file.canonicalize(), dir.canonicalize()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
         };
         match self.matter.includes.iter().find(|name| leads_out(name)) {
-            Some(name) if !leads_out(BEFORE_ALL[0]) => Err(format!(
-                "{}: the include '{name}' is a link out of {HARNESS}/",
-                self.file
-            )),
+            Some(name) if !leads_out(BEFORE_ALL[0]) => Err(IncludeError::Link(name.clone())),
             _ => Ok(()),
         }
     }
@@ -122,12 +135,15 @@ impl TestSource {
         host: &Host,
         strict: bool,
         root: &ReadRoot,
-    ) -> Result<Option<StrictHalf>, String> {
+    ) -> Result<Option<StrictHalf>, IncludeError> {
         let Some(goal) = host.goal(&self.matter) else {
             return Ok(None);
         };
         let negative = self.matter.negative.as_ref();
         let file = goal.file(negative.is_some_and(|negative| negative.phase == Phase::Parse));
+        // A negative test passes by ending with an error. If the harness itself failed with that
+        // error, the test would pass without having run. So the harness prints a mark when it has
+        // been evaluated, which the judge looks for.
         let harness_reports =
             negative.is_some() && (has_harness(&file) || goal.harness().is_some_and(has_harness));
         let harness = self.harness()?;
@@ -184,9 +200,9 @@ impl Test262Prepared {
         name: &str,
         file: String,
         source: &[u8],
-    ) -> Result<Self, String> {
-        let matter =
-            Frontmatter::read(source).map_err(|error| format!("{file}:{}: {error}", error.line))?;
+    ) -> Result<Self, Test262Error> {
+        let matter = Frontmatter::read(source)
+            .map_err(|error| Test262Error::Frontmatter(file.clone(), error))?;
         Ok(Self::new(suite, name, file, matter, source))
     }
 
@@ -277,6 +293,8 @@ impl Test262Prepared {
         };
         Some(Box::new(WarmRun {
             args: context
+                .run
+                .build
                 .extra_flags
                 .iter()
                 .cloned()
@@ -285,7 +303,7 @@ impl Test262Prepared {
                 .collect(),
             recipe: filling.recipe(&goal.file(false), goal.harness()),
             tests: warming.tests,
-            checked: warming.checks(&context.id, context.seed),
+            checked: warming.checks(&context.id, context.run.options.random_seed),
         }))
     }
 }
@@ -314,11 +332,12 @@ impl PreparedTest for Test262Prepared {
         Some(labels(name, &self.source.matter))
     }
 
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let run = &self.suite.run;
         let half = self
             .source
-            .half(&self.suite.host, context.strict, context.root)?;
+            .half(&self.suite.host, context.strict, run.root())
+            .map_err(|error| Test262Error::Include(self.source.file.clone(), error))?;
         let (half_args, recipe, judge) = match half {
             Some(StrictHalf {
                 args,
@@ -329,53 +348,35 @@ impl PreparedTest for Test262Prepared {
             None => (Vec::new(), None, Judge::ExitCode),
         };
         let args: Vec<Arg> = context
+            .run
+            .build
             .extra_flags
             .iter()
             .cloned()
             .map(Arg::Text)
             .chain(half_args)
             .collect();
-        let mut seconds = run.dialect.timeouts.with_words(context.timeout, &args, &[]);
-        if context.slow {
-            seconds *= context.slow_factor;
+        let mut patience = context.slow_factor();
+        for (flag, factor) in SLOW_FLAGS {
+            if args
+                .iter()
+                .any(|arg| matches!(arg, Arg::Text(text) if text == flag))
+            {
+                patience *= factor;
+            }
         }
-        let flags = TestFlags {
-            extra: context.extra_flags,
-            file: &context.status_flags,
-            ..TestFlags::default()
-        };
-        let phases = context.outcomes.has(Outcomes::FAIL_PHASE_ONLY);
-        let expectation = context.expectation((!phases).then_some(flags));
-        let (judge, expectation) = match run.as_predictable().filter(|_| context.runs) {
-            Some(predictable) => predictable,
-            None => (judge, expectation),
-        };
+        let expectation = context.expectation(None);
         Ok(TestCase {
             warm: self.warm(&context, &judge),
-            prefix: context.prefix.to_vec(),
-            program: self.suite.program.clone(),
-            args,
-            env: run.sanitizer_env.clone(),
-            unset_env: Vec::new(),
-            timeout: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
-            term_grace: run.dialect.term_grace,
+            env: run.build.env.clone(),
             recipe,
-            judge,
-            expected_file: None,
-            expectation,
-            slow: context.slow,
-            heavy: context.outcomes.has(Outcomes::HEAVY),
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            process: None,
-            setup: None,
-            relative_paths: false,
-            variant_flags: context.variant_flags,
-            random_seed: Some(context.seed),
-            name: context.name,
-            id: context.id,
+            ..context.into_case(
+                self.suite.program.clone(),
+                args,
+                patience,
+                judge,
+                expectation,
+            )
         })
     }
 }
@@ -443,11 +444,14 @@ mod tests {
         let with = |include: &str| {
             let mut source = source(&[]);
             source.matter.includes = vec![include.to_owned()];
-            source.harness().map(|files| files[2].clone())
+            source
+                .harness()
+                .map(|files| files[2].clone())
+                .map_err(|error| Test262Error::Include(source.file, error))
         };
         assert_eq!(with("sm/a.js").unwrap(), "harness/sm/a.js");
         assert_eq!(
-            with("../x.js").unwrap_err(),
+            with("../x.js").unwrap_err().to_string(),
             "test/a.js: the include '../x.js' is not below harness/"
         );
         assert!(with("a/../../x.js").is_err() && with("/etc/x.js").is_err());

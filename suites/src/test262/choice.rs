@@ -3,14 +3,15 @@
 use std::path::Path;
 
 use flotilla_messages::case::normalize;
-use flotilla_messages::nearest::nearest;
+use flotilla_messages::nearest::{hint, nearest};
 use flotilla_os::ReadRoot;
 
+use super::SUITE;
 use super::frontmatter::Frontmatter;
+use crate::files::read_text;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::OpenError;
 use crate::syntax::text::glob::Glob;
-use crate::v8::dialect::TEST262 as SUITE;
 
 /// The file that lists all features, in the root.
 const FEATURES: &str = "features.txt";
@@ -26,16 +27,11 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
         .and_then(Path::to_str)
         .unwrap_or(text);
     let path = path.strip_prefix("./").unwrap_or(path);
-    let from_here =
-        here.filter(|_| !root.join(path).exists() && !root.join("test").join(path).exists());
-    let from_here = from_here.and_then(|here| {
-        let seen = normalize(&here.join(path));
-        let inside = seen
-            .strip_prefix(root.join("test"))
-            .ok()
-            .filter(|_| seen.exists())?;
-        inside.to_str().map(|inside| format!("test/{inside}"))
-    });
+    let is_in_tree = root.join(path).exists() || root.join("test").join(path).exists();
+    let from_here = match here {
+        Some(here) if !is_in_tree => seen_from(here, root, path),
+        _ => None,
+    };
     let path = from_here.as_deref().unwrap_or(path);
     let (path, is_name) = match path.strip_prefix("test262/") {
         Some(name) => (name, true),
@@ -65,6 +61,13 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
         pattern,
         origin: Origin::Named,
     }
+}
+
+/// Returns a path relative to the root, if it leads from `here` to something in the directory of tests.
+fn seen_from(here: &Path, root: &Path, path: &str) -> Option<String> {
+    let seen = normalize(&here.join(path));
+    let inside = seen.strip_prefix(root.join("test")).ok()?.to_str()?;
+    seen.exists().then(|| format!("test/{inside}"))
 }
 
 /// True if there is a test with this name. A directory may have the same name, as for `built-ins/Array/length`.
@@ -98,11 +101,7 @@ impl FeatureFilter {
         if words().next().is_none() {
             return Ok(filter);
         }
-        let path = root.join(FEATURES);
-        let text = root
-            .read(&path)
-            .map_err(|source| OpenError::Read { path, source })?;
-        let text = String::from_utf8_lossy(&text);
+        let text = read_text(root, &root.join(FEATURES))?;
         let known: Vec<&str> = known_features(&text).collect();
         for word in words() {
             let (list, feature) = match word.strip_prefix('-') {
@@ -110,10 +109,7 @@ impl FeatureFilter {
                 None => (&mut filter.with, word.strip_prefix('+').unwrap_or(word)),
             };
             if !known.contains(&feature) {
-                let hint = nearest(feature, known.iter().copied());
-                let hint = hint
-                    .map(|hint| format!("; did you mean '{hint}'?"))
-                    .unwrap_or_default();
+                let hint = hint(nearest(feature, known.iter().copied()));
                 return Err(OpenError::Option {
                     option: "--features",
                     value: feature.to_owned(),
@@ -171,7 +167,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::v8::dialect::{has_harness, looks_like_test262 as looks_like};
+    use crate::test262::{has_harness, is_root as looks_like};
 
     fn tree() -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();

@@ -52,7 +52,7 @@ pub struct Hints<'a> {
 impl Edition {
     /// Returns the oldest edition that has everything a test needs. `proposed` are the features that `features.txt`
     /// lists as proposals, sorted.
-    pub fn of(hints: Hints<'_>, proposed: &[String]) -> Self {
+    pub fn needed_by(hints: Hints<'_>, proposed: &[String]) -> Self {
         let base = if hints.since_2015 {
             Self::Year(2015)
         } else {
@@ -61,7 +61,7 @@ impl Edition {
         let newest = hints
             .features
             .iter()
-            .map(|name| Self::of_feature(name, proposed))
+            .map(|name| Self::introducing(name, proposed))
             .fold(base, Self::max);
         match newest {
             Self::Proposal => newest,
@@ -70,7 +70,7 @@ impl Edition {
         }
     }
 
-    fn of_feature(name: &str, proposed: &[String]) -> Self {
+    fn introducing(name: &str, proposed: &[String]) -> Self {
         // The checkout takes precedence: a proposal may be in the table below under an old name.
         if proposed.binary_search_by_key(&name, String::as_str).is_ok() {
             return Self::Proposal;
@@ -78,12 +78,10 @@ impl Edition {
         if name.starts_with("Intl") || OLD.contains(&name) {
             return Self::Es5;
         }
-        match FEATURES.binary_search_by_key(&name, |(feature, _)| feature) {
-            Ok(found) => FEATURES
-                .get(found)
-                .map_or(Self::Newer, |(_, year)| Self::Year(*year)),
-            Err(_) => Self::Newer,
-        }
+        let edition = FEATURES
+            .iter()
+            .find(|(_, features)| features.contains(&name));
+        edition.map_or(Self::Newer, |(year, _)| Self::Year(*year))
     }
 }
 
@@ -107,166 +105,222 @@ const OLD: [&str; 4] = [
     "intl-normative-optional",
 ];
 
-/// Features with the year of the edition that introduced them, sorted by name.
-const FEATURES: [(&str, u16); 158] = [
-    ("AggregateError", 2021),
-    ("Array.fromAsync", 2026),
-    ("Array.prototype.at", 2022),
-    ("Array.prototype.flat", 2019),
-    ("Array.prototype.flatMap", 2019),
-    ("Array.prototype.includes", 2016),
-    ("Array.prototype.values", 2015),
-    ("ArrayBuffer", 2015),
-    ("Atomics", 2017),
-    ("Atomics.waitAsync", 2024),
-    ("BigInt", 2020),
-    ("DataView", 2015),
-    ("DataView.prototype.getFloat32", 2015),
-    ("DataView.prototype.getFloat64", 2015),
-    ("DataView.prototype.getInt16", 2015),
-    ("DataView.prototype.getInt32", 2015),
-    ("DataView.prototype.getInt8", 2015),
-    ("DataView.prototype.getUint16", 2015),
-    ("DataView.prototype.getUint32", 2015),
-    ("DataView.prototype.setUint8", 2015),
-    ("Error.isError", 2026),
-    ("FinalizationRegistry", 2021),
-    ("Float16Array", 2025),
-    ("Float32Array", 2015),
-    ("Float64Array", 2015),
-    ("Int16Array", 2015),
-    ("Int32Array", 2015),
-    ("Int8Array", 2015),
-    ("IsHTMLDDA", 2019),
-    ("Map", 2015),
-    ("Math.sumPrecise", 2026),
-    ("Object.fromEntries", 2019),
-    ("Object.hasOwn", 2022),
-    ("Object.is", 2015),
-    ("Promise", 2015),
-    ("Promise.allSettled", 2020),
-    ("Promise.any", 2021),
-    ("Promise.prototype.finally", 2018),
-    ("Proxy", 2015),
-    ("Reflect", 2015),
-    ("Reflect.construct", 2015),
-    ("Reflect.set", 2015),
-    ("Reflect.setPrototypeOf", 2015),
-    ("RegExp.escape", 2025),
-    ("Set", 2015),
-    ("SharedArrayBuffer", 2017),
-    ("String.fromCodePoint", 2015),
-    ("String.prototype.at", 2022),
-    ("String.prototype.endsWith", 2015),
-    ("String.prototype.includes", 2015),
-    ("String.prototype.isWellFormed", 2024),
-    ("String.prototype.matchAll", 2020),
-    ("String.prototype.replaceAll", 2021),
-    ("String.prototype.toWellFormed", 2024),
-    ("String.prototype.trimEnd", 2019),
-    ("String.prototype.trimStart", 2019),
-    ("Symbol", 2015),
-    ("Symbol.asyncIterator", 2018),
-    ("Symbol.hasInstance", 2015),
-    ("Symbol.isConcatSpreadable", 2015),
-    ("Symbol.iterator", 2015),
-    ("Symbol.match", 2015),
-    ("Symbol.matchAll", 2020),
-    ("Symbol.prototype.description", 2019),
-    ("Symbol.replace", 2015),
-    ("Symbol.search", 2015),
-    ("Symbol.species", 2015),
-    ("Symbol.split", 2015),
-    ("Symbol.toPrimitive", 2015),
-    ("Symbol.toStringTag", 2015),
-    ("Symbol.unscopables", 2015),
-    ("TypedArray", 2015),
-    ("TypedArray.prototype.at", 2022),
-    ("Uint16Array", 2015),
-    ("Uint32Array", 2015),
-    ("Uint8Array", 2015),
-    ("Uint8ClampedArray", 2015),
-    ("WeakMap", 2015),
-    ("WeakRef", 2021),
-    ("WeakSet", 2015),
-    ("__getter__", 2017),
-    ("__proto__", 2015),
-    ("__setter__", 2017),
-    ("align-detached-buffer-semantics-with-web-reality", 2021),
-    ("arbitrary-module-namespace-names", 2022),
-    ("array-find-from-last", 2023),
-    ("array-grouping", 2024),
-    ("arraybuffer-transfer", 2024),
-    ("arrow-function", 2015),
-    ("async-functions", 2017),
-    ("async-iteration", 2018),
-    ("change-array-by-copy", 2023),
-    ("class", 2015),
-    ("class-fields-private", 2022),
-    ("class-fields-private-in", 2022),
-    ("class-fields-public", 2022),
-    ("class-methods-private", 2022),
-    ("class-static-block", 2022),
-    ("class-static-fields-private", 2022),
-    ("class-static-fields-public", 2022),
-    ("class-static-methods-private", 2022),
-    ("coalesce-expression", 2020),
-    ("computed-property-names", 2015),
-    ("const", 2015),
-    ("cross-realm", 2015),
-    ("default-parameters", 2015),
-    ("destructuring-assignment", 2015),
-    ("destructuring-binding", 2015),
-    ("dynamic-import", 2020),
-    ("error-cause", 2022),
-    ("exponentiation", 2016),
-    ("export-star-as-namespace-from-module", 2020),
-    ("for-in-order", 2020),
-    ("for-of", 2015),
-    ("generators", 2015),
-    ("globalThis", 2020),
-    ("hashbang", 2023),
-    ("import-attributes", 2025),
-    ("import.meta", 2020),
-    ("iterator-helpers", 2025),
-    ("iterator-sequencing", 2026),
-    ("json-modules", 2025),
-    ("json-parse-with-source", 2026),
-    ("json-superset", 2019),
-    ("let", 2015),
-    ("logical-assignment-operators", 2021),
-    ("new.target", 2015),
-    ("numeric-separator-literal", 2021),
-    ("object-rest", 2018),
-    ("object-spread", 2018),
-    ("optional-catch-binding", 2019),
-    ("optional-chaining", 2020),
-    ("promise-try", 2025),
-    ("promise-with-resolvers", 2024),
-    ("proxy-missing-checks", 2020),
-    ("regexp-dotall", 2018),
-    ("regexp-duplicate-named-groups", 2025),
-    ("regexp-lookbehind", 2018),
-    ("regexp-match-indices", 2022),
-    ("regexp-modifiers", 2025),
-    ("regexp-named-groups", 2018),
-    ("regexp-unicode-property-escapes", 2018),
-    ("regexp-v-flag", 2024),
-    ("resizable-arraybuffer", 2024),
-    ("rest-parameters", 2015),
-    ("set-methods", 2025),
-    ("stable-array-sort", 2019),
-    ("stable-typedarray-sort", 2020),
-    ("string-trimming", 2019),
-    ("super", 2015),
-    ("symbols-as-weakmap-keys", 2023),
-    ("tail-call-optimization", 2015),
-    ("template", 2015),
-    ("top-level-await", 2022),
-    ("u180e", 2016),
-    ("uint8array-base64", 2026),
-    ("upsert", 2026),
-    ("well-formed-json-stringify", 2019),
+/// The editions by their years, each with the features that it introduced.
+const FEATURES: &[(u16, &[&str])] = &[
+    (
+        2015,
+        &[
+            "Array.prototype.values",
+            "ArrayBuffer",
+            "DataView",
+            "DataView.prototype.getFloat32",
+            "DataView.prototype.getFloat64",
+            "DataView.prototype.getInt16",
+            "DataView.prototype.getInt32",
+            "DataView.prototype.getInt8",
+            "DataView.prototype.getUint16",
+            "DataView.prototype.getUint32",
+            "DataView.prototype.setUint8",
+            "Float32Array",
+            "Float64Array",
+            "Int16Array",
+            "Int32Array",
+            "Int8Array",
+            "Map",
+            "Object.is",
+            "Promise",
+            "Proxy",
+            "Reflect",
+            "Reflect.construct",
+            "Reflect.set",
+            "Reflect.setPrototypeOf",
+            "Set",
+            "String.fromCodePoint",
+            "String.prototype.endsWith",
+            "String.prototype.includes",
+            "Symbol",
+            "Symbol.hasInstance",
+            "Symbol.isConcatSpreadable",
+            "Symbol.iterator",
+            "Symbol.match",
+            "Symbol.replace",
+            "Symbol.search",
+            "Symbol.species",
+            "Symbol.split",
+            "Symbol.toPrimitive",
+            "Symbol.toStringTag",
+            "Symbol.unscopables",
+            "TypedArray",
+            "Uint16Array",
+            "Uint32Array",
+            "Uint8Array",
+            "Uint8ClampedArray",
+            "WeakMap",
+            "WeakSet",
+            "__proto__",
+            "arrow-function",
+            "class",
+            "computed-property-names",
+            "const",
+            "cross-realm",
+            "default-parameters",
+            "destructuring-assignment",
+            "destructuring-binding",
+            "for-of",
+            "generators",
+            "let",
+            "new.target",
+            "rest-parameters",
+            "super",
+            "tail-call-optimization",
+            "template",
+        ],
+    ),
+    (
+        2016,
+        &["Array.prototype.includes", "exponentiation", "u180e"],
+    ),
+    (
+        2017,
+        &[
+            "Atomics",
+            "SharedArrayBuffer",
+            "__getter__",
+            "__setter__",
+            "async-functions",
+        ],
+    ),
+    (
+        2018,
+        &[
+            "Promise.prototype.finally",
+            "Symbol.asyncIterator",
+            "async-iteration",
+            "object-rest",
+            "object-spread",
+            "regexp-dotall",
+            "regexp-lookbehind",
+            "regexp-named-groups",
+            "regexp-unicode-property-escapes",
+        ],
+    ),
+    (
+        2019,
+        &[
+            "Array.prototype.flat",
+            "Array.prototype.flatMap",
+            "IsHTMLDDA",
+            "Object.fromEntries",
+            "String.prototype.trimEnd",
+            "String.prototype.trimStart",
+            "Symbol.prototype.description",
+            "json-superset",
+            "optional-catch-binding",
+            "stable-array-sort",
+            "string-trimming",
+            "well-formed-json-stringify",
+        ],
+    ),
+    (
+        2020,
+        &[
+            "BigInt",
+            "Promise.allSettled",
+            "String.prototype.matchAll",
+            "Symbol.matchAll",
+            "coalesce-expression",
+            "dynamic-import",
+            "export-star-as-namespace-from-module",
+            "for-in-order",
+            "globalThis",
+            "import.meta",
+            "optional-chaining",
+            "proxy-missing-checks",
+            "stable-typedarray-sort",
+        ],
+    ),
+    (
+        2021,
+        &[
+            "AggregateError",
+            "FinalizationRegistry",
+            "Promise.any",
+            "String.prototype.replaceAll",
+            "WeakRef",
+            "align-detached-buffer-semantics-with-web-reality",
+            "logical-assignment-operators",
+            "numeric-separator-literal",
+        ],
+    ),
+    (
+        2022,
+        &[
+            "Array.prototype.at",
+            "Object.hasOwn",
+            "String.prototype.at",
+            "TypedArray.prototype.at",
+            "arbitrary-module-namespace-names",
+            "class-fields-private",
+            "class-fields-private-in",
+            "class-fields-public",
+            "class-methods-private",
+            "class-static-block",
+            "class-static-fields-private",
+            "class-static-fields-public",
+            "class-static-methods-private",
+            "error-cause",
+            "regexp-match-indices",
+            "top-level-await",
+        ],
+    ),
+    (
+        2023,
+        &[
+            "array-find-from-last",
+            "change-array-by-copy",
+            "hashbang",
+            "symbols-as-weakmap-keys",
+        ],
+    ),
+    (
+        2024,
+        &[
+            "Atomics.waitAsync",
+            "String.prototype.isWellFormed",
+            "String.prototype.toWellFormed",
+            "array-grouping",
+            "arraybuffer-transfer",
+            "promise-with-resolvers",
+            "regexp-v-flag",
+            "resizable-arraybuffer",
+        ],
+    ),
+    (
+        2025,
+        &[
+            "Float16Array",
+            "RegExp.escape",
+            "import-attributes",
+            "iterator-helpers",
+            "json-modules",
+            "promise-try",
+            "regexp-duplicate-named-groups",
+            "regexp-modifiers",
+            "set-methods",
+        ],
+    ),
+    (
+        2026,
+        &[
+            "Array.fromAsync",
+            "Error.isError",
+            "Math.sumPrecise",
+            "iterator-sequencing",
+            "json-parse-with-source",
+            "uint8array-base64",
+            "upsert",
+        ],
+    ),
 ];
 
 #[cfg(test)]
@@ -276,7 +330,7 @@ mod tests {
     fn edition(features: &[&str], since_2015: bool, intl: bool) -> String {
         let features: Vec<String> = features.iter().map(|name| (*name).into()).collect();
         let proposed = ["decorators".to_owned()];
-        Edition::of(
+        Edition::needed_by(
             Hints {
                 features: &features,
                 since_2015,
@@ -288,8 +342,14 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_in_order() {
-        assert!(FEATURES.is_sorted_by(|a, b| a.0 < b.0));
+    fn no_feature_is_in_two_editions() {
+        let mut seen = std::collections::HashSet::new();
+        assert!(
+            FEATURES
+                .iter()
+                .flat_map(|(_, features)| *features)
+                .all(|feature| seen.insert(feature))
+        );
     }
 
     #[test]

@@ -4,14 +4,13 @@ use std::borrow::Cow;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::case::HARNESS;
 use flotilla_messages::judge::{HARNESS_LOADED, PhaseSigns};
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::frontmatter::Frontmatter;
-use super::template::{Filling, Piece, argument, filled, has_harness, pieces};
+use super::template::{Filling, GoalError, Piece, argument, filled, has_harness, pieces};
 use crate::kind::EMPTY;
 use crate::kit::error::HostError;
 
@@ -176,7 +175,7 @@ impl Host {
     ///
     /// # Errors
     /// [`HostError::Shell`] if no kind has a shell of this name.
-    pub fn of_shell(shell: &Path) -> Result<Self, HostError> {
+    pub fn for_shell(shell: &Path) -> Result<Self, HostError> {
         let name = shell
             .file_name()
             .unwrap_or_default()
@@ -210,12 +209,13 @@ impl Host {
     ) -> Result<Self, HostError> {
         let file: HostFile =
             toml::from_str(text).map_err(|error| content(name, error.to_string().trim_end()))?;
-        let wrong = |detail: String| content(name, &detail);
+        let wrong = |error: GoalError| content(name, &error.to_string());
         let uncaught = Uncaught {
             pattern: file.error,
             phases: file.syntax_error,
         };
-        flotilla_judge::check_uncaught(&uncaught).map_err(|error| wrong(error.to_string()))?;
+        flotilla_judge::check_uncaught(&uncaught)
+            .map_err(|error| content(name, &error.to_string()))?;
         let script = Goal::read(&file.script).map_err(wrong)?;
         let raw = match &file.raw {
             Some(raw) => Goal::read(raw).map_err(wrong)?,
@@ -373,7 +373,7 @@ fn content(file: &str, detail: &str) -> HostError {
 }
 
 impl Goal {
-    fn read(file: &GoalFile) -> Result<Self, String> {
+    fn read(file: &GoalFile) -> Result<Self, GoalError> {
         let pieces = pieces(&file.file)?;
         // A compiled file that contains the test's text lies in another directory than the test. Imports are then
         // resolved there, unless the file also contains the test's path.
@@ -384,14 +384,8 @@ impl Goal {
             .map(|word| argument(word))
             .collect::<Result<_, _>>()?;
         match (file.harness.is_none(), args.contains(&Arg::Harness)) {
-            (true, true) => {
-                return Err(format!(
-                    "an argument is {HARNESS}, but 'harness' is missing"
-                ));
-            }
-            (false, false) => {
-                return Err(format!("'harness' is set, but no argument is {HARNESS}"));
-            }
+            (true, true) => return Err(GoalError::NoHarness),
+            (false, false) => return Err(GoalError::UnusedHarness),
             _ => {}
         }
         Ok(Self {
@@ -403,7 +397,7 @@ impl Goal {
     }
 
     /// The engine is started once for many tests, so only its own program may be among its arguments.
-    fn read_warm(file: &GoalFile) -> Result<Self, String> {
+    fn read_warm(file: &GoalFile) -> Result<Self, GoalError> {
         let goal = Self::read(file)?;
         let is_fixed = |piece: &Piece| matches!(piece, Piece::Text(_) | Piece::Prelude);
         let fits = goal
@@ -413,9 +407,11 @@ impl Goal {
             && goal
                 .harness()
                 .is_some_and(|pieces| pieces.iter().all(is_fixed));
-        fits.then_some(goal).ok_or_else(|| {
-            format!("[warm] takes only {HARNESS} in 'args', and only %{{prelude}} in 'harness'")
-        })
+        if fits {
+            Ok(goal)
+        } else {
+            Err(GoalError::NotWarm)
+        }
     }
 
     /// Returns the arguments for a test's file.

@@ -278,7 +278,7 @@ fn hermes_gets_its_test_methods() {
 
 #[test]
 fn shells_are_known_by_the_beginning_of_their_names() {
-    let kind = |shell: &str| Host::of_shell(Path::new(shell)).map(|host| host.kind);
+    let kind = |shell: &str| Host::for_shell(Path::new(shell)).map(|host| host.kind);
     for (shell, expected) in [
         ("/usr/bin/node", "node"),
         ("node20", "node"),

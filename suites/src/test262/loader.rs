@@ -5,60 +5,66 @@ use std::sync::Arc;
 
 use flotilla_messages::Program;
 
+use super::checkout::has_harness;
 use super::choice::{FeatureFilter, selector};
 use super::host::Host;
 use super::suite::Test262Suite;
 use crate::expectations::StatusFile;
+use crate::files::read_text_if_there;
 use crate::files::select::Pattern;
-use crate::kind::opening::Typed;
-use crate::kind::{Candidate, Loader, Opened, Opening, VariantChoice};
+use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, TreeKind, TreeRules, Typed};
 use crate::kit::error::{HostError, OpenError};
-use crate::v8::dialect::{Layout, SuiteRules, TEST262, looks_like_test262};
-use crate::v8::facts::{D8, RunFacts};
-use crate::v8::runner_source::SuiteConfig;
-use crate::v8::suites::walk_rules;
+use crate::kit::options::Options;
+use crate::v8::assumed_build;
 
-/// Opens a bare checkout: a tree that is one suite.
-#[derive(Clone, Debug)]
-pub struct Test262Loader {
+/// The name of a checkout's only suite.
+pub const SUITE: &str = "test262";
+/// The time limit in seconds, as in test262-harness.
+const TIMEOUT: f64 = 10.0;
+
+/// A bare checkout: a tree that is one suite, with one variant and no build.
+#[derive(Debug)]
+pub struct Test262Tree {
     run: Arc<RunFacts>,
 }
 
-impl Test262Loader {
-    /// Returns the loader for a run.
-    pub fn new(run: Arc<RunFacts>) -> Self {
-        Self { run }
+impl Test262Tree {
+    /// Reads a checkout.
+    ///
+    /// # Errors
+    /// The checkout lacks its harness, or an option is invalid.
+    pub fn read(options: Options) -> Result<Self, OpenError> {
+        if !has_harness(&options.root) {
+            return Err(OpenError::NoHarness(options.root.to_path_buf()));
+        }
+        let build = assumed_build(&options)?;
+        let run = RunFacts::new(options, SUITE.into(), TreeRules::new("d8", TIMEOUT), build)?;
+        Ok(Self { run: Arc::new(run) })
     }
 
-    fn rules(&self) -> Option<&'static SuiteRules> {
-        self.run.dialect.suites.find(TEST262)
-    }
-
-    fn open(&self, rules: &SuiteRules, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
         let run = &self.run;
-        let path = opening.dir.path().join(format!("{}.status", opening.name));
-        let bytes = run
-            .root()
-            .read_if_there(&path)
-            .map_err(|source| OpenError::Read {
-                path: path.clone(),
-                source,
-            })?;
+        let path = opening.dir.path().join(format!("{SUITE}.status"));
         // A checkout has no status file, unless a user wrote down what their engine does.
-        let bytes = bytes.unwrap_or_else(|| b"[]".to_vec());
-        let shown = path.strip_prefix(run.root()).unwrap_or(&path);
-        let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), opening.reading)?;
-        let program = run.program(D8);
-        let host = self.host(&program)?;
+        let text = read_text_if_there(run.root(), &path)?;
+        let status = StatusFile::read(
+            run.relative(&path),
+            text.as_deref().unwrap_or("[]"),
+            opening.reading,
+        )?;
+        let program = run.engine();
+        let host = match (&run.options.host, &program) {
+            (Some(name), _) => Host::named(name)?,
+            (None, Program::Builtin) => Host::builtin()?,
+            (None, Program::Shell(shell)) => Host::for_shell(Path::new(&shell.relative()))?,
+        };
         if run.options.warm.is_some() && host.warm.is_none() {
             return Err(HostError::Cold(host.kind).into());
         }
         let suite = Test262Suite {
-            walk: walk_rules(rules, &SuiteConfig::default(), false),
             host,
             features: FeatureFilter::read(run.root(), &run.options.features)?,
             program,
-            variants: VariantChoice::default(),
             ahead: Default::default(),
             run: Arc::clone(run),
         };
@@ -68,42 +74,21 @@ impl Test262Loader {
             ..Opened::default()
         })
     }
+}
 
-    /// Returns the host for the shell: the one given with `--host`, otherwise the one that fits the program.
-    fn host(&self, program: &Program) -> Result<Host, OpenError> {
-        Ok(match (&self.run.options.host, program) {
-            (Some(name), _) => Host::named(name)?,
-            (None, Program::Builtin) => Host::builtin()?,
-            (None, Program::Shell(shell)) => Host::of_shell(Path::new(&shell.relative()))?,
-        })
+impl TreeKind for Test262Tree {
+    fn facts(&self) -> &Arc<RunFacts> {
+        &self.run
+    }
+
+    fn only_suite(&self) -> Option<&'static str> {
+        Some(SUITE)
     }
 }
 
-impl Loader for Test262Loader {
-    fn is_root(dir: &Path) -> bool {
-        looks_like_test262(dir)
-    }
-
-    /// The whole checkout is the suite.
-    fn is_suite(_: &Path, _: &str) -> bool {
-        false
-    }
-
+impl Loader for Test262Tree {
     fn recognizes(&self, dir: &Path, _: &str) -> bool {
-        self.whole_tree().is_some() && dir == self.run.root().as_ref()
-    }
-
-    fn whole_tree(&self) -> Option<&'static str> {
-        (self.run.dialect.layout == Layout::Bare).then_some(TEST262)
-    }
-
-    fn unused_options(&self) -> Option<&'static str> {
-        let options = &self.run.options;
-        let given =
-            options.host.is_some() || !options.features.is_empty() || options.warm.is_some();
-        (given && self.whole_tree().is_none()).then_some(
-            "--host, --features and --warm are ignored: they apply only to a checkout of test262 itself",
-        )
+        dir == self.run.root().as_ref()
     }
 
     fn pattern(&self, dir: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {
@@ -111,13 +96,12 @@ impl Loader for Test262Loader {
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        let rules = self.rules().filter(|_| self.recognizes(&dir, name));
-        Ok(rules.map(|rules| Candidate {
+        Ok(self.recognizes(&dir, name).then(|| Candidate {
             name: name.to_owned(),
             dir,
             needs_build: false,
             also: None,
-            open: Box::new(|opening| self.open(rules, opening)),
+            open: Box::new(|opening| self.open(opening)),
         }))
     }
 }

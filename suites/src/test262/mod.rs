@@ -13,6 +13,7 @@
 //! V8's own test262 suite, with V8's rules, is in [`v8::suites`](crate::v8::suites).
 
 mod case;
+mod checkout;
 mod choice;
 mod edition;
 mod frontmatter;
@@ -24,8 +25,11 @@ mod suite;
 mod suite_kind;
 mod template;
 
+#[cfg(test)]
+use checkout::has_harness;
+pub use checkout::is_root;
 pub use edition::{Edition, Hints, proposed};
 pub use frontmatter::Frontmatter;
 pub use host::Host;
 pub use labels::area;
-pub(crate) use loader::Test262Loader;
+pub use loader::{SUITE, Test262Tree};

@@ -75,7 +75,7 @@ impl ReadAhead {
         };
         let is_worth_saving = outdated.lines().any(has_stamp);
         all.extend(outdated);
-        if let Some(file) = file.filter(|_| is_worth_saving) {
+        if is_worth_saving && let Some(file) = file {
             // Sorted, so that the next listing finds neighbours in the processor's cache.
             let mut lines: Vec<&str> = all
                 .lines
@@ -84,7 +84,9 @@ impl ReadAhead {
                 .collect();
             lines.sort_unstable();
             // If this fails, the next listing is only slower.
-            let _ = save(&file, lines.concat());
+            if let Err(error) = save(&file, lines.concat()) {
+                log::debug!("cannot save {}: {error}", file.display());
+            }
         }
         all
     }

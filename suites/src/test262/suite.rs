@@ -8,9 +8,8 @@ use flotilla_messages::Program;
 use super::choice::FeatureFilter;
 use super::host::Host;
 use super::read_ahead::ReadAhead;
-use crate::files::walk::WalkRules;
-use crate::kind::VariantChoice;
-use crate::v8::facts::RunFacts;
+
+use crate::kind::RunFacts;
 
 /// The directory of the tests, relative to the root.
 pub const TESTS: &str = "test";
@@ -19,16 +18,12 @@ pub const TESTS: &str = "test";
 pub struct Test262Suite {
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
-    /// The rules for which files are tests.
-    pub walk: WalkRules,
     /// How the engine's shell is started, and what it can do.
     pub host: Host,
     /// The features whose tests run.
     pub features: FeatureFilter,
     /// The program that runs the tests.
     pub program: Program,
-    /// The variants that the tests run in.
-    pub variants: VariantChoice,
     /// What a listing has read in advance.
     pub ahead: OnceLock<ReadAhead>,
 }

@@ -8,10 +8,13 @@ use flotilla_messages::{Program, Trial};
 use super::case::Test262Prepared;
 use super::read_ahead::ReadAhead;
 use super::suite::{TESTS, Test262Suite};
+use crate::files::read;
 use crate::files::select::NameFilter;
-use crate::files::walk::{FileKey, FoundFile, walk};
+use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
+use crate::kind::FileError;
+use crate::kind::TestError;
 use crate::kind::{
-    Bound, EMPTY, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
+    Bound, EMPTY, Engine, Needs, PreparedTest, Scoring, Source, SuiteKind, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 
@@ -33,25 +36,23 @@ impl SuiteKind for Arc<Test262Suite> {
             };
             visit(file.name, TestKey(key.pack()));
         };
+        let rules = WalkRules {
+            extensions: vec![EXTENSION.into()],
+            // As in test262-harness, these files are imported by tests, and are none themselves.
+            excluded_suffixes: vec!["_FIXTURE.js".into()],
+            ..WalkRules::all_files()
+        };
         walk(
             &self.run.root().at(self.tests_dir()),
-            &self.walk,
+            &rules,
             enter,
             visit,
             warnings,
         )
     }
 
-    fn variants(&self) -> &VariantChoice {
-        &self.variants
-    }
-
     fn programs(&self) -> Vec<&Program> {
         vec![&self.program]
-    }
-
-    fn runs(&self, _: TestKey, program: &Program) -> bool {
-        self.program == *program
     }
 
     /// Returns false: no host prints hashes of its allocations.
@@ -67,8 +68,8 @@ impl SuiteKind for Arc<Test262Suite> {
         false
     }
 
-    fn has_labels(&self) -> bool {
-        true
+    fn scoring(&self) -> Option<Scoring> {
+        Some(Scoring::ByFeature)
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {
@@ -93,9 +94,9 @@ impl SuiteKind for Arc<Test262Suite> {
         });
     }
 
-    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
         if !FileKey::unpack(test.key.0).utf8 {
-            return Err("its file name is not UTF-8".into());
+            return Err(FileError::NameNotUtf8.into());
         }
         let file = [TESTS, "/", test.name, EXTENSION].concat();
         if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
@@ -108,11 +109,7 @@ impl SuiteKind for Arc<Test262Suite> {
             )));
         }
         let path = self.run.root().join(&file);
-        let source = self
-            .run
-            .root()
-            .read(&path)
-            .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+        let source = read(self.run.root(), &path)?;
         Ok(Box::new(Test262Prepared::read(
             self, test.name, file, &source,
         )?))
@@ -120,8 +117,10 @@ impl SuiteKind for Arc<Test262Suite> {
 
     /// Returns `None` for the built-in shell, which is known to load its host.
     fn trial(&self) -> Option<Trial> {
-        (self.program != Program::Builtin)
-            .then(|| self.host.trial(self.program.clone(), &self.run.extra_flags))
+        (self.program != Program::Builtin).then(|| {
+            self.host
+                .trial(self.program.clone(), &self.run.build.extra_flags)
+        })
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.

@@ -32,22 +32,36 @@ const WORDS: &str = "%{compiled}, %{compiled-harness} and %{test}";
 /// The directive that makes a test strict (INTERPRETING.md, "Strict Mode").
 const DIRECTIVE: &str = "\"use strict\";\n";
 
+/// A mistake in a section of a host file that says how tests are run.
+#[derive(Debug, thiserror::Error)]
+pub enum GoalError {
+    #[error("unclosed placeholder '%{{'")]
+    Unclosed,
+    #[error("unknown placeholder '%{{{0}}}' (known: {PLACES})")]
+    Placeholder(String),
+    #[error("unknown placeholder in the argument '{0}' (known: {WORDS})")]
+    Argument(String),
+    #[error("an argument is {HARNESS}, but 'harness' is missing")]
+    NoHarness,
+    #[error("'harness' is set, but no argument is {HARNESS}")]
+    UnusedHarness,
+    #[error("[warm] takes only {HARNESS} in 'args', and only %{{prelude}} in 'harness'")]
+    NotWarm,
+}
+
 /// Parses the text of a compiled file.
 ///
 /// # Errors
 /// An unknown placeholder, or one that is not closed.
-pub fn pieces(text: &str) -> Result<Vec<Piece>, String> {
+pub fn pieces(text: &str) -> Result<Vec<Piece>, GoalError> {
     let mut found = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("%{") {
         if !before.is_empty() {
             found.push(Piece::Text(before.to_owned()));
         }
-        let (name, behind) = after.split_once('}').ok_or("unclosed placeholder '%{'")?;
-        found.push(
-            piece(name)
-                .ok_or_else(|| format!("unknown placeholder '%{{{name}}}' (known: {PLACES})"))?,
-        );
+        let (name, behind) = after.split_once('}').ok_or(GoalError::Unclosed)?;
+        found.push(piece(name).ok_or_else(|| GoalError::Placeholder(name.into()))?);
         rest = behind;
     }
     if !rest.is_empty() {
@@ -82,7 +96,7 @@ pub fn has_harness(pieces: &[Piece]) -> bool {
 ///
 /// # Errors
 /// An unknown placeholder, or one that must be the whole argument.
-pub fn argument(word: &str) -> Result<Arg, String> {
+pub fn argument(word: &str) -> Result<Arg, GoalError> {
     const TEST: &str = "%{test}";
     let arg = match word.split_once(TEST) {
         _ if word == COMPILED => Arg::Compiled,
@@ -101,9 +115,7 @@ pub fn argument(word: &str) -> Result<Arg, String> {
         _ => ["", ""],
     };
     match texts.iter().any(|text| text.contains("%{")) {
-        true => Err(format!(
-            "unknown placeholder in the argument '{word}' (known: {WORDS})"
-        )),
+        true => Err(GoalError::Argument(word.into())),
         false => Ok(arg),
     }
 }
@@ -286,18 +298,22 @@ mod tests {
         assert!(
             pieces("%{tset}")
                 .unwrap_err()
+                .to_string()
                 .starts_with("unknown placeholder '%{tset}' (known: %{prelude}")
         );
         assert!(pieces("%{quoted-quoted-path}").is_err() && pieces("%{path}").is_err());
-        assert_eq!(pieces("%{test").unwrap_err(), "unclosed placeholder '%{'");
+        assert_eq!(
+            pieces("%{test").unwrap_err().to_string(),
+            "unclosed placeholder '%{'"
+        );
         assert!(argument("%{prelude}").is_err() && argument("-f=%{compiled}").is_err());
     }
 
     #[test]
     fn arguments_name_files() {
-        assert_eq!(argument("%{compiled}"), Ok(Arg::Compiled));
-        assert_eq!(argument("%{compiled-harness}"), Ok(Arg::Harness));
-        assert_eq!(argument("-m"), Ok(Arg::Text("-m".into())));
+        assert_eq!(argument("%{compiled}").unwrap(), Arg::Compiled);
+        assert_eq!(argument("%{compiled-harness}").unwrap(), Arg::Harness);
+        assert_eq!(argument("-m").unwrap(), Arg::Text("-m".into()));
         let module = argument("--module-file=%{test}").unwrap();
         assert_eq!(
             filled(&module, "test/a.js").relative(),

@@ -11,4 +11,4 @@ mod variables;
 
 pub use host::host_arch;
 pub use locate::config_of;
-pub use properties::Build;
+pub use properties::V8Build;

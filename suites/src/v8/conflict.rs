@@ -4,15 +4,17 @@
 
 use std::borrow::Cow;
 
-use crate::kind::TestFlags;
+use crate::kind::{TestFlags, Variant};
 use crate::v8::dialect::Contradictions;
-use crate::v8::tables::{Lists, Tables, VARIANTS_FILE};
+use crate::v8::tables::{Tables, VARIANTS_FILE};
 
 /// Flags of a table that contradict a variant, a build or an extra flag.
 #[derive(Clone, Debug)]
 struct RuleEntry {
     /// The table's entry, such as `INCOMPATIBLE_FLAGS_PER_VARIANT["stress"]`.
     rule: String,
+    /// The variant that the flags contradict, if the entry is about one.
+    variant: Option<String>,
     /// The extra flag that the flags contradict, if the entry is about one.
     with: Option<Flag>,
     flags: Vec<Flag>,
@@ -76,103 +78,95 @@ impl Flag {
     }
 }
 
-/// The rules by which the flags of a test are contradictory, under one variant or before variants are applied.
+/// The rules by which the flags of a test are contradictory.
 #[derive(Clone, Debug)]
 pub struct Conflicts {
     rules: Contradictions,
-    /// The variant's flags; `None` before variants are applied.
-    variant: Option<Vec<String>>,
+    variants: Vec<Variant>,
     /// In V8's order: entries about the variant, the build, the extra flags.
     entries: Vec<RuleEntry>,
 }
 
 impl Conflicts {
-    /// Collects the rules that apply under a variant, or before variants are applied. `holds` returns whether a status
-    /// variable is true. If it returns `None` because the build does not define the variable, no rule about the
-    /// variable applies.
+    /// Collects the rules that apply to a build. `holds` returns whether a status variable is true. If it returns `None`
+    /// because the build does not define the variable, no rule about the variable applies.
     pub fn new(
         tables: &Tables,
         rules: Contradictions,
-        variant: Option<&str>,
         holds: impl Fn(&str) -> Option<bool>,
     ) -> Self {
-        let table = |name: &str, lists: &Lists, applies: &dyn Fn(&str) -> bool| -> Vec<RuleEntry> {
-            let entries = lists.iter().filter(|(key, _)| applies(key));
-            let entry = |(key, flags): &(String, Vec<String>)| RuleEntry {
-                rule: format!("{name}[\"{key}\"]"),
-                with: None,
-                flags: flags.iter().map(|flag| Flag::new(flag)).collect(),
-            };
-            entries.map(entry).collect()
+        let entry = |table: &str, key: &str, flags: &[String]| RuleEntry {
+            rule: format!("INCOMPATIBLE_FLAGS_PER_{table}[\"{key}\"]"),
+            variant: None,
+            with: None,
+            flags: flags.iter().map(|flag| Flag::new(flag)).collect(),
         };
-        let mut entries = table(
-            "INCOMPATIBLE_FLAGS_PER_VARIANT",
-            &tables.per_variant,
-            &|key| variant == Some(key),
-        );
-        // From V8 11.1 on, variables can be negated: "!code_comments".
-        entries.extend(table(
-            "INCOMPATIBLE_FLAGS_PER_BUILD_VARIABLE",
-            &tables.per_build,
-            &|key| match key.strip_prefix('!') {
+        let mut entries = Vec::new();
+        for (variant, flags) in &tables.per_variant {
+            entries.push(RuleEntry {
+                variant: Some(variant.clone()),
+                ..entry("VARIANT", variant, flags)
+            });
+        }
+        for (key, flags) in &tables.per_build {
+            // From V8 11.1 on, variables can be negated: "!code_comments".
+            let applies = match key.strip_prefix('!') {
                 Some(variable) => holds(variable) == Some(false),
                 None => holds(key) == Some(true),
-            },
-        ));
-        let of_extra = table(
-            "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG",
-            &tables.per_extra_flag,
-            &|_| true,
-        );
-        let keys = tables.per_extra_flag.iter().map(|(key, _)| Flag::new(key));
-        entries.extend(
-            of_extra
-                .into_iter()
-                .zip(keys)
-                .map(|(entry, key)| RuleEntry {
-                    with: Some(key),
-                    ..entry
-                }),
-        );
-        let own =
-            variant.and_then(|variant| tables.variants.iter().find(|known| known.name == variant));
-        let variant = own.map(|variant| variant.flags.clone());
+            };
+            if applies {
+                entries.push(entry("BUILD_VARIABLE", key, flags));
+            }
+        }
+        for (extra, flags) in &tables.per_extra_flag {
+            entries.push(RuleEntry {
+                with: Some(Flag::new(extra)),
+                ..entry("EXTRA_FLAG", extra, flags)
+            });
+        }
         Self {
             rules,
-            variant,
+            variants: tables.variants.clone(),
             entries,
         }
     }
 
-    /// Returns why a test with these flags is expected to fail, if it is. The last of several reasons counts, as in V8.
-    pub fn reason(&self, flags: TestFlags<'_>) -> Option<String> {
+    /// Returns why a test with these flags is expected to fail, if it is. `variant` is `None` before variants are applied.
+    pub fn reason(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
         let extra = self.heeded(flags.extra);
-        let (all, without_extra) = match self.rules.whole_command {
-            true => (self.heeded(flags.all), self.heeded(flags.without_extra)),
-            false => (self.heeded(flags.file), Vec::new()),
-        };
-        let without_extra = if self.rules.whole_command {
-            &without_extra
+        // Until V8 13.1, the tables are checked against the test's own flags alone. Later they are checked against the whole
+        // command line, except that an extra flag is never checked against the other extra flags.
+        let all = self.heeded(if self.rules.whole_command {
+            flags.all
         } else {
-            &all
-        };
-        let of_tables = self.entries.iter().rev().find_map(|entry| {
-            let (among, other) = match &entry.with {
+            flags.file
+        });
+        let without_extra = self.heeded(if self.rules.whole_command {
+            flags.without_extra
+        } else {
+            flags.file
+        });
+
+        // V8 goes through all entries and keeps the last reason that it finds, so the search runs backwards.
+        let by_tables = self.entries.iter().rev().find_map(|entry| {
+            if entry.variant.is_some() && entry.variant.as_deref() != variant {
+                return None;
+            }
+            let (among, extra_flag) = match &entry.with {
                 None => (&all, None),
-                Some(key) => (without_extra, Some(key.find(&extra)?)),
+                Some(key) => (&without_extra, Some(key.find(&extra)?)),
             };
             let contradicts = |flag: &&Flag| match flag.find(among) {
-                Some(found) => !(self.rules.same_flag_agrees && other == Some(found)),
+                Some(found) => !(self.rules.same_flag_agrees && extra_flag == Some(found)),
                 None => false,
             };
-            entry
-                .flags
-                .iter()
-                .rfind(contradicts)
-                .map(|flag| (entry.rule.as_str(), flag.text.clone()))
+            let flag = entry.flags.iter().rfind(contradicts)?;
+            Some((entry.rule.as_str(), flag.text.clone()))
         });
-        let (rule, flag) =
-            of_tables.or_else(|| Some(("Flag negations", self.negation(all, extra)?)))?;
+        let (rule, flag) = match by_tables {
+            Some(found) => found,
+            None => ("Flag negations", self.negation(variant, all, extra)?),
+        };
         Some(format!(
             "Rule {rule} in {VARIANTS_FILE} expected a flag contradiction error with {flag}."
         ))
@@ -195,6 +189,7 @@ impl Conflicts {
     /// Returns the opposite of the last flag whose opposite is also given.
     fn negation<'a>(
         &'a self,
+        variant: Option<&str>,
         mut all: Vec<Cow<'a, str>>,
         extra: Vec<Cow<'a, str>>,
     ) -> Option<String> {
@@ -204,7 +199,11 @@ impl Conflicts {
         if !self.rules.whole_command {
             // Before V8 13.2, negations are only looked for under a variant.
             all.extend(extra);
-            all.extend(self.heeded(self.variant.as_ref()?));
+            let variant = self
+                .variants
+                .iter()
+                .find(|known| Some(known.name.as_str()) == variant)?;
+            all.extend(self.heeded(&variant.flags));
         }
         if self.rules.values_lack_negation {
             all.retain(|flag| !flag.contains('='));
@@ -249,7 +248,6 @@ mod tests {
     use super::*;
     use crate::kit::options::Framework;
     use crate::v8::dialect::{NEWEST, V9_2};
-    use crate::v8::tables::Variant;
 
     fn tables() -> Tables {
         let list = |pairs: &[(&str, &[&str])]| {
@@ -342,7 +340,7 @@ mod tests {
             extra: &extra,
             file: &file,
         };
-        Conflicts::new(&tables, rules, variant, holds(lite)).reason(flags)
+        Conflicts::new(&tables, rules, holds(lite)).reason(variant, flags)
     }
 
     fn why(variant: &str, lite: bool, extra: &[&str], flags: &[&str]) -> Option<String> {
@@ -362,7 +360,7 @@ mod tests {
             ..TestFlags::default()
         };
         assert_eq!(
-            Conflicts::new(&tables, V9_2.contradictions, None, holds(true)).reason(flags),
+            Conflicts::new(&tables, V9_2.contradictions, holds(true)).reason(None, flags),
             None
         );
     }

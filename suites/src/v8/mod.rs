@@ -1,32 +1,24 @@
-//! The rules of V8's own runner, by version, and the data of a V8 tree and its build.
+//! V8's trees, from version 3.14 on, by the rules of their own runner `tools/run-tests.py`.
 //!
-//! | module | holds |
-//! |---|---|
-//! | `dialect` | everything that differs between versions, as data |
-//! | `tables` | the tree's tables: variants, groups, incompatible flags |
-//! | `newer_tables` | the same in trees after V8 13.8, whose Python evaluates them |
-//! | `own_listing` | asks the tree's own runner what it would run |
-//! | `runner_source` | rules that the tree's runner states in code |
-//! | `build`, `mode` | the build, and the variables of conditions |
-//! | `conflict` | flags that contradict each other |
-//! | `sanitizers` | environment variables for sanitizers |
-//! | `facts`, `flags` | what all tests of a run share |
-//! | `suites` | the kind of V8's own suites |
-//! | `frontmatter` | test262's frontmatter with the quirks of V8's reader |
-//!
-//! Invariant: no version number is compared outside of `dialect`.
+//! [`V8Tree::read`] is the way in. It detects the tree's version, whose rules are a [`dialect`]: plain data, and the only place
+//! where version numbers are compared. What a tree states itself takes precedence over its dialect: its [`tables`] of
+//! variants, groups and flags, and rules that can be recognised in the code of its runner ([`runner_source`]). From these and
+//! the [`build`] follow the facts of the run. The [`suites`] then find the tests and put their command lines together.
 
-pub mod build;
-pub mod conflict;
-pub mod dialect;
-pub mod facts;
-mod flags;
-pub mod frontmatter;
-pub mod mode;
+mod build;
+mod conditions;
+mod conflict;
+mod dialect;
+
+mod mode;
 mod newer_tables;
-pub mod own_listing;
-pub mod runner_source;
+mod own_listing;
+mod runner_source;
 mod sanitizers;
-pub mod suites;
+mod suites;
 mod table_file;
-pub mod tables;
+mod tables;
+mod tree;
+
+pub use build::host_arch;
+pub use tree::{V8Tree, assumed_build, foreign_build, is_suite};

@@ -1,37 +1,9 @@
-//! Modes of builds: release, debug and the modes in between.
+//! What the modes of builds mean to V8's runner.
 
+use crate::kind::Mode;
 use crate::kit::error::OpenError;
 
-/// The mode of a build.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// Optimized, without checks.
-    Release,
-    /// Optimized, with checks. Status files and time limits treat it as a debug build.
-    ReleaseWithDchecks,
-    /// A debug build.
-    Debug,
-    /// Classic trees: a debug build with optimizations.
-    OptDebug,
-    /// Classic trees: a release build with checks. Status files treat it as a debug build.
-    TryRelease,
-    /// Classic trees: [`Self::TryRelease`] with slow checks.
-    SlowRelease,
-}
-
 impl Mode {
-    /// Returns the name that V8's runner gives the mode.
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Release => "release",
-            Self::ReleaseWithDchecks => "release+dchecks",
-            Self::Debug => "debug",
-            Self::OptDebug => "optdebug",
-            Self::TryRelease => "tryrelease",
-            Self::SlowRelease => "slowrelease",
-        }
-    }
-
     /// The values of `--mode` in classic trees.
     const CLASSIC: [Self; 5] = [
         Self::Release,

@@ -10,12 +10,13 @@ use flotilla_os::ReadRoot;
 use serde::Deserialize;
 
 use super::dialect::Dialect;
-use super::mode::Mode;
+use crate::kind::{Mode, Variant};
+use crate::kit::owned;
+
 use super::runner_source::{self, StatusWords};
-use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS, Variant};
+use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS};
 use super::tables::{
     BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order,
-    owned,
 };
 use crate::files::python::PythonScript;
 use crate::kit::error::ListError;

@@ -2,10 +2,10 @@
 
 use std::ffi::OsString;
 
-use super::facts::RunFacts;
+use super::V8Tree;
 use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
-use crate::kind::RunnerQuery;
+use crate::kind::{RunFacts, RunnerQuery};
 use crate::kit::options::Framework;
 
 const SCRIPT: PythonScript = PythonScript {
@@ -14,15 +14,38 @@ const SCRIPT: PythonScript = PythonScript {
     max_output: PythonScript::MAX_LISTING,
 };
 
-/// Returns the question for a run. `tests` are in the form that V8's runner takes: see [`selection`].
-pub fn query(run: &RunFacts, tests: Vec<String>) -> RunnerQuery {
+/// Returns the question about the tests that these selectors select.
+pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
+    let run = &tree.run;
     let mut args = options(run);
-    args.extend(tests.into_iter().map(OsString::from));
+    // The runner resolves groups itself, so that a wrong table of them shows.
+    let typed = &run.options.tests;
+    let groups: Vec<&String> = run
+        .groups
+        .iter()
+        .map(|(name, _)| name)
+        .filter(|name| typed.contains(name))
+        .collect();
+    let has_only_groups = groups.len() == typed.len();
+    args.extend(groups.into_iter().map(OsString::from));
+
+    let mut widened = Vec::new();
+    for selector in selectors
+        .iter()
+        .filter(|selector| selector.is_typed() || !has_only_groups)
+    {
+        let text = selection(selector).unwrap_or_else(|| {
+            widened.push(selector.suite.clone());
+            format!("{}/*", selector.suite)
+        });
+        args.push(text.into());
+    }
     RunnerQuery {
         runner: "tools/run-tests.py",
         script: SCRIPT,
         args,
-        is_built: run.build.config.is_some(),
+        is_built: tree.build.config.is_some(),
+        widened,
     }
 }
 
@@ -30,7 +53,7 @@ pub fn query(run: &RunFacts, tests: Vec<String>) -> RunnerQuery {
 fn options(run: &RunFacts) -> Vec<OsString> {
     let options = &run.options;
     let mut args = vec![
-        option("--test-root", run.test_root()),
+        option("--test-root", &run.test_root),
         option(
             "--outdir",
             run.build.dir.as_ref().unwrap_or(&options.outdir),
@@ -93,7 +116,7 @@ fn options(run: &RunFacts) -> Vec<OsString> {
 }
 
 /// Returns the argument by which V8's runner selects the same tests as a selector; `None` if it has no such form.
-pub fn selection(selector: &Selector) -> Option<String> {
+fn selection(selector: &Selector) -> Option<String> {
     let suite = &selector.suite;
     match &selector.pattern {
         Pattern::All => Some(format!("{suite}/*")),

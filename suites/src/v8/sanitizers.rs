@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::kit::options::Options;
-use crate::v8::build::{Build, host_arch};
+use crate::kit::owned;
+use crate::v8::build::{V8Build, host_arch};
 use crate::v8::dialect::{Dialect, Layout, Property};
 
 /// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
@@ -19,121 +20,96 @@ const TSAN_SUPPRESSIONS: &str = "tools/sanitizers/tsan_suppressions.txt";
 /// Returns the environment variables for the tests of a build. The value from the caller's own environment is appended
 /// last, where it takes precedence.
 pub fn environment(
-    build: &Build,
+    build: &V8Build,
     options: &Options,
     dialect: &Dialect,
 ) -> BTreeMap<String, String> {
-    let classic = dialect.layout == Layout::PerMode;
-    let symbolizer = || -> Vec<String> {
-        let native_arm64 =
-            cfg!(target_os = "linux") && build.arch == "arm64" && host_arch() == "arm64";
-        let path = dialect
-            .arm64_symbolizer
-            .filter(|_| native_arm64)
-            .unwrap_or(SYMBOLIZER);
-        let there = options.root.join(path).is_file();
-        there
-            .then(|| format!("external_symbolizer_path={path}"))
-            .into_iter()
-            .collect()
-    };
-    let words = |words: &[&str]| {
-        words
-            .iter()
-            .map(|word| (*word).to_owned())
-            .collect::<Vec<_>>()
-    };
-    let mut variables: Vec<(&str, Vec<String>, &str)> = Vec::new();
-    if build.has(Property::Asan) {
+    let is_classic = dialect.layout == Layout::PerMode;
+    let symbolizer = symbolizer(build, options, dialect);
+    let mut variables: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+
+    // The options for coverage replace those of AddressSanitizer, as in V8.
+    if let Some(dir) = &options.coverage_dir {
+        let words = variables.entry("ASAN_OPTIONS").or_default();
+        words.extend(["coverage=1".into(), format!("coverage_dir={}", quoted(dir))]);
+        words.extend(symbolizer.clone());
+        if !is_classic {
+            words.push("allow_user_segv_handler=1".into());
+        }
+    } else if build.has(Property::Asan) {
+        let words = variables.entry("ASAN_OPTIONS").or_default();
+        words.extend(symbolizer.clone());
+        if !is_classic {
+            words.extend(owned(&[
+                "allow_user_segv_handler=1",
+                "allocator_may_return_null=1",
+            ]));
+        }
+        if build.has(Property::ComponentBuild) {
+            words.extend(owned(dialect.asan_options_of_components));
+        }
         // LeakSanitizer cannot work beside the watchpoints of that API, which use ptrace.
         let may_leak = dialect.corruption_api_leaks && build.is("memory_corruption_api");
-        let more: &[&str] = if classic {
-            &[]
-        } else if cfg!(target_os = "linux") && !may_leak {
-            &[
-                "allow_user_segv_handler=1",
-                "allocator_may_return_null=1",
-                "detect_leaks=1",
-            ]
-        } else {
-            &[
-                "allow_user_segv_handler=1",
-                "allocator_may_return_null=1",
-                "detect_leaks=0",
-            ]
-        };
-        let (first, leaks) = more.split_at(more.len().saturating_sub(1));
-        let components = match build.has(Property::ComponentBuild) {
-            true => words(dialect.asan_options_of_components),
-            false => Vec::new(),
-        };
-        variables.push((
-            "ASAN_OPTIONS",
-            [symbolizer(), words(first), components, words(leaks)].concat(),
-            ":",
-        ));
+        if !is_classic {
+            words.push(format!(
+                "detect_leaks={}",
+                u8::from(cfg!(target_os = "linux") && !may_leak)
+            ));
+        }
     }
-    if build.has(Property::Ubsan) {
-        variables.push((
-            "UBSAN_OPTIONS",
-            [words(&["print_stacktrace=1"]), symbolizer()].concat(),
-            ":",
-        ));
-    } else if build.has(Property::Cfi) {
-        let all = [
-            words(&["print_stacktrace=1", "print_summary=1", "symbolize=1"]),
-            symbolizer(),
-        ]
-        .concat();
-        variables.push(("UBSAN_OPTIONS", all, ":"));
+    if build.has(Property::Ubsan) || build.has(Property::Cfi) {
+        let words = variables.entry("UBSAN_OPTIONS").or_default();
+        words.push("print_stacktrace=1".into());
+        if !build.has(Property::Ubsan) {
+            words.extend(owned(&["print_summary=1", "symbolize=1"]));
+        }
+        words.extend(symbolizer.clone());
     }
     if build.has(Property::Msan) {
-        variables.push(("MSAN_OPTIONS", symbolizer(), ":"));
+        // V8 sets the variable even if its value is empty.
+        variables.insert("MSAN_OPTIONS", Vec::from_iter(symbolizer.clone()));
     }
     if build.has(Property::Tsan) {
-        let known = options.root.join(TSAN_SUPPRESSIONS).is_file();
-        let known = known
-            .then(|| format!("suppressions={TSAN_SUPPRESSIONS}"))
-            .into_iter()
-            .collect();
-        let rest = words(&[
+        let words = variables.entry("TSAN_OPTIONS").or_default();
+        words.extend(symbolizer);
+        if options.root.join(TSAN_SUPPRESSIONS).is_file() {
+            words.push(format!("suppressions={TSAN_SUPPRESSIONS}"));
+        }
+        words.extend(owned(&[
             "exit_code=0",
             "report_thread_leaks=0",
             "history_size=7",
             "report_destroy_locked=0",
-        ]);
-        variables.push(("TSAN_OPTIONS", [symbolizer(), known, rest].concat(), " "));
+        ]));
     }
-    // In V8, this replaces the ASAN_OPTIONS from above.
-    if let Some(dir) = &options.coverage_dir {
-        variables.retain(|(name, ..)| *name != "ASAN_OPTIONS");
-        let dir = format!("coverage_dir={}", quoted(dir));
-        let more: &[&str] = if classic {
-            &[]
-        } else {
-            &["allow_user_segv_handler=1"]
-        };
-        variables.push((
-            "ASAN_OPTIONS",
-            [words(&["coverage=1"]), vec![dir], symbolizer(), words(more)].concat(),
-            ":",
-        ));
-    }
+
     let mut environment = BTreeMap::new();
-    for (name, mut words, between) in variables {
+    for (name, mut words) in variables {
         words.extend(options.sanitizer_options.get(name).cloned());
-        // V8 sets a variable even if its value is empty.
-        environment.insert(name.to_owned(), words.join(between));
+        let separator = if name == "TSAN_OPTIONS" { " " } else { ":" };
+        environment.insert(name.into(), words.join(separator));
     }
     if build.is("sandbox_hardware_support") {
-        environment.extend(
-            dialect
-                .hardware_sandbox_env
-                .iter()
-                .map(|(name, value)| ((*name).into(), (*value).into())),
-        );
+        for &(name, value) in dialect.hardware_sandbox_env {
+            environment.insert(name.into(), value.into());
+        }
     }
     environment
+}
+
+/// Returns the option that names the tree's symbolizer, if the tree has one.
+fn symbolizer(build: &V8Build, options: &Options, dialect: &Dialect) -> Option<String> {
+    let is_native_arm64 =
+        cfg!(target_os = "linux") && build.arch == "arm64" && host_arch() == "arm64";
+    let path = match dialect.arm64_symbolizer {
+        Some(path) if is_native_arm64 => path,
+        _ => SYMBOLIZER,
+    };
+    options
+        .root
+        .join(path)
+        .is_file()
+        .then(|| format!("external_symbolizer_path={path}"))
 }
 
 /// Formats a path for a sanitizer: a path with characters that separate options is quoted.
@@ -172,7 +148,7 @@ mod tests {
             ..Options::default()
         };
         change(&mut options);
-        let build = Build::read(&options, dialect, false).unwrap();
+        let build = V8Build::read(&options, dialect, false).unwrap();
         environment(&build, &options, dialect)
     }
 

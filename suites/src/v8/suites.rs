@@ -13,6 +13,7 @@
 
 mod case;
 mod directives;
+mod frontmatter;
 mod judging;
 mod listed;
 mod loader;
@@ -26,6 +27,3 @@ mod test262;
 mod test262_classic;
 mod walk_rules;
 mod wasm;
-
-pub use loader::V8Loader;
-pub use walk_rules::walk_rules;

@@ -5,20 +5,9 @@ use std::path::{Path, PathBuf};
 
 use flotilla_os::ReadRoot;
 
+use crate::kind::{Lists, Variant};
 use crate::kit::error::OpenError;
 use crate::syntax::python::{Module, ModuleValue};
-
-/// Names with lists of strings, in source order.
-pub type Lists = Vec<(String, Vec<String>)>;
-
-/// A variant and its flags.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Variant {
-    /// The variant's name.
-    pub name: String,
-    /// The variant's flags.
-    pub flags: Vec<String>,
-}
 
 /// A shape that tables have, and how such a table is read.
 pub(super) struct Shape<T> {

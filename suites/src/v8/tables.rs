@@ -3,15 +3,16 @@
 //! They are read from the tree's own `tools/testrunner`. Up to V8 13.8 they are literals, and missing ones come from the
 //! dialect. For later trees, see `newer_tables`.
 
+use flotilla_os::ReadRoot;
+
+use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
+use crate::kit::owned;
 use crate::syntax::python::ModuleValue;
 use crate::v8::dialect::{Dialect, Layout, Part};
 use crate::v8::runner_source::{self, StatusWords};
 use crate::v8::table_file::TableFile;
-pub use crate::v8::table_file::{Lists, Variant};
-use flotilla_messages::nearest::nearest;
-use flotilla_os::ReadRoot;
 
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -69,8 +70,6 @@ pub struct TableProblems {
     pub is_fatal: bool,
 }
 
-/// The only variant of builds that allow no other, and of tests marked NO_VARIANTS.
-pub const DEFAULT: &str = "default";
 /// The file that defines the variants, from 2016 on.
 pub const VARIANTS_FILE: &str = "tools/testrunner/local/variants.py";
 /// The file with the aliases of variants, from 2017 on.
@@ -88,6 +87,29 @@ const RUN_TESTS: &str = "tools/run-tests.py";
 const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
 
 impl Tables {
+    /// Returns the tables that apply outside of V8's trees: one variant, and the dialect's factors for time limits.
+    pub fn without_tree(dialect: &Dialect) -> Self {
+        Self {
+            variants: Variants::only_default().all,
+            random_gc_stress_flags: owned(RANDOM_GC_STRESS_FLAGS),
+            slow_archs: owned(dialect.timeouts.slow_archs),
+            factors: dialect_factors(dialect),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the variants with their aliases.
+    pub fn to_variants(&self) -> Variants {
+        Variants {
+            all: self.variants.clone(),
+            fast: self.fast.clone(),
+            aliases: self.aliases.clone(),
+            file: VARIANTS_FILE,
+            doubts: self.problems.doubts.clone(),
+            are_unknown: self.problems.is_fatal,
+        }
+    }
+
     /// Reads the tables of a tree up to V8 13.8.
     ///
     /// # Errors
@@ -109,15 +131,9 @@ impl Tables {
             Some(all) => all,
             None => dialect_variants(dialect),
         };
-        let slow = variants
-            .strings("SLOW_VARIANTS")?
-            .unwrap_or_else(|| owned(dialect.slow_variants));
-        let fast = variants
-            .strings("FAST_VARIANTS")?
-            .unwrap_or_else(|| owned(&["default"]));
-        let or = |found: Option<Vec<String>>, fallback: &[&str]| {
-            found.unwrap_or_else(|| owned(fallback))
-        };
+        let slow = or(variants.strings("SLOW_VARIANTS")?, dialect.slow_variants);
+        let fast = or(variants.strings("FAST_VARIANTS")?, &["default"]);
+
         Ok(Self {
             variants: in_order(all, &slow, &fast),
             aliases: match standard.lists("VARIANT_ALIASES")? {
@@ -173,9 +189,9 @@ impl Tables {
             own if own.exists => own,
             _ => TableFile::open(root, RUN_TESTS)?,
         };
-        let or = |found: Option<Vec<String>>, fallback: &[&str]| {
-            found.unwrap_or_else(|| owned(fallback))
-        };
+
+        // Each table has moved or changed its form several times in these years. The newest place
+        // is tried first, then the older ones, and last the dialect.
         let all = match variants.variants("ALL_VARIANT_FLAGS")? {
             Some(all) => all,
             None => match variants.classic_variants()? {
@@ -245,51 +261,6 @@ impl Tables {
             order: dialect.order.to_vec(),
             ..Self::default()
         })
-    }
-
-    /// Returns the variants that a comma-separated list of names and aliases stands for, in the order they run. `None`
-    /// stands for `dev`.
-    ///
-    /// # Errors
-    /// A name that is neither a variant nor an alias, or tables whose problems are fatal.
-    pub fn select(&self, list: Option<&str>) -> Result<Vec<Variant>, OpenError> {
-        if self.problems.is_fatal {
-            return Err(OpenError::NoTables(self.problems.doubts.clone()));
-        }
-        let list = list.filter(|list| !list.is_empty()).unwrap_or("dev");
-        // As the only name, this variant stands for all of `exhaustive`.
-        let list = if list == "infra_staging" {
-            "exhaustive"
-        } else {
-            list
-        };
-        let mut wanted: Vec<&str> = Vec::new();
-        for name in list.split(',').map(str::trim) {
-            match self.aliases.iter().find(|(alias, _)| alias == name) {
-                Some((_, names)) => wanted.extend(names.iter().map(String::as_str)),
-                None => wanted.push(name),
-            }
-        }
-        let names = || self.variants.iter().map(|variant| variant.name.as_str());
-        if let Some(unknown) = wanted
-            .iter()
-            .find(|wanted| !names().any(|name| name == **wanted))
-        {
-            let aliases = || self.aliases.iter().map(|(alias, _)| alias.as_str());
-            return Err(OpenError::UnknownVariant {
-                name: (*unknown).into(),
-                nearest: nearest(unknown, names().chain(aliases())).map(String::from),
-                variants: names().map(String::from).collect(),
-                aliases: aliases().map(String::from).collect(),
-                doubts: self.problems.doubts.clone().into(),
-            });
-        }
-        Ok(self
-            .variants
-            .iter()
-            .filter(|variant| wanted.contains(&variant.name.as_str()))
-            .cloned()
-            .collect())
     }
 }
 
@@ -368,10 +339,6 @@ fn dialect_factors(dialect: &Dialect) -> Vec<(String, f64)> {
         .collect()
 }
 
-pub(super) fn owned(texts: &[&str]) -> Vec<String> {
-    texts.iter().map(|text| (*text).into()).collect()
-}
-
 fn dialect_variants(dialect: &Dialect) -> Vec<Variant> {
     let variant = |(name, flags): &(&str, &[&str])| Variant {
         name: (*name).into(),
@@ -396,6 +363,11 @@ pub(super) fn in_order(
         }
     });
     variants
+}
+
+/// Returns the list that the tree has, or else that of its dialect.
+fn or(found: Option<Vec<String>>, fallback: &[&str]) -> Vec<String> {
+    found.unwrap_or_else(|| owned(fallback))
 }
 
 #[cfg(test)]
@@ -444,10 +416,13 @@ mod tests {
         let tables = tables.unwrap();
         assert_eq!(names(&tables.variants), ["slow", "b", "a", "default"]);
         assert_eq!(
-            names(&tables.select(Some("most,b")).unwrap()),
+            names(&tables.to_variants().select(Some("most,b")).unwrap()),
             ["b", "a", "default"]
         );
-        assert_eq!(names(&tables.select(None).unwrap()), ["default"]);
+        assert_eq!(
+            names(&tables.to_variants().select(None).unwrap()),
+            ["default"]
+        );
         assert_eq!(
             tables.per_variant,
             [("a".into(), vec!["--no-a".to_string(), "--x".into()])]
@@ -465,7 +440,7 @@ mod tests {
         let tables = tables.unwrap();
         assert_eq!(tables.groups, None);
         assert_eq!(
-            names(&tables.select(Some("exhaustive")).unwrap()),
+            names(&tables.to_variants().select(Some("exhaustive")).unwrap()),
             [
                 "stress",
                 "jitless",
@@ -475,7 +450,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            names(&tables.select(Some("infra_staging")).unwrap()).len(),
+            names(&tables.to_variants().select(Some("infra_staging")).unwrap()).len(),
             5
         );
     }
@@ -483,7 +458,11 @@ mod tests {
     #[test]
     fn unknown_variants_are_named_with_what_may_have_been_meant() {
         let (_root, tables) = tree(&[]);
-        let error = tables.unwrap().select(Some("stress,jitles")).unwrap_err();
+        let error = tables
+            .unwrap()
+            .to_variants()
+            .select(Some("stress,jitles"))
+            .unwrap_err();
         let text = error.to_string();
         assert!(
             text.starts_with("unknown variant 'jitles'; did you mean 'jitless'?\n"),

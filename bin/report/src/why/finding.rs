@@ -295,12 +295,7 @@ impl<'a> TestSearch<'a> {
                 .map(excerpt)
                 .unwrap_or_default(),
             unexpected: !report.as_expected,
-            expected: expectation
-                .iter()
-                .flat_map(|one| &one.outcomes)
-                .copied()
-                .map(Outcome::as_str)
-                .collect(),
+            expected: expectation.map(|one| one.words()).unwrap_or_default(),
             expected_because: expectation
                 .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
             attempts: report

@@ -160,7 +160,9 @@ impl Collector {
                 };
             }
             "negative" => {
-                if let (Some(negative), 2) = (&mut self.fields.negative, depth) {
+                if depth == 2
+                    && let Some(negative) = &mut self.fields.negative
+                {
                     match inner.as_deref() {
                         Some("phase") => negative.phase = Some(text.to_owned()),
                         Some("type") => negative.kind = Some(text.to_owned()),

@@ -44,14 +44,14 @@ impl<N> Fields<N> {
     ///
     /// # Errors
     /// The first one that does not.
-    pub fn check_includes(&self) -> Result<(), String> {
+    pub fn check_includes(&self) -> Result<(), IncludeError> {
         let is_inside = |name: &&String| {
             Path::new(name)
                 .components()
                 .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
         };
         match self.includes.iter().find(|name| !is_inside(name)) {
-            Some(name) => Err(format!("the include '{name}' is not below harness/")),
+            Some(name) => Err(IncludeError::Outside(name.clone())),
             None => Ok(()),
         }
     }
@@ -131,6 +131,17 @@ impl FrontmatterError {
 
 /// An error with its line of the frontmatter, from 1.
 pub(super) type LineError = (usize, String);
+
+/// An include that is not a file of the harness.
+#[derive(Debug, thiserror::Error)]
+pub enum IncludeError {
+    /// The name leads out of the directory.
+    #[error("the include '{0}' is not below harness/")]
+    Outside(String),
+    /// The name is that of a link which leads out of the directory.
+    #[error("the include '{0}' is a link out of harness/")]
+    Link(String),
+}
 
 #[cfg(test)]
 mod tests {

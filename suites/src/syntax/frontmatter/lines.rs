@@ -141,7 +141,9 @@ impl<'a> LineReader<'a> {
         if value == ">" || value == "|" {
             return Ok(LineValue::Text(self.block()));
         }
-        if let Some(line) = self.peek().filter(|_| value.is_empty()) {
+        if value.is_empty()
+            && let Some(line) = self.peek()
+        {
             if list_item(line).is_some() {
                 return Ok(LineValue::List(self.list()?));
             }

@@ -16,5 +16,5 @@ mod lines;
 mod reader;
 mod yaml;
 
-pub use fields::{Fields, FrontmatterError, Negative, Quirks};
+pub use fields::{Fields, FrontmatterError, IncludeError, Negative, Quirks};
 pub use reader::read;

@@ -112,7 +112,7 @@ impl Module {
             } else if !in_block {
                 return;
             }
-            let Some(change) = Change::of(rest) else {
+            let Some(change) = Change::parse(rest) else {
                 return;
             };
             let known = module.values.contains_key(*name) || module.unread.contains_key(*name);
@@ -322,7 +322,7 @@ enum Change<'t, 'a> {
 
 impl<'t, 'a> Change<'t, 'a> {
     /// Parses the tokens after the name. Returns `None` if they do not change it.
-    fn of(rest: &'t [Spanned<'a>]) -> Option<Self> {
+    fn parse(rest: &'t [Spanned<'a>]) -> Option<Self> {
         let outside = |wanted: &str| outside_brackets(rest, wanted);
         match rest.first()?.token {
             Token::Op("=") => Some(Self::Assign(&rest[1..])),

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use super::stated::{Mips, StatedConfig};
 use crate::expectations::Variable;
+use crate::kit::error::BuildConfigError;
 use crate::v8::dialect::{Dialect, Simulator};
 use crate::v8::runner_source::{Key, Keys};
 
@@ -24,32 +25,27 @@ pub fn read(
     dialect: &Dialect,
     keys: &Keys,
     lenient: bool,
-) -> Result<StatedConfig, String> {
-    let config: Map<String, Value> =
-        serde_json::from_slice(bytes).map_err(|e| format!("is not a JSON object: {e}"))?;
+) -> Result<StatedConfig, BuildConfigError> {
+    let config: Map<String, Value> = serde_json::from_slice(bytes)?;
     match keys {
         Keys::Named(keys) => named_keys(&config, dialect, keys),
         Keys::Every { required, .. } => every(&config, dialect, required, lenient),
     }
 }
 
-fn lacks(key: &str) -> String {
-    format!("lacks the key '{key}'")
-}
-
-fn text(config: &Map<String, Value>, key: &str) -> Result<String, String> {
+fn text(config: &Map<String, Value>, key: &str) -> Result<String, BuildConfigError> {
     match config.get(key) {
         Some(Value::String(text)) => Ok(text.clone()),
-        Some(_) => Err(format!("the key '{key}' should be a string")),
-        None => Err(lacks(key)),
+        Some(_) => Err(BuildConfigError::Type(key.into(), "a string")),
+        None => Err(BuildConfigError::Lacks(key.into())),
     }
 }
 
-fn flag(config: &Map<String, Value>, key: &str) -> Result<bool, String> {
+fn flag(config: &Map<String, Value>, key: &str) -> Result<bool, BuildConfigError> {
     match config.get(key) {
         Some(Value::Bool(value)) => Ok(*value),
-        Some(_) => Err(format!("the key '{key}' should be true or false")),
-        None => Err(lacks(key)),
+        Some(_) => Err(BuildConfigError::Type(key.into(), "true or false")),
+        None => Err(BuildConfigError::Lacks(key.into())),
     }
 }
 
@@ -58,7 +54,7 @@ fn named_keys(
     config: &Map<String, Value>,
     dialect: &Dialect,
     keys: &[Key],
-) -> Result<StatedConfig, String> {
+) -> Result<StatedConfig, BuildConfigError> {
     let cpu = text(config, dialect.build.arch_key)?;
     // V8 calls GN's x86 ia32.
     let arch = if cpu == "x86" {
@@ -101,15 +97,15 @@ fn every(
     dialect: &Dialect,
     required: &[&str],
     lenient: bool,
-) -> Result<StatedConfig, String> {
+) -> Result<StatedConfig, BuildConfigError> {
     let arch = text(config, dialect.build.arch_key)?;
     let missing: Vec<String> = required
         .iter()
         .filter(|key| !config.contains_key(**key))
         .map(|key| (*key).to_owned())
         .collect();
-    if let Some(key) = missing.first().filter(|_| !lenient) {
-        return Err(lacks(key));
+    if !lenient && let Some(key) = missing.first() {
+        return Err(BuildConfigError::Lacks(key.into()));
     }
     let mut variables: BTreeMap<String, Variable> = config
         .iter()
@@ -155,7 +151,10 @@ mod tests {
         build_keys(&std::path::Path::new("/nonexistent").into(), dialect)
     }
 
-    fn newest(changes: &[(&str, Option<Value>)], lenient: bool) -> Result<StatedConfig, String> {
+    fn newest(
+        changes: &[(&str, Option<Value>)],
+        lenient: bool,
+    ) -> Result<StatedConfig, BuildConfigError> {
         let ConfigKeys::Every { required, .. } = NEWEST.build.keys else {
             panic!()
         };
@@ -200,15 +199,17 @@ mod tests {
     #[test]
     fn what_is_missing_is_named() {
         assert_eq!(
-            newest(&[("arch", None)], true).unwrap_err(),
+            newest(&[("arch", None)], true).unwrap_err().to_string(),
             "lacks the key 'arch'"
         );
         assert_eq!(
-            newest(&[("arch", Some(1.into()))], false).unwrap_err(),
+            newest(&[("arch", Some(1.into()))], false)
+                .unwrap_err()
+                .to_string(),
             "the key 'arch' should be a string"
         );
         assert_eq!(
-            newest(&[("tsan", None)], false).unwrap_err(),
+            newest(&[("tsan", None)], false).unwrap_err().to_string(),
             "lacks the key 'tsan'"
         );
         let stated = newest(&[("tsan", None)], true).unwrap();
@@ -221,7 +222,11 @@ mod tests {
     #[test]
     fn broken_configurations_are_refused_with_the_key() {
         for dialect in [&V9_2, &NEWEST] {
-            let refused = |text: &[u8]| read(text, dialect, &keys(dialect), false).unwrap_err();
+            let refused = |text: &[u8]| {
+                read(text, dialect, &keys(dialect), false)
+                    .unwrap_err()
+                    .to_string()
+            };
             assert!(refused(b"{").starts_with("is not a JSON object: EOF"));
             assert!(refused(b"[1]").starts_with("is not a JSON object: "));
             assert!(refused(b"").starts_with("is not a JSON object: "));

@@ -37,7 +37,9 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
     if outdir.file_name().is_none_or(|name| name != "build") {
         candidates.push(outdir.join("build"));
     }
-    if let (Some(arch), Some(mode)) = (&options.arch, &options.mode) {
+    if let Some(arch) = &options.arch
+        && let Some(mode) = &options.mode
+    {
         candidates.push(outdir.join(format!("{arch}.{mode}")));
     }
     for dir in candidates {
@@ -48,17 +50,28 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
     if options.outdir != Options::default().outdir {
         return Ok(None);
     }
-    match among(&options.root, options) {
-        Chosen::One(dir) => in_directory(&options.root, dir),
-        Chosen::None => Ok(None),
-        Chosen::Several(found) => Err(OpenError::SeveralBuilds { found }),
+    let mut found = builds(&options.root);
+    // `--arch` and `--mode` choose among several builds by their names, such as `x64.release`.
+    let fitting: Vec<String> = found
+        .iter()
+        .filter(|dir| fits(dir, options))
+        .cloned()
+        .collect();
+    if fitting.len() == 1 && (options.arch.is_some() || options.mode.is_some()) {
+        found = fitting;
+    }
+    match found.as_slice() {
+        [] => Ok(None),
+        [dir] => in_directory(&options.root, options.root.join(dir)),
+        _ => Err(OpenError::SeveralBuilds { found }),
     }
 }
 
 /// Returns the configuration of the build that the options select. `None` if there is no such build, if there are
 /// several, or if the configuration cannot be read.
 pub fn config_of(options: &Options) -> Option<Vec<u8>> {
-    find(options).ok().flatten().map(|found| found.bytes)
+    // Reading the build meets the same error, and reports it.
+    Some(find(options).ok()??.bytes)
 }
 
 /// Reads the configuration of the build in `dir`. `None` if it has none.
@@ -81,13 +94,6 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
     }
 }
 
-enum Chosen {
-    None,
-    One(PathBuf),
-    /// Relative to the root.
-    Several(Vec<String>),
-}
-
 /// Returns the builds in directories of their own, relative to the root, sorted.
 pub fn builds(root: &Path) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
@@ -105,26 +111,6 @@ pub fn builds(root: &Path) -> Vec<String> {
     }
     found.sort_unstable();
     found
-}
-
-/// Chooses a build if no directory is given. `--arch` and `--mode` choose among several by name, as in `x64.release`.
-fn among(root: &Path, options: &Options) -> Chosen {
-    let mut found = builds(root);
-    if found.len() > 1 && (options.arch.is_some() || options.mode.is_some()) {
-        let fitting: Vec<String> = found
-            .iter()
-            .filter(|dir| fits(dir, options))
-            .cloned()
-            .collect();
-        if fitting.len() == 1 {
-            found = fitting;
-        }
-    }
-    match found.as_slice() {
-        [] => Chosen::None,
-        [dir] => Chosen::One(root.join(dir)),
-        _ => Chosen::Several(found),
-    }
 }
 
 /// Whether a directory is called `ARCH.MODE`, as far as the options set these.

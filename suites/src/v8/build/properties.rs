@@ -8,10 +8,11 @@ use super::host::host_arch;
 use super::locate::{self, LocatedBuild};
 use super::stated::Mips;
 use crate::expectations::Variable;
+use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 use crate::v8::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
-use crate::v8::mode::{Mode, classic_mode, unknown_mode};
+use crate::v8::mode::{classic_mode, unknown_mode};
 use crate::v8::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 
 /// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
@@ -32,7 +33,7 @@ const MADE_WITH: [(&str, Property); 8] = [
 
 /// A build's properties.
 #[derive(Clone, Debug)]
-pub struct Build {
+pub struct V8Build {
     /// The build's directory; `None` if the tree has no build.
     pub dir: Option<PathBuf>,
     /// The architecture, by V8's name.
@@ -53,20 +54,7 @@ pub struct Build {
     pub(super) simulator: bool,
 }
 
-impl Build {
-    /// Returns ` (ninja -C out/x64.release d8)` for a program in this build's directory; empty for a program elsewhere.
-    pub fn how_to_make(&self, program: &Path, root: &Path) -> String {
-        let inside = self
-            .dir
-            .as_deref()
-            .and_then(|dir| Some((dir, program.strip_prefix(dir).ok()?)));
-        let Some((dir, target)) = inside else {
-            return String::new();
-        };
-        let dir = dir.strip_prefix(root).unwrap_or(dir);
-        format!(" (ninja -C {} {})", dir.display(), target.display())
-    }
-
+impl V8Build {
     /// Finds and reads the build's configuration. `lenient` is as in [`config::read`].
     ///
     /// # Errors
@@ -74,19 +62,9 @@ impl Build {
     /// builds and no option that chooses one.
     pub fn read(options: &Options, dialect: &Dialect, lenient: bool) -> Result<Self, OpenError> {
         let keys = build_keys(&options.root, dialect);
-        match dialect.layout {
-            Layout::Bare => return Self::of_host(options, dialect, &keys),
-            // None of V8's properties applies.
-            Layout::Node => {
-                let build = Self::of_host(options, dialect, &keys)?;
-                return Ok(Self {
-                    variables: BTreeMap::new(),
-                    keys: Vec::new(),
-                    ..build
-                });
-            }
-            Layout::Configured | Layout::PerMode => {}
-        }
+
+        // A configuration is the best source, and the only one from V8 6.6 on. Classic trees may
+        // have none. There, the name of the directory (`x64.release`) says what was built.
         if let Some(found) = locate::find(options)? {
             return Self::configured(found, options, dialect, &keys, lenient);
         }
@@ -95,12 +73,12 @@ impl Build {
         if dialect.layout == Layout::PerMode
             && let Some(named) = placed.and_then(|dir| with_name_of_dir(dir, options))
         {
-            return Self::of_host(&named, dialect, &keys);
+            return Self::from_options(&named, dialect, &keys);
         }
         let outdir = options.root.join(&options.outdir);
         if dialect.layout == Layout::PerMode
             && placed.is_none()
-            && let Some(build) = Self::of_name(&outdir, options, dialect, &keys)?
+            && let Some(build) = Self::from_dir_name(&outdir, options, dialect, &keys)?
         {
             // A build's configuration says more than its directory's name.
             let says = build
@@ -120,7 +98,24 @@ impl Build {
                 found: locate::builds(&options.root),
             });
         }
-        Self::of_host(options, dialect, &keys)
+        Self::from_options(options, dialect, &keys)
+    }
+
+    /// Returns the build that is assumed for an engine from outside of V8's trees.
+    ///
+    /// # Errors
+    /// An unknown `--mode`.
+    pub fn assumed(options: &Options, dialect: &Dialect) -> Result<Self, OpenError> {
+        Self::from_options(options, dialect, &build_keys(&options.root, dialect))
+    }
+
+    /// Returns the build without any of the properties that V8's configurations state.
+    pub fn without_properties(self) -> Self {
+        Self {
+            variables: BTreeMap::new(),
+            keys: Vec::new(),
+            ..self
+        }
     }
 
     /// Creates the build that a configuration describes.
@@ -132,19 +127,18 @@ impl Build {
         lenient: bool,
     ) -> Result<Self, OpenError> {
         let LocatedBuild { dir, file, bytes } = found;
-        let stated = config::read(&bytes, dialect, keys, lenient).map_err(|reason| {
+        let stated = config::read(&bytes, dialect, keys, lenient).map_err(|source| {
             OpenError::BuildConfig {
                 file: file.clone(),
-                reason,
+                source,
             }
         })?;
         let mut variables = stated.variables;
-        for variable in UNCONFIGURED
-            .into_iter()
-            .filter(|_| dialect.layout == Layout::PerMode)
-        {
-            let stated = options.build_with.iter().any(|with| with == variable);
-            variables.insert(variable.into(), stated.into());
+        if dialect.layout == Layout::PerMode {
+            for variable in UNCONFIGURED {
+                let is_stated = options.build_with.iter().any(|with| with == variable);
+                variables.insert(variable.into(), is_stated.into());
+            }
         }
         let simulator = stated
             .simulator
@@ -174,7 +168,7 @@ impl Build {
     }
 
     /// Returns the build in `OUTDIR/ARCH.MODE` that the options select, or the only one if they select none.
-    fn of_name(
+    fn from_dir_name(
         outdir: &Path,
         options: &Options,
         dialect: &Dialect,
@@ -191,13 +185,7 @@ impl Build {
                 && mode.is_none_or(|mode| mode.dir_suffix() == dir_suffix)
         };
         let fitting: Vec<&String> = found.iter().filter(fits).collect();
-        let refuse = |reason: &str, found: Vec<String>| {
-            Err(OpenError::NoBuildOf {
-                reason: reason.into(),
-                outdir: outdir.into(),
-                found,
-            })
-        };
+
         let [name] = fitting.as_slice() else {
             let reason = match fitting.as_slice() {
                 // An engine that was chosen by an option needs no build.
@@ -205,7 +193,11 @@ impl Build {
                 [] => "there is no build of this architecture and mode",
                 _ => "there are several builds, of which --arch and --mode must choose one,",
             };
-            return refuse(reason, found);
+            return Err(OpenError::NoBuildOf {
+                reason: reason.into(),
+                outdir: outdir.into(),
+                found,
+            });
         };
         let (arch, dir_suffix) = name.split_once('.').unwrap_or_default();
         let mode = match mode {
@@ -223,7 +215,7 @@ impl Build {
 
     /// Returns the properties that are assumed if nothing was built: an ordinary release build for this host's
     /// architecture, except for what the options set.
-    fn of_host(options: &Options, dialect: &Dialect, keys: &Keys) -> Result<Self, OpenError> {
+    fn from_options(options: &Options, dialect: &Dialect, keys: &Keys) -> Result<Self, OpenError> {
         let mode = match options.mode.as_deref() {
             None | Some("release") => Mode::Release,
             Some("debug") => Mode::Debug,
@@ -380,11 +372,6 @@ impl Build {
         }
     }
 
-    /// Whether the build has a configuration.
-    pub fn is_configured(&self) -> bool {
-        self.config.is_some()
-    }
-
     /// Whether the keys of the configuration are known by name.
     pub(super) fn has_named_keys(&self) -> bool {
         !self.keys.is_empty()
@@ -402,8 +389,8 @@ impl Build {
             return Vec::new();
         }
         if !self.keys.is_empty() {
-            let shown = |key: &Key| key.shown.clone().filter(|_| self.is(&key.variable));
-            return self.keys.iter().filter_map(shown).collect();
+            let holding = self.keys.iter().filter(|key| self.is(&key.variable));
+            return holding.filter_map(|key| key.shown.clone()).collect();
         }
         let shown = |(name, value): (&String, &Variable)| match value {
             Variable::Bool(true) => Some(name.clone()),

@@ -4,14 +4,14 @@ use std::fs;
 
 use serde_json::{Map, Value};
 
-use super::{Build, host_arch};
+use super::{V8Build, host_arch};
 use crate::expectations::{Variable, Variables};
+use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 use crate::v8::dialect::{
     ConfigKey, ConfigKeys, Dialect, NEWEST, Property, SANITIZED, V5_4, V7_0, V8_4, V9_2,
 };
-use crate::v8::mode::Mode;
 
 const CONFIG_FILE: &str = "v8_build_config.json";
 
@@ -52,7 +52,7 @@ fn newest(changes: &[(&str, Value)]) -> Vec<u8> {
     serde_json::to_vec(&config).unwrap()
 }
 
-fn read(dialect: &Dialect, config: &[u8]) -> Result<Build, String> {
+fn read(dialect: &Dialect, config: &[u8]) -> Result<V8Build, String> {
     let root = tempfile::tempdir().unwrap();
     fs::create_dir_all(root.path().join("out")).unwrap();
     fs::write(root.path().join("out").join(CONFIG_FILE), config).unwrap();
@@ -60,14 +60,14 @@ fn read(dialect: &Dialect, config: &[u8]) -> Result<Build, String> {
         root: root.path().into(),
         ..Options::default()
     };
-    Build::read(&options, dialect, false).map_err(|error| error.to_string())
+    V8Build::read(&options, dialect, false).map_err(|error| error.to_string())
 }
 
-fn build(dialect: &Dialect, changes: &[(&str, Value)]) -> Build {
+fn build(dialect: &Dialect, changes: &[(&str, Value)]) -> V8Build {
     read(dialect, &config(changes)).unwrap()
 }
 
-fn variables(build: &Build, dialect: &Dialect, extra_flags: &[&str]) -> Variables {
+fn variables(build: &V8Build, dialect: &Dialect, extra_flags: &[&str]) -> Variables {
     let flags: Vec<String> = extra_flags.iter().map(|flag| (*flag).into()).collect();
     build.variables(&Options::default(), &flags, dialect, &[])
 }
@@ -236,7 +236,7 @@ fn options_must_agree_with_the_build() {
         mode: mode.map(String::from),
         ..Options::default()
     };
-    let read = |arch, mode| Build::read(&options(arch, mode), &V9_2, false);
+    let read = |arch, mode| V8Build::read(&options(arch, mode), &V9_2, false);
     assert_eq!(
         read(Some("x64"), Some("release")).unwrap().dir,
         Some(root.path().join("out/build"))
@@ -267,7 +267,7 @@ fn options_must_agree_with_the_build() {
             .contains("its mode is release")
     );
     let older =
-        |mode| Build::read(&options(None, Some(mode)), &V8_4, false).map(|build| build.mode);
+        |mode| V8Build::read(&options(None, Some(mode)), &V8_4, false).map(|build| build.mode);
     assert_eq!(older("slowrelease").unwrap(), Mode::SlowRelease);
     assert!(older("debug").is_err());
 }
@@ -281,7 +281,7 @@ fn classic_builds_are_known_by_their_directory() {
         mode: mode.map(String::from),
         ..Options::default()
     };
-    let read = |arch, mode| Build::read(&options(arch, mode), &V5_4, false);
+    let read = |arch, mode| V8Build::read(&options(arch, mode), &V5_4, false);
     assert_eq!(read(None, None).unwrap().dir, None);
     for dir in ["x64.release", "gen", "x64.nonsense"] {
         fs::create_dir_all(root.path().join("out").join(dir)).unwrap();
@@ -330,7 +330,7 @@ fn an_engine_that_is_named_needs_no_build_of_its_kind() {
         shell_dir: dir.map(Into::into),
         ..Options::default()
     };
-    let read = |options: &Options| Build::read(options, &V5_4, false);
+    let read = |options: &Options| V8Build::read(options, &V5_4, false);
     assert!(read(&options(Shell::FromTree, None)).is_err());
     for options in [
         options(Shell::Builtin, None),
@@ -361,7 +361,7 @@ fn an_engine_that_is_named_needs_no_build_of_its_kind() {
     assert_eq!((build.arch.as_str(), build.mode), ("arm64", Mode::OptDebug));
 }
 
-fn build_variables(build: &Build) -> Variables {
+fn build_variables(build: &V8Build) -> Variables {
     build.variables(&Options::default(), &[], &V5_4, &[])
 }
 
@@ -372,7 +372,7 @@ fn without_a_build_this_host_counts() {
         root: root.path().into(),
         ..Options::default()
     };
-    let build = Build::read(&options, &V9_2, false).unwrap();
+    let build = V8Build::read(&options, &V9_2, false).unwrap();
     assert_eq!(
         (build.arch.as_str(), build.mode),
         (host_arch(), Mode::Release)
@@ -380,11 +380,11 @@ fn without_a_build_this_host_counts() {
     assert!(build.is("has_webassembly") && !build.is(SANITIZED));
     options.mode = Some("debug".into());
     options.arch = Some("arm".into());
-    let build = Build::read(&options, &V9_2, false).unwrap();
+    let build = V8Build::read(&options, &V9_2, false).unwrap();
     assert_eq!((build.arch.as_str(), build.mode), ("arm", Mode::Debug));
     options.outdir = "elsewhere".into();
     assert!(matches!(
-        Build::read(&options, &V9_2, false),
+        V8Build::read(&options, &V9_2, false),
         Err(OpenError::NoBuild { .. })
     ));
 }

@@ -1,6 +1,6 @@
 //! The variables of status file conditions.
 
-use super::Build;
+use super::V8Build;
 use super::host::{has_lsx, host_system, lacks_simd};
 use crate::expectations::{Variable, Variables};
 use crate::kit::options::Options;
@@ -14,7 +14,7 @@ const COMPUTED: [(&str, &str); 4] = [
     ("is_ios", "system"),
 ];
 
-impl Build {
+impl V8Build {
     /// Returns the variables of status file conditions. `extra_flags` are those of the whole run. `never` are the
     /// variables that the tree's runner sets to false whatever the build.
     pub fn variables(

@@ -4,12 +4,11 @@ use std::fmt;
 
 use flotilla_os::ReadRoot;
 
-use super::checkout::looks_like_test262;
 use super::newer::NEWEST_COMPARED;
 use super::recent::{NEWEST, NEWEST_NUMBERED};
-use super::test262::BARE_TEST262;
+
 use super::versions::V9_2;
-use super::{Dialect, Layout, Since, Version, classic, newer, older, recent, versions};
+use super::{Dialect, Since, Version, classic, newer, older, recent, versions};
 
 /// The rules for a tree, and its version if that is known.
 #[derive(Clone, Debug)]
@@ -28,7 +27,8 @@ pub struct Detected {
 }
 
 impl Detected {
-    fn of(dialect: &Dialect) -> Self {
+    /// Returns the rules of a dialect, for a tree that does not state its version.
+    pub fn new(dialect: &Dialect) -> Self {
         Self {
             dialect: *dialect,
             version: None,
@@ -38,7 +38,7 @@ impl Detected {
         }
     }
 
-    fn of_newer(root: &ReadRoot, version: Option<Version>) -> Self {
+    fn from_newer_runner(root: &ReadRoot, version: Option<Version>) -> Self {
         let (dialect, doubts) = newer::rules(root);
         Self {
             dialect,
@@ -72,7 +72,6 @@ impl fmt::Display for Detected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.dialect.name;
         match self.version {
-            Some(version) if self.dialect.layout == Layout::Node => write!(f, "{name} {version}"),
             Some(version) if !name.ends_with(&format!(" {version}")) => {
                 write!(f, "{name} (for {version})")
             }
@@ -83,15 +82,11 @@ impl fmt::Display for Detected {
 
 /// Returns the rules for a tree. `config` is the content of its build's `v8_build_config.json`, if it has a build.
 ///
-/// - A bare checkout of test262 has rules of its own.
 /// - A runner without test processors gets classic rules, whatever the version.
 /// - Otherwise the version in `include/v8-version.h` decides, if the file defines one.
 /// - Otherwise the files of the tree's own runner decide, if it has one.
 /// - Otherwise the names of the keys in `config` decide. Without a build, the rules of V8 13.8 hold.
 pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
-    if looks_like_test262(root) {
-        return Detected::of(&BARE_TEST262);
-    }
     let runner = root.join("tools/testrunner");
     let header = |name: &str| Version::defined_in(&root.text(name)?);
     let version = header("include/v8-version.h");
@@ -106,18 +101,18 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
             .unwrap_or(without);
         return Detected {
             version,
-            ..Detected::of(dialect)
+            ..Detected::new(dialect)
         };
     }
     if let Some(version) = version {
         if version > NEWEST_NUMBERED {
-            return Detected::of_newer(root, Some(version));
+            return Detected::from_newer_runner(root, Some(version));
         }
         let eras = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
         let dialect = Since::find(eras, version).unwrap_or(&NEWEST);
         return Detected {
             version: Some(version),
-            ..Detected::of(dialect)
+            ..Detected::new(dialect)
         };
     }
     let contains = |file: &str, word: &str| {
@@ -127,13 +122,13 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     if !runner.is_dir() {
         return Detected {
             assumed: true,
-            ..Detected::of(by_keys(config))
+            ..Detected::new(by_keys(config))
         };
     }
     if contains("local/variants.py", "def negate_flag") {
-        return Detected::of_newer(root, None);
+        return Detected::from_newer_runner(root, None);
     }
-    Detected::of(if contains("build_config.py", "ensure_vars") {
+    Detected::new(if contains("build_config.py", "ensure_vars") {
         &NEWEST
     } else if contains("local/variants.py", "INCOMPATIBLE_FLAGS_PER_VARIANT") {
         &V9_2

@@ -9,7 +9,7 @@
 
 mod build_rules;
 mod builtin;
-mod checkout;
+
 mod classic;
 mod detect;
 mod newer;
@@ -17,12 +17,12 @@ mod older;
 mod recent;
 mod rules;
 mod suite_rules;
-mod test262;
+
 mod version;
 mod versions;
 
 pub use build_rules::{BuildRules, ConfigKey, ConfigKeys, Dchecks, NoSimd, Property, Simulator};
-pub use checkout::{has_harness, looks_like_test262};
+
 pub use detect::{Detected, detect};
 pub use rules::{
     Contradictions, Dialect, FileCheckExit, FileCheckRules, Layout, Predictable, SANITIZED,
@@ -31,7 +31,7 @@ pub use rules::{
 pub use suite_rules::{
     Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
 };
-pub use test262::{BARE_TEST262, SUITE as TEST262};
+
 pub use version::{Since, Version};
 
 #[cfg(test)]
@@ -40,5 +40,4 @@ pub use classic::V5_4;
 pub use older::{V7_0, V8_4};
 #[cfg(test)]
 pub use recent::NEWEST;
-#[cfg(test)]
 pub use versions::V9_2;

@@ -14,8 +14,6 @@ use crate::kit::shard::Sharding;
 pub struct Dialect {
     /// The version whose rules these are, such as `V8 9.2`.
     pub name: &'static str,
-    /// The name of the program that `--shell` stands in for.
-    pub shell: &'static str,
     /// The order of a command line's parts.
     pub order: &'static [Part],
     /// The mode's flags in debug builds.
@@ -245,22 +243,18 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// Returns `seconds` multiplied by the factors of the words in a command line. `source` has the flags from the
-    /// test's source.
-    pub fn with_words(&self, mut seconds: f64, args: &[Arg], source: &[String]) -> f64 {
+    /// Returns the product of the factors of the words in a command line. `source` has the flags from the test's source.
+    pub fn factor_of_words(&self, args: &[Arg], source: &[String]) -> f64 {
+        let mut product = 1.0;
         for (word, factor) in self.words {
-            let occurrences = args
-                .iter()
-                .filter(|arg| matches!(arg, Arg::Text(text) if text == word))
-                .count();
-            // `args` includes the source's flags: one occurrence of such a word comes from the source.
-            let in_source = || source.iter().any(|flag| flag == word);
-            let counts = self.words_in_source || occurrences > usize::from(in_source());
-            if occurrences > 0 && counts {
-                seconds *= factor;
+            let is_word = |arg: &&Arg| matches!(arg, Arg::Text(text) if text == word);
+            // `args` includes the source's flags. Where these do not count, the word must occur once more.
+            let ignored = !self.words_in_source && source.iter().any(|flag| flag == word);
+            if args.iter().filter(is_word).count() > usize::from(ignored) {
+                product *= factor;
             }
         }
-        seconds
+        product
     }
 }
 
@@ -274,8 +268,4 @@ pub enum Layout {
     Configured,
     /// As [`Self::Configured`], or in `OUTDIR/ARCH.MODE`.
     PerMode,
-    /// Nowhere: the tree is a single suite without builds.
-    Bare,
-    /// In `Release` or `Debug` of `--outdir`, without a configuration: the tree is a checkout of Node.js.
-    Node,
 }

@@ -491,7 +491,6 @@ pub(super) const VERSIONS: &[Since] = &[Since::new(9, 2, &V9_2)];
 /// The rules of V8 9.2, the base of all others.
 pub const V9_2: Dialect = Dialect {
     name: "V8 9.2",
-    shell: "d8",
     order: MODE_FIRST,
     debug_flags: &["--nohard-abort", "--enable-slow-asserts", "--verify-heap"],
     debug_flags_by_property: &[],

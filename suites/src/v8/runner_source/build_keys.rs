@@ -2,7 +2,7 @@
 
 use flotilla_os::ReadRoot;
 
-use super::source::{between, function, tokens};
+use super::source::{between, captures, function, tokens};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
 
@@ -133,15 +133,10 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
 pub fn false_variables(root: &ReadRoot) -> Vec<String> {
     let text = root.text(BASE_RUNNER).unwrap_or_default();
     let body = &function(&text, "_get_statusfile_variables").unwrap_or_default();
-    let table = between(body, &[Token::Name("return"), Token::Op("{")]).or_else(|| {
-        between(
-            body,
-            &[Token::Name("update"), Token::Op("("), Token::Op("{")],
-        )
-    });
+    let table = between(body, "return {").or_else(|| between(body, "update({"));
     let mut found = Vec::new();
-    for entry in table.unwrap_or_default().windows(3) {
-        if let [Token::Str(name), Token::Op(":"), Token::Name("False")] = entry {
+    for parts in captures(table.unwrap_or_default(), "_: False") {
+        if let [Token::Str(name)] = parts[..] {
             found.push(name.clone());
         }
     }
@@ -195,6 +190,9 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
             // A variable that negates a key is true, unless its name negates it again, as in `no_i18n`.
             None => inverted && !variable.starts_with("no_"),
         };
+        // Status files usually know a variable by its name in `BuildConfig`. If the runner passes
+        // it on only under other names, the key gives each of these as well, and its own name stays
+        // for the runner's use.
         let own = Key {
             key: key.clone(),
             variable: (*variable).into(),
@@ -222,18 +220,12 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
 fn status_names(base_runner: &str) -> Vec<(String, String)> {
     let tokens = tokens(base_runner);
     let mut found = Vec::new();
-    for at in 0..tokens.len() {
+    for parts in captures(&tokens, "_: self.build_config._ _") {
         if let [
             Token::Str(name),
-            Token::Op(":"),
-            Token::Name("self"),
-            Token::Op("."),
-            Token::Name("build_config"),
-            Token::Op("."),
             Token::Name(variable),
             Token::Op("," | "}"),
-            ..,
-        ] = &tokens[at..]
+        ] = parts[..]
         {
             found.push((name.clone(), (*variable).to_owned()));
         }

@@ -24,20 +24,23 @@ pub fn order(root: &ReadRoot) -> Option<Vec<Part>> {
 /// Returns the parts that a method concatenates.
 fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
     let body = function(text, method)?;
-    let known = |token: &Token<'_>| match token {
-        Token::Name("_get_files_params") => Some(Some(Part::Files)),
-        Token::Name("_get_random_seed_flags") => Some(Some(Part::Seed)),
-        Token::Name("_get_mode_flags") => Some(Some(Part::Mode)),
-        Token::Name("_get_extra_flags") => Some(Some(Part::Extra)),
-        Token::Name("_get_variant_flags") => Some(Some(Part::Variant)),
-        Token::Name("_get_source_flags") => Some(Some(Part::Source)),
-        Token::Name("_get_suite_flags") => Some(Some(Part::Suite)),
-        Token::Name("_get_statusfile_flags") => Some(Some(Part::Status)),
-        Token::Name(name) if name.starts_with("_get_") => Some(None),
-        _ => None,
-    };
-    // If a part is unknown, so is the order.
-    let mut parts: Vec<Part> = body.iter().filter_map(known).collect::<Option<_>>()?;
+    let mut parts = Vec::new();
+    for token in body {
+        let Token::Name(name) = token else { continue };
+        parts.push(match name.strip_prefix("_get_") {
+            None => continue,
+            Some("files_params") => Part::Files,
+            Some("random_seed_flags") => Part::Seed,
+            Some("mode_flags") => Part::Mode,
+            Some("extra_flags") => Part::Extra,
+            Some("variant_flags") => Part::Variant,
+            Some("source_flags") => Part::Source,
+            Some("suite_flags") => Part::Suite,
+            Some("statusfile_flags") => Part::Status,
+            // If a part is unknown, so is the order.
+            Some(_) => return None,
+        });
+    }
     // Until V8 6.6 the seed was one of the shell's own flags.
     if !parts.contains(&Part::Seed) {
         parts.insert(0, Part::Seed);

@@ -2,7 +2,7 @@
 
 use flotilla_os::ReadRoot;
 
-use super::source::{between, function, tokens};
+use super::source::{between, captures, function, tokens};
 use crate::syntax::python::token::Token;
 
 /// The files that may have the factors, newer ones first.
@@ -23,17 +23,7 @@ pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
 
 /// Reads `SCALE_FACTOR = dict(NAME=NUMBER, ...)`.
 fn table(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
-    let of = |name| {
-        between(
-            tokens,
-            &[
-                Token::Name(name),
-                Token::Op("="),
-                Token::Name("dict"),
-                Token::Op("("),
-            ],
-        )
-    };
+    let of = |name| between(tokens, &format!("{name} = dict("));
     let entries = of("SCALE_FACTOR").or_else(|| of("factors"))?;
     let entries = entries
         .split(|token| *token == Token::Op(","))
@@ -51,20 +41,8 @@ fn table(tokens: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
 /// Reads `if self.build_config.NAME: factor *= NUMBER`.
 fn statements(body: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
     let mut found = Vec::new();
-    for statement in body.windows(10) {
-        if let [
-            Token::Name("if"),
-            Token::Name("self"),
-            Token::Op("."),
-            Token::Name("build_config"),
-            Token::Op("."),
-            Token::Name(name),
-            Token::Op(":"),
-            Token::Name("factor"),
-            Token::Op("*="),
-            Token::Number(number),
-        ] = statement
-        {
+    for parts in captures(body, "if self.build_config._: factor *= _") {
+        if let [Token::Name(name), Token::Number(number)] = parts[..] {
             found.push(((*name).to_owned(), number.parse().ok()?));
         }
     }

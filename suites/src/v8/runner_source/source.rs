@@ -2,7 +2,7 @@
 
 use memchr::memmem;
 
-use crate::syntax::python::token::{Spanned, Token, tokenize};
+use crate::syntax::python::token::{Spanned, Token, bare_tokens, tokenize};
 
 /// Returns the tokens of a text, without line ends; empty if it is not Python.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
@@ -38,7 +38,8 @@ pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
 }
 
 /// Returns the tokens between `opening`, which ends with a bracket, and the bracket that closes it.
-pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &[Token<'_>]) -> Option<&'t [Token<'a>]> {
+pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &str) -> Option<&'t [Token<'a>]> {
+    let opening = bare_tokens(opening);
     let start = tokens
         .windows(opening.len())
         .position(|window| window == opening)?
@@ -53,6 +54,24 @@ pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &[Token<'_>]) -> Option
         depth == 0
     })?;
     Some(&tokens[start..start + end])
+}
+
+/// Finds each occurrence of a piece of code, in which `_` stands for any token. Returns the tokens that stand there.
+pub fn captures<'t, 'a>(tokens: &'t [Token<'a>], code: &str) -> Vec<Vec<&'t Token<'a>>> {
+    const ANY: Token<'_> = Token::Name("_");
+    let code = bare_tokens(code);
+    let pairs = |window: &'t [Token<'a>]| window.iter().zip(&code);
+    let found = tokens
+        .windows(code.len())
+        .filter(|window| pairs(window).all(|(token, wanted)| *wanted == ANY || token == wanted));
+    found
+        .map(|window| {
+            pairs(window)
+                .filter(|(_, wanted)| **wanted == ANY)
+                .map(|(token, _)| token)
+                .collect()
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -79,8 +98,7 @@ mod tests {
     fn what_brackets_enclose_is_found_with_the_brackets_within() {
         let found = |text: &'static str| {
             let tokens = tokens(text);
-            let opening = [Token::Name("in"), Token::Op("[")];
-            between(&tokens, &opening).map(<[_]>::len)
+            between(&tokens, "in [").map(<[_]>::len)
         };
         assert_eq!(found("for x in [\n 'a', [1, (2)],\n]:\n  pass\n"), Some(10));
         assert_eq!(found("for x in []: pass\n"), Some(0));

@@ -30,29 +30,18 @@ pub fn status_words(root: &ReadRoot) -> Option<StatusWords> {
 fn read(source: &str) -> Option<StatusWords> {
     let module = Module::read(Path::new(FILE), source).ok()?;
     let tokens = tokens(source);
-    let each = |variable| {
-        between(
-            &tokens,
-            &[
-                Token::Name("for"),
-                Token::Name(variable),
-                Token::Name("in"),
-                Token::Op("["),
-            ],
-        )
-    };
-    let word = |token: &Token<'_>| match token {
-        Token::Str(text) => Some(Some(text.clone())),
-        Token::Name(name) => match module.get(name) {
-            Ok(Some(ModuleValue::Str(text))) => Some(Some(text.clone())),
+    let each = |variable| between(&tokens, &format!("for {variable} in ["));
+    let words = |list: &[Token<'_>]| {
+        let items = list.iter().filter(|token| **token != Token::Op(","));
+        let word = |item: &Token<'_>| match item {
+            Token::Str(text) => Some(text.clone()),
+            Token::Name(name) => match module.get(name) {
+                Ok(Some(ModuleValue::Str(text))) => Some(text.clone()),
+                _ => None,
+            },
             _ => None,
-        },
-        Token::Op(",") => Some(None),
-        _ => None,
-    };
-    let words = |list: &[Token<'_>]| -> Option<Vec<String>> {
-        let found: Option<Vec<Option<String>>> = list.iter().map(word).collect();
-        Some(found?.into_iter().flatten().collect())
+        };
+        items.map(word).collect::<Option<_>>()
     };
     Some(StatusWords {
         keywords: words(each("key")?)?,

@@ -32,11 +32,11 @@ impl SuiteConfig {
         let file = dir.join(FILE);
         let shown = file.strip_prefix(root).unwrap_or(&file);
         root.text(&file)
-            .map(|source| Self::of(&source, shown))
+            .map(|source| Self::parse(&source, shown))
             .unwrap_or_default()
     }
 
-    fn of(source: &str, file: &Path) -> (Self, Vec<String>) {
+    fn parse(source: &str, file: &Path) -> (Self, Vec<String>) {
         let module = match Module::read(file, source) {
             Ok(module) => module,
             Err(problem) => return (Self::default(), vec![format!("{problem}; ignored")]),
@@ -94,39 +94,21 @@ impl SuiteConfig {
 
 /// Reads `def NAME(self): return {"a", B}` or `return set(B)`, where the module assigns B.
 fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<String>> {
-    let head = [
-        Token::Name("def"),
-        Token::Name(name),
-        Token::Op("("),
-        Token::Name("self"),
-        Token::Op(")"),
-        Token::Op(":"),
-    ];
+    let head = format!("def {name}(self):");
+    let head = bare_tokens(&head);
     let start = tokens
         .windows(head.len())
         .position(|window| window == head)?
         + head.len();
     let body = &tokens[start..];
-    let (elements, set) = match body {
-        [Token::Name("return"), Token::Op("{"), ..] => {
-            (between(body, &[Token::Name("return"), Token::Op("{")])?, 2)
-        }
-        [
-            Token::Name("return"),
-            Token::Name("set"),
-            Token::Op("("),
-            ..,
-        ] => (
-            between(
-                body,
-                &[Token::Name("return"), Token::Name("set"), Token::Op("(")],
-            )?,
-            3,
-        ),
-        _ => return None,
-    };
+    let opening = ["return {", "return set("]
+        .into_iter()
+        .find(|opening| body.starts_with(&bare_tokens(opening)))?;
+    let elements = between(body, opening)?;
     // The directories that test262 leaves out of builds without internationalization are in the rules of the suite.
-    let rest = body.get(set + elements.len() + 1..).unwrap_or_default();
+    let rest = body
+        .get(bare_tokens(opening).len() + elements.len() + 1..)
+        .unwrap_or_default();
     if rest.starts_with(&bare_tokens("if self.test_config.noi18n else set()")) {
         return Some(Vec::new());
     }
@@ -165,7 +147,7 @@ mod tests {
     fn what_is_left_out_is_read_with_its_names() {
         let source = "A = 'a.js'\nMORE = ['x', 'y']\nclass L(B):\n  @property\n  def excluded_files(self):\n    \
             return {A, \"b.js\",}\n\n  @property\n  def excluded_dirs(self):\n    return set(MORE)\n\nclass S: pass\n";
-        let config = SuiteConfig::of(source, Path::new(FILE)).0;
+        let config = SuiteConfig::parse(source, Path::new(FILE)).0;
         assert_eq!(config.excluded_files, strings(&["a.js", "b.js"]));
         assert_eq!(config.excluded_dirs, strings(&["x", "y"]));
     }
@@ -174,7 +156,7 @@ mod tests {
     fn what_depends_on_something_is_not_read() {
         let of = |body: &str| {
             let text = format!("class L:\n  def excluded_dirs(self):\n    {body}\n");
-            SuiteConfig::of(&text, Path::new(FILE)).0.excluded_dirs
+            SuiteConfig::parse(&text, Path::new(FILE)).0.excluded_dirs
         };
         assert_eq!(of("return {'a'} if self.x else set()"), None);
         assert_eq!(of("return {B}"), None);
@@ -190,19 +172,19 @@ mod tests {
     #[test]
     fn tables_of_suites_are_read() {
         let source = "SUB_TESTS = ['json', 'wasm/async']\nADDITIONAL_VARIANTS = set([\n  'a',\n])\ndefault_flags = ['--x']\n";
-        let config = SuiteConfig::of(source, Path::new(FILE)).0;
+        let config = SuiteConfig::parse(source, Path::new(FILE)).0;
         assert_eq!(config.sub_tests, strings(&["json", "wasm/async"]));
         assert_eq!(config.additional_variants, strings(&["a"]));
         assert_eq!(config.default_flags, strings(&["--x"]));
         let (config, problems) =
-            SuiteConfig::of("SUB_TESTS = f()\n", Path::new("test/fuzzer/testcfg.py"));
+            SuiteConfig::parse("SUB_TESTS = f()\n", Path::new("test/fuzzer/testcfg.py"));
         assert_eq!(config, SuiteConfig::default());
         assert!(
             problems[0].starts_with("test/fuzzer/testcfg.py:1:13: calls are not supported"),
             "{problems:?}"
         );
         assert_eq!(
-            SuiteConfig::of("'", Path::new(FILE)).0,
+            SuiteConfig::parse("'", Path::new(FILE)).0,
             SuiteConfig::default()
         );
     }
@@ -227,7 +209,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_is_read_or_not(words in prop::collection::vec(prop::sample::select(WORDS.as_slice()), 0..30)) {
-            let _ = SuiteConfig::of(&words.join(" "), Path::new(FILE));
+            let _ = SuiteConfig::parse(&words.join(" "), Path::new(FILE));
         }
     }
 }

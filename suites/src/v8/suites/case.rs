@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
+use flotilla_messages::Judge;
 use flotilla_messages::{Arg, Expectation, TestCase};
 
 use super::prepared::V8TestData;
 use super::suite::V8Suite;
 use crate::expectations::Outcomes;
+use crate::kind::TestError;
 use crate::kind::{CaseContext, OwnFlags, PreparedTest, Strictness, TestFlags, TestKey};
 use crate::kit::cause::Cause;
+use crate::kit::owned;
 use crate::v8::dialect::Part;
+use crate::v8::dialect::Predictable;
 
 /// Factor for the time limit of tests in wasm-js whose source says `timeout=long`.
 const LONG: f64 = 10.0;
@@ -53,7 +56,7 @@ impl PreparedTest for V8Test {
             suite, prepared, ..
         } = self;
         OwnFlags {
-            build: [suite.run.mode_flags.as_slice(), &suite.run.extra_d8_flags].concat(),
+            build: [suite.tree.mode_flags.as_slice(), &suite.tree.extra_d8_flags].concat(),
             written: [prepared.source_flags.as_slice(), &prepared.suite_flags].concat(),
             suite_file: suite.config_file(),
         }
@@ -63,7 +66,7 @@ impl PreparedTest for V8Test {
         self.can_be_predictable(context)
     }
 
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, String> {
+    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let Self {
             suite, prepared, ..
         } = self;
@@ -71,53 +74,45 @@ impl PreparedTest for V8Test {
         let flags = self.flags(&context);
         let params = self.params(&flags, context.reverse);
 
-        let timeouts = &suite.run.dialect.timeouts;
-        let mut seconds = timeouts.with_words(context.timeout, &params, &prepared.source_flags);
+        let dialect = suite.tree.dialect();
+        let mut patience = dialect
+            .timeouts
+            .factor_of_words(&params, &prepared.source_flags)
+            * context.slow_factor();
         if prepared.long {
-            seconds *= LONG;
-        }
-        if context.slow {
-            seconds *= context.slow_factor;
+            patience *= LONG;
         }
 
-        let (judge, expected_file) = self.judging(&context.name.name, context.reverse);
-        let expectation = self.expected(&context, &flags);
-        // A test that is left out is listed with the expectation of its status file.
-        let (judge, expected_file, expectation) =
-            match suite.run.as_predictable().filter(|_| context.runs) {
-                Some((judge, expectation)) => (judge, None, expectation),
-                None => (judge, expected_file, expectation),
-            };
-        let shell_flags = rules
-            .shell_flags
-            .iter()
-            .map(|flag| Arg::Text((*flag).into()));
+        // A predictable build judges by allocations, whatever the suite and the status file say. A test that is left out is
+        // still listed with the expectation of its status file.
+        let by_allocations = suite.run.build.is_predictable && context.runs;
+        let (judge, expected_file) = if by_allocations {
+            (
+                Judge::Allocations {
+                    required: dialect.predictable != Predictable::All,
+                },
+                None,
+            )
+        } else {
+            self.judging(&context.name.name, context.reverse)
+        };
+        let expectation = if by_allocations {
+            Expectation::pass()
+        } else {
+            self.expected(&context, &flags)
+        };
+
+        let shell_flags = owned(rules.shell_flags).into_iter().map(Arg::Text);
+        let args = shell_flags.chain(params).collect();
+        let program = suite.program_of(self.key).clone();
         Ok(TestCase {
-            prefix: context.prefix.to_vec(),
-            program: suite.program_of(self.key).clone(),
-            args: shell_flags.chain(params).collect(),
-            relative_paths: suite.run.dialect.relative_paths,
-            env: self.environment(context.seed),
-            unset_env: rules.unset_env.iter().map(|name| (*name).into()).collect(),
-            timeout: Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX),
-            term_grace: suite.run.dialect.term_grace,
-            recipe: None,
-            judge,
+            relative_paths: dialect.relative_paths,
+            env: self.environment(suite.run.options.random_seed),
+            unset_env: owned(rules.unset_env),
+            term_grace: dialect.term_grace,
             expected_file,
-            expectation,
-            slow: context.slow,
-            heavy: context.outcomes.has(Outcomes::HEAVY),
-            group: None,
-            retries: None,
-            serial: false,
-            marked_flaky: None,
-            warm: None,
-            process: None,
-            setup: None,
             variant_flags: flags.variant,
-            random_seed: Some(context.seed),
-            name: context.name,
-            id: context.id,
+            ..context.into_case(program, args, patience, judge, expectation)
         })
     }
 }
@@ -128,25 +123,25 @@ impl V8Test {
         let Self {
             suite, prepared, ..
         } = self;
-        let keeps_extra_flags = suite.run.dialect.keeps_extra_flags;
+        let keeps_extra_flags = suite.tree.dialect().keeps_extra_flags;
         let mut params: Vec<Arg> = Vec::with_capacity(20);
         let is = |arg: &Arg, word: &str| matches!(arg, Arg::Text(text) if text == word);
         let removed = |arg: &Arg| suite.rules.removed_flags.iter().any(|flag| is(arg, flag));
         for part in self.order() {
             match part {
-                Part::Files => match prepared.phase_file.as_ref().filter(|_| !reverse) {
-                    Some((at, file)) => {
+                Part::Files => match &prepared.phase_file {
+                    Some((at, file)) if !reverse => {
                         params.extend_from_slice(&prepared.files[..*at]);
                         params.push(file.clone());
                         params.extend_from_slice(&prepared.files[*at..]);
                     }
-                    None => params.extend_from_slice(&prepared.files),
+                    _ => params.extend_from_slice(&prepared.files),
                 },
                 part => {
                     if *part == Part::Extra && keeps_extra_flags {
                         params.retain(|arg| !removed(arg));
                     }
-                    params.extend(flags.of(*part).iter().cloned().map(Arg::Text));
+                    params.extend(flags.part(*part).iter().cloned().map(Arg::Text));
                 }
             }
         }
@@ -159,9 +154,9 @@ impl V8Test {
     /// Returns the environment variables that the test adds to the run's. The test's own values override the
     /// sanitizers'.
     fn environment(&self, seed: i64) -> BTreeMap<String, String> {
-        let mut environment = self.suite.run.sanitizer_env.clone();
+        let mut environment = self.suite.run.build.env.clone();
         environment.extend(self.prepared.env.clone());
-        if self.suite.run.dialect.seeds_fuzz_tests
+        if self.suite.tree.dialect().seeds_fuzz_tests
             && let Some(value) = environment.get_mut("FUZZTEST_PRNG_SEED")
         {
             *value = Base64::encode_string(seed.to_string().as_bytes());
@@ -173,7 +168,7 @@ impl V8Test {
     fn order(&self) -> &[Part] {
         let own = self.suite.rules.order;
         if own.is_empty() {
-            self.suite.run.tables.order.as_slice()
+            self.suite.tree.tables.order.as_slice()
         } else {
             own
         }
@@ -181,21 +176,21 @@ impl V8Test {
 
     /// Returns an instance's flags, grouped by the parts of its command line.
     pub fn flags(&self, context: &CaseContext<'_>) -> CommandFlags {
-        let run = &self.suite.run;
-        let mut extra = context.extra_flags.to_vec();
+        let tree = &self.suite.tree;
+        let mut extra = context.run.build.extra_flags.to_vec();
         if self.suite.is_on_d8() {
-            extra.extend_from_slice(&run.extra_d8_flags);
+            extra.extend_from_slice(&tree.extra_d8_flags);
         }
         let mut variant = context.variant_flags.clone();
         if context.strict {
             variant.push("--use-strict".into());
         }
         CommandFlags {
-            seed: match run.dialect.passes_seed {
-                true => vec![format!("--random-seed={}", context.seed)],
+            seed: match tree.dialect().passes_seed {
+                true => vec![format!("--random-seed={}", context.run.options.random_seed)],
                 false => Vec::new(),
             },
-            mode: run.mode_flags.clone(),
+            mode: tree.mode_flags.clone(),
             extra,
             variant,
             source: self.prepared.source_flags.clone(),
@@ -216,11 +211,11 @@ impl V8Test {
             let parts = self.order().iter().filter(in_order);
             parts
                 .filter(|part| with_extra || **part != Part::Extra)
-                .flat_map(|part| flags.of(*part))
+                .flat_map(|part| flags.part(*part))
                 .cloned()
                 .collect()
         };
-        let (all, without_extra) = match self.suite.run.dialect.contradictions.whole_command {
+        let (all, without_extra) = match self.suite.tree.dialect().contradictions.whole_command {
             true => (collect(true), collect(false)),
             false => (Vec::new(), Vec::new()),
         };
@@ -248,7 +243,7 @@ pub struct CommandFlags {
 
 impl CommandFlags {
     /// Returns the flags of one part. `Part::Files` has none.
-    pub fn of(&self, part: Part) -> &[String] {
+    pub fn part(&self, part: Part) -> &[String] {
         match part {
             Part::Files => &[],
             Part::Seed => &self.seed,

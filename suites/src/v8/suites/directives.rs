@@ -9,6 +9,7 @@ use std::path::Path;
 
 use flotilla_os::ReadRoot;
 
+use super::prepared::SourceError;
 use crate::syntax::text::shlex;
 use crate::v8::dialect::Directives;
 
@@ -43,7 +44,7 @@ pub fn directives_of_file(
     path: &Path,
     known: Directives,
     quoted: bool,
-) -> io::Result<Result<FoundDirectives, String>> {
+) -> io::Result<Result<FoundDirectives, SourceError>> {
     let mut found = FoundDirectives::default();
     let mut result = Ok(());
     root.read_in_pieces(path, independent_start, |piece| {
@@ -83,7 +84,7 @@ pub fn directives(
     source: &[u8],
     known: Directives,
     quoted: bool,
-) -> Result<FoundDirectives, String> {
+) -> Result<FoundDirectives, SourceError> {
     let mut found = FoundDirectives::default();
     add(&mut found, source, known, quoted)?;
     Ok(found)
@@ -95,7 +96,7 @@ fn add(
     source: &[u8],
     known: Directives,
     quoted: bool,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     // A directive takes the rest of its line, so another one of the same kind cannot begin within it.
     let mut flags_end = 0;
     let mut files_end = 0;
@@ -118,8 +119,8 @@ fn add(
                 flags_end = start + b"Flags:".len() + text.len();
                 let text = lossy(text);
                 if quoted {
-                    let words = shlex::split(&text)
-                        .map_err(|e| format!("cannot split its flags '{text}': {e}"))?;
+                    let words =
+                        shlex::split(&text).map_err(|e| SourceError::Flags(text.clone(), e))?;
                     found.flags.extend(words);
                 } else {
                     found
@@ -144,9 +145,7 @@ fn add(
                             env.insert(name.into(), value.into());
                         }
                         _ => {
-                            return Err(format!(
-                                "its environment variable '{pair}' is not of the form NAME=value"
-                            ));
+                            return Err(SourceError::Variable(pair));
                         }
                     }
                 }
@@ -276,7 +275,11 @@ mod tests {
 
     #[test]
     fn what_makes_no_sense_is_refused() {
-        let refused = |source: &str| directives(source.as_bytes(), ALL, true).unwrap_err();
+        let refused = |source: &str| {
+            directives(source.as_bytes(), ALL, true)
+                .unwrap_err()
+                .to_string()
+        };
         assert_eq!(
             refused("// Flags: --a 'b"),
             "cannot split its flags '--a 'b': a quotation mark is not closed"
@@ -333,7 +336,8 @@ mod tests {
                 let (start, rest) = source.split_at(independent_start(&source[..read]));
                 let mut found = FoundDirectives::default();
                 let added = add(&mut found, start, ALL, true).and_then(|()| add(&mut found, rest, ALL, true));
-                prop_assert_eq!(added.map(|()| found), directives(source, ALL, true));
+                let shown = |error: SourceError| error.to_string();
+                prop_assert_eq!(added.map(|()| found).map_err(shown), directives(source, ALL, true).map_err(shown));
             }
         }
 

@@ -5,6 +5,7 @@ use flotilla_messages::{Arg, Checks, Judge, TemplateRules};
 use super::case::V8Test;
 use crate::files::binary::Format;
 use crate::files::walk::FileKey;
+use crate::kit::owned;
 use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing};
 
 impl V8Test {
@@ -13,7 +14,7 @@ impl V8Test {
         let Self {
             suite, prepared, ..
         } = self;
-        let dialect = &suite.run.dialect;
+        let dialect = suite.tree.dialect();
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match suite.rules.judging {
@@ -111,16 +112,8 @@ fn template_rules(dialect: &Dialect) -> TemplateRules {
     let templates = dialect.templates;
     TemplateRules {
         skip_linker_warnings: dialect.skip_linker_warnings,
-        ignored_lines: templates
-            .ignored_lines
-            .iter()
-            .map(|line| (*line).to_owned())
-            .collect(),
-        ignored_prefixes: templates
-            .ignored_prefixes
-            .iter()
-            .map(|prefix| (*prefix).to_owned())
-            .collect(),
+        ignored_lines: owned(templates.ignored_lines),
+        ignored_prefixes: owned(templates.ignored_prefixes),
         addresses: templates.addresses,
         negative_numbers: templates.negative_numbers,
     }

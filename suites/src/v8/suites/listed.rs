@@ -9,16 +9,19 @@ use flotilla_os::ReadRoot;
 use super::walk_rules::walk_rules;
 use crate::files::binary;
 use crate::files::binary::Format;
+use crate::files::read_text;
 use crate::files::walk::{FoundFile, WalkRules, walk};
+use crate::kind::RunFacts;
 use crate::kind::Source;
 use crate::kit::error::OpenError;
-use crate::kit::options::Listings;
+use crate::kit::error::ReadError;
+use crate::kit::owned;
 use crate::kit::place::Place;
 use crate::syntax::python::{Generated, generate};
 use crate::syntax::text::shlex;
 use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
-use crate::v8::facts::PYTHON;
 use crate::v8::runner_source::SuiteConfig;
+use crate::v8::tree::PYTHON;
 
 /// A test that is not simply a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,24 +40,14 @@ pub struct ListedTest {
 
 /// Inputs for listing a suite's tests.
 pub struct ListingInputs<'a> {
+    /// The facts that all tests of the run share.
+    pub run: &'a RunFacts,
     /// The suite's directory.
     pub dir: &'a Place,
-    /// The tree's root.
-    pub root: &'a ReadRoot,
-    /// How programs that list tests are run.
-    pub listings: &'a Listings,
     /// The suite's own program.
     pub program: &'a Program,
-    /// The words before every command (`--command-prefix`).
-    pub prefix: &'a [String],
     /// The settings read from the suite's `testcfg.py`.
     pub config: &'a SuiteConfig,
-    /// The extra flags of the whole run: `--extra-flags`, and what other options and the build add to them.
-    pub extra_flags: &'a [String],
-    /// Value of `--random-seed`.
-    pub seed: i64,
-    /// A hint on how to build the suite's program: empty, or text that begins with a space.
-    pub how_to_make: &'a str,
 }
 
 /// Returns the tests of a suite, in V8's order. The list is empty if each file is a test.
@@ -70,24 +63,24 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
             throws,
             expectation,
             files,
-        } => templates(dir, throws, expectation, files, inputs.root),
+        } => templates(dir, throws, expectation, files, inputs.run.root()),
         Listing::Fuzzer { dirs, named_by } => {
             let own = inputs.config.sub_tests.clone();
-            let dirs = own.unwrap_or_else(|| dirs.iter().map(|dir| (*dir).to_owned()).collect());
-            fuzzer(inputs.root, dir, dirs, named_by)
+            let dirs = own.unwrap_or_else(|| owned(dirs));
+            fuzzer(inputs.run.root(), dir, dirs, named_by)
         }
         Listing::Benchmarks { second_gbemu } => Ok(BENCHMARKS
             .iter()
             .map(|name| benchmark(dir, name, second_gbemu))
             .collect()),
-        Listing::Binary(format) => of_binary(format, inputs),
+        Listing::Binary(format) => binary_tests(format, inputs),
         Listing::ShellItself => Ok(vec![plain(
             rules.shell,
             Vec::new(),
             Source::Text(String::new()),
         )]),
         Listing::Python => python(rules, inputs),
-        Listing::SimdJs => simdjs(inputs.root, dir),
+        Listing::SimdJs => simdjs(inputs.run.root(), dir),
     }
 }
 
@@ -103,23 +96,23 @@ fn plain(name: impl Into<String>, args: Vec<Arg>, source: Source) -> ListedTest 
 }
 
 /// Lists the tests of a binary: cctest, unittests and similar.
-fn of_binary(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTest>, OpenError> {
+fn binary_tests(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTest>, OpenError> {
     let binary = match inputs.program {
-        Program::Shell(shell) => PathBuf::from(shell.resolve(inputs.root)),
+        Program::Shell(shell) => PathBuf::from(shell.resolve(inputs.run.root())),
         Program::Builtin => PathBuf::new(),
     };
     let names = binary::list(
         &binary,
         format,
-        inputs.prefix,
-        inputs.extra_flags,
-        inputs.listings,
+        &inputs.run.prefix,
+        &inputs.run.build.extra_flags,
+        &inputs.run.options.listings,
     )
     .map_err(|source| {
         let hint = if binary.exists() {
             String::new()
         } else {
-            inputs.how_to_make.to_owned()
+            inputs.run.how_to_make(&binary)
         };
         OpenError::List {
             binary,
@@ -135,7 +128,7 @@ fn of_binary(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTes
                 ..test
             },
             Format::GoogleTest => {
-                let seed = inputs.seed;
+                let seed = inputs.run.options.random_seed;
                 let flags = [
                     format!("--gtest_filter={name}"),
                     format!("--gtest_random_seed={seed}"),
@@ -166,7 +159,7 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
     let mut names = Vec::new();
     let visit = |file: FoundFile<'_>| names.push(file.name.to_owned());
     walk(
-        &inputs.root.at(inputs.dir.path()),
+        &inputs.run.root().at(inputs.dir.path()),
         &scripts,
         |_| true,
         visit,
@@ -175,16 +168,9 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
     for name in names {
         let file = format!("{name}.py");
         let path = inputs.dir.path().join(&file);
-        let bytes = inputs.root.read(&path).map_err(|source| OpenError::Read {
-            path: path.clone(),
-            source,
-        })?;
+        let text = read_text(inputs.run.root(), &path)?;
         let mut args = vec![inputs.dir.arg(&file), Arg::Text("--".into()), shell.clone()];
-        args.extend(
-            python_flags(&String::from_utf8_lossy(&bytes))
-                .into_iter()
-                .map(Arg::Text),
-        );
+        args.extend(python_flags(&text).into_iter().map(Arg::Text));
         tests.push(ListedTest {
             shell: Some(PYTHON.into()),
             ..plain(name, args, Source::File(path))
@@ -241,10 +227,7 @@ fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
 
 /// Returns the names of the regular files in a directory, in byte order.
 fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
-    let cannot = |source| OpenError::Read {
-        path: dir.into(),
-        source,
-    };
+    let cannot = ReadError::at(dir);
     let mut names = Vec::new();
     for entry in root.list(dir).map_err(cannot)? {
         let entry = entry.map_err(cannot)?;
@@ -287,12 +270,9 @@ fn templates(
     }
     for name in names.iter().filter_map(|name| name.strip_suffix(".pyt")) {
         let path = dir.path().join(format!("{name}.pyt"));
-        let bytes = root.read(&path).map_err(|source| OpenError::Read {
-            path: path.clone(),
-            source,
-        })?;
+        let text = read_text(root, &path)?;
         let shown = path.strip_prefix(root).unwrap_or(&path);
-        for test in generate(shown, &String::from_utf8_lossy(&bytes))? {
+        for test in generate(shown, &text)? {
             let Generated {
                 name: own,
                 source,
@@ -313,17 +293,10 @@ fn templates(
 /// Reads a file with lines `NAME`, `NAME:ERROR` or `NAME:ERROR:BEGIN,END`. Maps each name to the words after it, joined
 /// with spaces as the shell gets them.
 fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>, OpenError> {
-    let bytes = match root.read(path) {
-        Ok(bytes) => bytes,
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(HashMap::new()),
-        Err(source) => {
-            return Err(OpenError::Read {
-                path: path.into(),
-                source,
-            });
-        }
+    let text = match read_text(root, path) {
+        Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => String::new(),
+        read => read?,
     };
-    let text = String::from_utf8_lossy(&bytes);
     let is_word = |word: &str| {
         !word.is_empty()
             && word
@@ -513,16 +486,20 @@ mod tests {
             &rules,
             &ListingInputs {
                 dir,
-                root: &root.into(),
-                listings: &Listings::default(),
+                run: &run(root),
                 program,
-                prefix: &[],
                 config,
-                extra_flags: &[],
-                seed: 7,
-                how_to_make: "",
             },
         )
+    }
+
+    fn run(root: &Path) -> std::sync::Arc<RunFacts> {
+        let options = crate::Options {
+            root: root.into(),
+            random_seed: 7,
+            ..Default::default()
+        };
+        crate::v8::V8Tree::read(options).unwrap().run
     }
 
     fn shown(tests: &[ListedTest]) -> Vec<String> {
@@ -673,14 +650,9 @@ mod tests {
         let program = Program::Shell(Arg::Path("out/d8".into()));
         let inputs = ListingInputs {
             dir: &dir,
-            root: &root.path().into(),
-            listings: &Listings::default(),
+            run: &run(root.path()),
             program: &program,
-            prefix: &[],
             config: &SuiteConfig::default(),
-            extra_flags: &[],
-            seed: 7,
-            how_to_make: "",
         };
         let found = list(rules, &inputs).unwrap();
         assert_eq!(

@@ -7,43 +7,35 @@ use std::sync::Arc;
 use flotilla_messages::Program;
 
 use super::listed::{ListedTest, ListingInputs, list};
-use super::pattern::of_rules;
+use super::pattern::pattern_for;
 use super::suite::V8Suite;
 use super::walk_rules::walk_rules;
 use super::wasm::FlagTables;
 use crate::expectations::StatusFile;
+use crate::files::read_text;
 use crate::files::select::Pattern;
-use crate::kind::opening::{Typed, any_suite};
+use crate::kind::RunFacts;
 use crate::kind::{Candidate, Loader, Missing, Opened, Opening, VariantChoice};
+use crate::kind::{DEFAULT, Typed};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Framework, Shell};
+use crate::kit::owned;
 use crate::kit::place::Place;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
-use crate::v8::facts::{D8, RunFacts};
 use crate::v8::runner_source::SuiteConfig;
-use crate::v8::tables::{DEFAULT, feature_flags, skipped_features};
+use crate::v8::tables::{feature_flags, skipped_features};
+use crate::v8::tree::{D8, V8Tree};
 
-/// The loader of V8's suites: opens suites whose names the tree's version knows.
-#[derive(Clone, Debug)]
-pub struct V8Loader {
-    run: Arc<RunFacts>,
-}
-
-impl V8Loader {
-    /// Creates a loader for one run.
-    pub fn new(run: Arc<RunFacts>) -> Self {
-        Self { run }
-    }
-
+impl V8Tree {
     fn rules(&self, name: &str) -> Option<&'static SuiteRules> {
-        self.run.dialect.suites.find(name)
+        self.dialect().suites.find(name)
     }
 
     /// Returns the variant that a suite runs in even if it is not selected.
     fn also(&self, rules: &SuiteRules, dir: &Path) -> Option<String> {
         let name = match rules.variants {
             SuiteVariants::And(name) => name,
-            SuiteVariants::Default if self.run.dialect.default_suites_always => {
+            SuiteVariants::Default if self.dialect().default_suites_always => {
                 return Some(DEFAULT.into());
             }
             _ => return None,
@@ -52,7 +44,6 @@ impl V8Loader {
         let is_named = memchr::memmem::find(&config, format!("\"{name}\"").as_bytes()).is_some();
         (is_named
             && self
-                .run
                 .tables
                 .variants
                 .iter()
@@ -61,21 +52,13 @@ impl V8Loader {
     }
 }
 
-impl Loader for V8Loader {
-    fn is_root(dir: &Path) -> bool {
-        any_suite(dir, Self::is_suite)
-    }
-
-    fn is_suite(dir: &Path, name: &str) -> bool {
-        dir.join(format!("{name}.status")).is_file() || dir.join("testcfg.py").is_file()
-    }
-
+impl Loader for Arc<V8Tree> {
     fn recognizes(&self, _: &Path, name: &str) -> bool {
         self.rules(name).is_some()
     }
 
     fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern> {
-        of_rules(self.rules(name)?, dir, typed)
+        pattern_for(self.rules(name)?, dir, typed)
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
@@ -87,6 +70,7 @@ impl Loader for V8Loader {
             open: Box::new(|opening| {
                 SuiteOpener {
                     run: &self.run,
+                    tree: self,
                     rules,
                     opening,
                 }
@@ -99,6 +83,7 @@ impl Loader for V8Loader {
 /// A suite that is being opened.
 struct SuiteOpener<'a> {
     run: &'a Arc<RunFacts>,
+    tree: &'a Arc<V8Tree>,
     rules: &'static SuiteRules,
     opening: &'a Opening<'a>,
 }
@@ -107,6 +92,7 @@ impl SuiteOpener<'_> {
     fn open(&self) -> Result<Opened, OpenError> {
         let Self {
             run,
+            tree,
             rules,
             opening:
                 Opening {
@@ -117,23 +103,20 @@ impl SuiteOpener<'_> {
                     ..
                 },
         } = self;
-        if let Some(missing) = self.missing_program().filter(|_| *by_group) {
+        if *by_group && let Some(missing) = self.missing_program() {
             return Ok(Opened {
                 missing: vec![missing],
                 ..Opened::default()
             });
         }
         let path = dir.path().join(format!("{name}.status"));
-        let bytes = run.root().read(&path).map_err(|source| OpenError::Read {
-            path: path.clone(),
-            source,
-        })?;
-        let shown = path.strip_prefix(run.root()).unwrap_or(&path);
-        let status = StatusFile::read(shown, &String::from_utf8_lossy(&bytes), *reading)?;
-        let program = run.program(rules.shell);
+        let text = read_text(run.root(), &path)?;
+        let shown = run.relative(&path);
+        let status = StatusFile::read(shown, &text, *reading)?;
+        let program = tree.program(rules.shell);
         let (config, mut problems) = SuiteConfig::read(dir.path(), run.root());
         if rules.judging == Judging::FileCheck
-            && run.dialect.filecheck.exit == FileCheckExit::Unknown
+            && tree.dialect().filecheck.exit == FileCheckExit::Unknown
         {
             let file = shown.with_file_name("testcfg.py");
             problems.push(format!(
@@ -141,7 +124,15 @@ impl SuiteOpener<'_> {
                 file.display()
             ));
         }
-        let mut listed = self.list(&program, &config)?;
+        let mut listed = list(
+            rules,
+            &ListingInputs {
+                run,
+                dir,
+                program: &program,
+                config: &config,
+            },
+        )?;
         let missing = if *by_group {
             self.leave_out_not_built(&mut listed)
         } else {
@@ -161,33 +152,6 @@ impl SuiteOpener<'_> {
         })
     }
 
-    /// Lists the tests that are not simply files.
-    fn list(&self, program: &Program, config: &SuiteConfig) -> Result<Vec<ListedTest>, OpenError> {
-        let Self {
-            run,
-            rules,
-            opening,
-        } = self;
-        let how_to_make = match &program {
-            Program::Shell(shell) => run
-                .build
-                .how_to_make(Path::new(&shell.resolve(run.root())), run.root()),
-            Program::Builtin => String::new(),
-        };
-        let inputs = ListingInputs {
-            dir: &opening.dir,
-            root: run.root(),
-            listings: &run.options.listings,
-            program,
-            prefix: &run.prefix,
-            config,
-            extra_flags: &run.extra_flags,
-            seed: run.options.random_seed,
-            how_to_make: &how_to_make,
-        };
-        list(rules, &inputs)
-    }
-
     fn suite(
         &self,
         program: Program,
@@ -196,6 +160,7 @@ impl SuiteOpener<'_> {
     ) -> Result<V8Suite, OpenError> {
         let Self {
             run,
+            tree,
             rules,
             opening: Opening { dir, also, .. },
         } = self;
@@ -221,23 +186,26 @@ impl SuiteOpener<'_> {
         };
         Ok(V8Suite {
             run: Arc::clone(run),
+            tree: Arc::clone(tree),
             rules,
             test_dirs: test_dirs
                 .iter()
                 .map(|test_dir| Place::new(root, test_dir))
                 .collect(),
-            walk: walk_rules(rules, &config, run.build.has(Property::NoI18n)),
+            walk: walk_rules(rules, &config, tree.build.has(Property::NoI18n)),
             programs: shells
                 .into_iter()
-                .map(|shell| (shell.clone(), run.program(shell)))
+                .map(|shell| (shell.clone(), tree.program(shell)))
                 .collect(),
             listed,
             variants: variants(rules, config.additional_variants.unwrap_or_default(), *also),
             before: args(rules.before),
-            number_fuzzer_file: rules
-                .number_fuzzer_file
-                .filter(|_| run.options.framework == Framework::NumFuzzer)
-                .map(|file| dir.arg_normalized(root, file)),
+            number_fuzzer_file: match run.options.framework {
+                Framework::NumFuzzer => rules
+                    .number_fuzzer_file
+                    .map(|file| dir.arg_normalized(root, file)),
+                Framework::Standard => None,
+            },
             after: args(rules.after),
             program,
             flag_tables: if rules.proposals {
@@ -245,16 +213,12 @@ impl SuiteOpener<'_> {
             } else {
                 FlagTables::default()
             },
-            source_flags: match config.default_flags.filter(|_| rules.proposals) {
-                Some(own) => own,
-                None => rules
-                    .source_flags
-                    .iter()
-                    .map(|flag| (*flag).into())
-                    .collect(),
+            source_flags: match config.default_flags {
+                Some(own) if rules.proposals => own,
+                _ => owned(rules.source_flags),
             },
             feature_flags: if is_test262 {
-                feature_flags(&root.at(dir.path()), &run.dialect)?
+                feature_flags(&root.at(dir.path()), tree.dialect())?
             } else {
                 Vec::new()
             },
@@ -263,7 +227,7 @@ impl SuiteOpener<'_> {
             } else {
                 Vec::new()
             },
-            local_staging_once: is_test262 && run.dialect.test262.local_staging_once,
+
             dir: dir.clone(),
         })
     }
@@ -279,9 +243,10 @@ impl SuiteOpener<'_> {
                 Listing::Binary(_) => true,
                 _ => !self.run.options.lists,
             };
-        needs_one
-            .then(|| self.run.missing(self.opening.name, self.rules.shell))
-            .flatten()
+        if !needs_one {
+            return None;
+        }
+        self.tree.missing(self.opening.name, self.rules.shell)
     }
 
     /// Removes the tests whose own programs the build lacks, and returns these programs.
@@ -289,17 +254,20 @@ impl SuiteOpener<'_> {
         if self.run.build.dir.is_none() || self.run.options.lists {
             return Vec::new();
         }
-        let shells: BTreeSet<String> = listed
+        let shells: BTreeSet<&String> = listed
             .iter()
-            .filter_map(|test| test.shell.clone())
+            .filter_map(|test| test.shell.as_ref())
             .collect();
-        let gone: Vec<(String, Missing)> = shells
+        let missing: Vec<Missing> = shells
             .into_iter()
-            .filter_map(|shell| Some((shell.clone(), self.run.missing(self.opening.name, &shell)?)))
+            .filter_map(|shell| self.tree.missing(self.opening.name, shell))
             .collect();
-        let is_gone = |shell: &String| gone.iter().any(|(gone, _)| gone == shell);
-        listed.retain(|test| !test.shell.as_ref().is_some_and(is_gone));
-        gone.into_iter().map(|(_, missing)| missing).collect()
+        listed.retain(|test| {
+            missing
+                .iter()
+                .all(|missing| test.shell.as_ref() != Some(&missing.target))
+        });
+        missing
     }
 }
 

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use crate::files::select::Pattern;
-use crate::kind::opening::Typed;
+use crate::kind::Typed;
 use crate::v8::dialect::{Listing, SuiteRules};
 
 /// Returns the tests of one of V8's suites that a path in the suite's directory selects, or `None` if it selects none.
-pub fn of_rules(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pattern> {
+pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pattern> {
     let Typed {
         inside: rest,
         is_name,
@@ -34,7 +34,7 @@ pub fn of_rules(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pa
         return suite
             .join(rest)
             .exists()
-            .then(|| Pattern::of_path(name, is_dir));
+            .then(|| Pattern::from_path(name, is_dir));
     }
     let is_file_of_test =
         rules.extensions.iter().any(|end| name.ends_with(end)) && suite.join(rest).is_file();
@@ -47,7 +47,7 @@ pub fn of_rules(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pa
         return Some(Pattern::Exact((*name).to_owned()));
     }
     if is_dir {
-        return Some(Pattern::of_path(name, true));
+        return Some(Pattern::from_path(name, true));
     }
     let stem = rules
         .extensions

@@ -9,7 +9,7 @@ use crate::v8::dialect::Predictable;
 impl V8Test {
     /// True if a predictable build runs an instance. A test that fails on purpose prints no hash of its allocations.
     pub fn can_be_predictable(&self, context: &CaseContext<'_>) -> bool {
-        let rules = self.suite.run.dialect.predictable;
+        let rules = self.suite.tree.dialect().predictable;
         if rules == Predictable::All {
             return true;
         }

@@ -7,33 +7,36 @@ use flotilla_messages::Arg;
 
 use super::directives::{FoundDirectives, directives, directives_of_file};
 use super::listed::ListedTest;
-use super::prepared::{Result, V8TestData};
+use super::prepared::{SourceError, V8TestData};
 use super::suite::V8Suite;
 use super::test262::test262;
 use super::test262_classic::classic;
 use super::wasm::{Meta, meta};
 use crate::files::walk::FileKey;
 use crate::kind::TestRef;
+use crate::kind::{FileError, TestError};
+use crate::kit::error::ReadError;
+use crate::kit::owned;
 use crate::v8::dialect::{Judging, Layout};
 
 /// Reads a test's source, and returns the data that its instances share.
-pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
+pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result<V8TestData, TestError> {
     if let Some(listed) = suite.listed(test.key) {
-        return Ok(of_listed(suite, listed));
+        return Ok(listed_test(suite, listed));
     }
     let key = FileKey::unpack(test.key.0);
     if !key.utf8 {
-        return Err("its file name is not UTF-8".into());
+        return Err(FileError::NameNotUtf8.into());
     }
     let path = suite.path(test.name, key);
-    let unreadable = |error| format!("cannot read {}: {error}", path.display());
+    let unreadable = ReadError::at(&path);
     let rules = suite.rules;
     let source = || suite.run.root().read(&path).map_err(unreadable);
-    let quoted = suite.run.dialect.quoted_flags || rules.directives.quoted;
-    let prepared = if suite.has_frontmatter() && suite.run.dialect.layout == Layout::PerMode {
+    let quoted = suite.tree.dialect().quoted_flags || rules.directives.quoted;
+    let prepared = if suite.has_frontmatter() && suite.tree.dialect().layout == Layout::PerMode {
         classic(suite, suite.file(test.name, key), &source()?)
     } else if suite.has_frontmatter() {
-        test262(suite, suite.run.dialect.test262, test, &source()?)
+        test262(suite, suite.tree.dialect().test262, test, &source()?)
     } else if rules.directives.meta || rules.judging == Judging::Promises {
         let source = source()?;
         directives(&source, rules.directives, quoted)
@@ -43,15 +46,14 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result {
             .map_err(unreadable)?;
         found.and_then(|found| plain(suite, test.name, key, found, &[]))
     };
-    prepared.map_err(|reason| format!("{reason} ({})", path.display()))
+    prepared.map_err(|error| FileError::Invalid(error.into(), path).into())
 }
 
 /// Prepares a listed test, whose data is known without reading a source.
-fn of_listed(suite: &V8Suite, test: &ListedTest) -> V8TestData {
-    let of_suite = suite.rules.flags.iter().map(|flag| (*flag).into());
+fn listed_test(suite: &V8Suite, test: &ListedTest) -> V8TestData {
     V8TestData {
         files: test.args.clone(),
-        suite_flags: test.flags.iter().cloned().chain(of_suite).collect(),
+        suite_flags: [test.flags.clone(), owned(suite.rules.flags)].concat(),
         env: env(suite),
         ..V8TestData::default()
     }
@@ -64,10 +66,14 @@ fn plain(
     key: FileKey,
     found: FoundDirectives,
     source: &[u8],
-) -> Result {
+) -> Result<V8TestData, SourceError> {
     let rules = suite.rules;
     let run = &suite.run;
     let test = suite.file(name, key);
+    // The order of the files is the order in which d8 loads them: the harness and the files that
+    // the source names (which of the two comes first depends on the suite and the version), scripts
+    // of META lines and of the directories above the test, the test, and the files that finish the
+    // harness.
     let mut named = Vec::new();
     if found.file_name {
         named.push(Arg::Text("-e".into()));
@@ -131,7 +137,7 @@ fn plain(
         long: meta.long,
         negative: rules.judging == Judging::Promises
             && memchr::memmem::find(source, b"@negative").is_some(),
-        suite_flags: rules.flags.iter().map(|flag| (*flag).into()).collect(),
+        suite_flags: owned(rules.flags),
         env: env(suite)
             .into_iter()
             .chain(found.env.unwrap_or_default())

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use flotilla_messages::Arg;
 
+use super::wasm::WPT_ROOT;
 use crate::kind::Strictness;
+use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
+use crate::syntax::text::shlex::SplitError;
 
 /// The data that the instances of one test share.
 #[derive(Debug, Default)]
@@ -34,5 +37,17 @@ pub struct V8TestData {
     pub left_out: Option<String>,
 }
 
-/// The data of a test, or the reason why it cannot run.
-pub type Result = std::result::Result<V8TestData, String>;
+/// A mistake in the source of a test.
+#[derive(Debug, thiserror::Error)]
+pub enum SourceError {
+    #[error("cannot split its flags '{0}': {1}")]
+    Flags(String, #[source] SplitError),
+    #[error("its environment variable '{0}' is not of the form NAME=value")]
+    Variable(String),
+    #[error("its script '{0}' is neither relative nor below {WPT_ROOT}")]
+    Script(String),
+    #[error("{}", .0.sentence())]
+    Frontmatter(#[from] FrontmatterError),
+    #[error(transparent)]
+    Include(#[from] IncludeError),
+}

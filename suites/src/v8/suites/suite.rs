@@ -8,16 +8,19 @@ use flotilla_messages::{Arg, Program};
 use super::listed::ListedTest;
 use super::wasm::FlagTables;
 use crate::files::walk::{FileKey, WalkRules};
+use crate::kind::RunFacts;
 use crate::kind::{TestKey, VariantChoice};
 use crate::kit::place::Place;
+use crate::v8::V8Tree;
 use crate::v8::dialect::{Judging, SuiteRules};
-use crate::v8::facts::RunFacts;
 
 /// One of V8's own suites, with the data that its tests share.
 #[derive(Debug)]
 pub struct V8Suite {
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
+    /// The tree that the suite is in.
+    pub tree: Arc<V8Tree>,
     /// The version's rules for this suite.
     pub rules: &'static SuiteRules,
     /// The suite's directory.
@@ -48,8 +51,6 @@ pub struct V8Suite {
     pub feature_flags: Vec<(String, String)>,
     /// test262: features whose tests are left out.
     pub skipped_features: Vec<String>,
-    /// test262: whether a test in `staging` is listed once if V8 has its own version of it (V8 12.7).
-    pub local_staging_once: bool,
 }
 
 impl V8Suite {

@@ -11,13 +11,14 @@ use super::prepare::prepare;
 use super::suite::V8Suite;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, walk};
+use crate::kind::TestError;
 use crate::kind::{
     Bound, EMPTY, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
 use crate::v8::dialect::{Listing, Predictable, Property};
-use crate::v8::facts::PYTHON;
+use crate::v8::tree::PYTHON;
 
 /// A shell that runs until a script ends it. It would wait forever on an empty script, so it is probed with `--help`.
 const WAITING_SHELL: &str = "inspector-test";
@@ -53,10 +54,9 @@ impl V8Suite {
                 warnings,
             )?;
         }
-        let use_last_dir = use_last_dir(found, self.local_staging_once);
-        use_last_dir
-            .into_iter()
-            .for_each(|(name, key)| visit(&name, TestKey(key.pack())));
+        for (name, key) in use_last_dir(found, self.tree.dialect().test262.local_staging_once) {
+            visit(&name, TestKey(key.pack()));
+        }
         Ok(())
     }
 
@@ -136,7 +136,7 @@ impl SuiteKind for Arc<V8Suite> {
     }
 
     fn is_predictable(&self) -> bool {
-        self.run.dialect.predictable != Predictable::PositiveOnD8 || self.is_on_d8()
+        self.tree.dialect().predictable != Predictable::PositiveOnD8 || self.is_on_d8()
     }
 
     fn sources_choose(&self) -> bool {
@@ -168,7 +168,7 @@ impl SuiteKind for Arc<V8Suite> {
             .rules
             .excluded_dirs_without_i18n
             .contains(&part.as_str());
-        let because = if needs_i18n && self.run.build.has(Property::NoI18n) {
+        let because = if needs_i18n && self.tree.build.has(Property::NoI18n) {
             ", because the build has no i18n"
         } else {
             ""
@@ -184,7 +184,7 @@ impl SuiteKind for Arc<V8Suite> {
         }
     }
 
-    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, String> {
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
         let prepared = prepare(self, test)?;
         Ok(Box::new(V8Test {
             suite: Arc::clone(self),

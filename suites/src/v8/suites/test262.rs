@@ -3,13 +3,13 @@
 
 use flotilla_messages::Arg;
 
-use super::prepared::{Result, V8TestData};
+use super::frontmatter::V8Frontmatter;
+use super::prepared::{SourceError, V8TestData};
 use super::suite::V8Suite;
 use crate::expectations::Outcomes;
 use crate::files::walk::FileKey;
 use crate::kind::{Strictness, TestRef};
 use crate::v8::dialect::Test262Rules;
-use crate::v8::frontmatter::V8Frontmatter;
 
 /// The only harness file that V8 replaces with its own version, because it needs natives.
 pub const DETACH: &str = "detachArrayBuffer.js";
@@ -26,7 +26,12 @@ pub fn strictness(matter: &V8Frontmatter) -> Strictness {
 }
 
 /// Reads a test's source.
-pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: &[u8]) -> Result {
+pub fn test262(
+    suite: &V8Suite,
+    rules: Test262Rules,
+    test: TestRef<'_>,
+    source: &[u8],
+) -> Result<V8TestData, SourceError> {
     let matter = V8Frontmatter::read(source)?;
     let mut files = Vec::new();
     if !(rules.raw_has_no_harness && matter.has_flag("raw")) {
@@ -38,9 +43,8 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
     if matter.has_feature("IsHTMLDDA") {
         files.push(suite.dir.arg("harness-ishtmldda.js"));
     }
-    if let Some(file) = rules
-        .module_source_file
-        .filter(|_| matter.has_feature("source-phase-imports"))
+    if matter.has_feature("source-phase-imports")
+        && let Some(file) = rules.module_source_file
     {
         files.push(suite.dir.arg(file));
     }
@@ -49,17 +53,10 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
         .has(Outcomes::FAIL_PHASE_ONLY)
         .then(|| (files.len(), suite.dir.arg("harness-adapt-donotevaluate.js")));
     let asynchronous = matter.has_flag("async");
-    if let Some(file) = rules.async_file.filter(|_| asynchronous) {
+    if asynchronous && let Some(file) = rules.async_file {
         files.push(suite.dir.arg(file));
     }
-    for include in &matter.includes {
-        let own = include == DETACH;
-        files.push(if own {
-            suite.dir.arg(include)
-        } else {
-            suite.dir.arg(&format!("data/harness/{include}"))
-        });
-    }
+    files.extend(includes(suite, &matter));
     if matter.has_flag("module") {
         files.push(Arg::Text("--module".into()));
     }
@@ -102,4 +99,13 @@ pub fn test262(suite: &V8Suite, rules: Test262Rules, test: TestRef<'_>, source: 
         asynchronous,
         ..V8TestData::default()
     })
+}
+
+/// Returns the harness files that a test includes.
+pub fn includes(suite: &V8Suite, matter: &V8Frontmatter) -> Vec<Arg> {
+    let file = |include: &String| match include.as_str() {
+        DETACH => suite.dir.arg(include),
+        _ => suite.dir.arg(&format!("data/harness/{include}")),
+    };
+    matter.includes.iter().map(file).collect()
 }

@@ -2,25 +2,18 @@
 
 use flotilla_messages::Arg;
 
-use super::prepared::{Result, V8TestData};
+use super::frontmatter::V8Frontmatter;
+use super::prepared::{SourceError, V8TestData};
 use super::suite::V8Suite;
-use super::test262::{DETACH, strictness};
-use crate::v8::frontmatter::V8Frontmatter;
+use super::test262::{DETACH, includes, strictness};
 
-/// Reads a test's source; `test` is its file.
-pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result {
+/// Reads a test's source in a classic tree (V8 5.4 `test/test262/testcfg.py`), where flags are
+/// placed among the files.
+pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result<V8TestData, SourceError> {
     let matter = V8Frontmatter::read_classic(source)?;
     let word = |word: &str| Arg::Text(word.into());
     let mut files = suite.before.clone();
-    files.extend(
-        matter
-            .includes
-            .iter()
-            .map(|include| match include.as_str() {
-                DETACH => suite.dir.arg(include),
-                _ => suite.dir.arg(&format!("data/harness/{include}")),
-            }),
-    );
+    files.extend(includes(suite, &matter));
     files.push(word("--harmony"));
     if matter.has_flag("module") {
         files.push(word("--module"));

@@ -1,18 +1,13 @@
 //! Decides which files of a suite are tests.
 
 use crate::files::walk::WalkRules;
+use crate::kit::owned;
 use crate::v8::dialect::SuiteRules;
 use crate::v8::runner_source::SuiteConfig;
 
 /// Returns the rules of a suite, for a build with or without internationalization. Values from the suite's `testcfg.py`
 /// take precedence over the version's.
 pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) -> WalkRules {
-    let owned = |names: &[&str]| {
-        names
-            .iter()
-            .map(|name| (*name).to_owned())
-            .collect::<Vec<_>>()
-    };
     let mut excluded_dirs = config
         .excluded_dirs
         .clone()

@@ -3,12 +3,13 @@
 
 use flotilla_os::ReadRoot;
 
+use super::prepared::SourceError;
 use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;
 use crate::v8::table_file::TableFile;
 
 /// The prefix of script paths that refer to the suite's own copies.
-const WPT_ROOT: &str = "/wasm/jsapi/";
+pub const WPT_ROOT: &str = "/wasm/jsapi/";
 
 /// Pairs of a name and the flags that its tests need.
 type FlagTable = Vec<(String, Vec<String>)>;
@@ -105,7 +106,7 @@ pub struct Meta {
 ///
 /// # Errors
 /// A script has an absolute path that is not below `/wasm/jsapi/`.
-pub fn meta(source: &[u8], name: &str, tables: &FlagTables) -> Result<Meta, String> {
+pub fn meta(source: &[u8], name: &str, tables: &FlagTables) -> Result<Meta, SourceError> {
     let text = String::from_utf8_lossy(source);
     let mut found = Meta::default();
     let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
@@ -120,9 +121,7 @@ pub fn meta(source: &[u8], name: &str, tables: &FlagTables) -> Result<Meta, Stri
             found.scripts.push(match script.strip_prefix(WPT_ROOT) {
                 Some(below) => format!("{}{below}", tables.scripts(directory)),
                 None if script.starts_with('/') => {
-                    return Err(format!(
-                        "its script '{script}' is neither relative nor below {WPT_ROOT}"
-                    ));
+                    return Err(SourceError::Script(script.into()));
                 }
                 None if directory.is_empty() => script.to_owned(),
                 None => format!("{directory}/{script}"),
@@ -169,6 +168,7 @@ mod tests {
         assert!(
             meta(b"// META: script=/other/a.js", "a", &tables())
                 .unwrap_err()
+                .to_string()
                 .contains("/other/a.js")
         );
     }

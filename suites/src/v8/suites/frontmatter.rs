@@ -1,5 +1,6 @@
 //! test262's frontmatter as V8's own suites read it.
 
+use super::prepared::SourceError;
 use crate::syntax::frontmatter::{Fields, Quirks, read};
 
 /// The fields of a test's frontmatter that matter for running it.
@@ -23,7 +24,7 @@ impl V8Frontmatter {
     /// # Errors
     /// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
     /// outside the harness.
-    pub fn read(source: &[u8]) -> Result<Self, String> {
+    pub fn read(source: &[u8]) -> Result<Self, SourceError> {
         Self::read_as(source, Quirks::V8)
     }
 
@@ -32,12 +33,12 @@ impl V8Frontmatter {
     ///
     /// # Errors
     /// As [`Self::read`].
-    pub fn read_classic(source: &[u8]) -> Result<Self, String> {
+    pub fn read_classic(source: &[u8]) -> Result<Self, SourceError> {
         Self::read_as(source, Quirks::V8_CLASSIC)
     }
 
-    fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, String> {
-        let fields = read(source, quirks).map_err(|error| error.sentence())?;
+    fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, SourceError> {
+        let fields = read(source, quirks)?;
         fields.check_includes()?;
         let Fields {
             flags,
@@ -151,7 +152,9 @@ mod tests {
     #[test]
     fn what_cannot_be_understood_is_refused() {
         let refused = |yaml: &str| {
-            V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes()).unwrap_err()
+            V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes())
+                .unwrap_err()
+                .to_string()
         };
         assert_eq!(
             refused("nonsense"),

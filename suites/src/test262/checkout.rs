@@ -6,7 +6,7 @@ use std::path::Path;
 const HARNESS: &str = "harness/assert.js";
 
 /// Whether a directory is a checkout of test262, with or without its harness.
-pub fn looks_like_test262(root: &Path) -> bool {
+pub fn is_root(root: &Path) -> bool {
     let dir = |name: &str| root.join(name).is_dir();
     !dir("tools/testrunner")
         && ((has_harness(root) && dir("test")) || (dir("test/language") && dir("test/built-ins")))

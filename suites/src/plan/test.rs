@@ -1,0 +1,245 @@
+//! A selected test, and the instances that it has: one for each variant, and in test262 for each mode and phase.
+
+use std::sync::Arc;
+
+use flotilla_messages::Entry;
+
+use super::cache::PrepareResult;
+use super::instance::{Instance, InstanceKey, Past, SkipReason};
+use super::suite::Suite;
+use super::tree::Tree;
+use crate::expectations::{Outcomes, Subject};
+use crate::kind::{DEFAULT, PreparedTest, SkippedByHost, Source, Strictness, TestKey, TestRef};
+
+/// The variant, besides `default`, in which tests marked FAST_VARIANTS run.
+const FAST: &str = "turbofan";
+
+/// A selected test before variants, with the tree and the suite that it belongs to.
+#[derive(Clone, Copy)]
+pub struct Test<'a> {
+    pub tree: &'a Tree,
+    pub suite: &'a Suite,
+    /// The test's number in the order in which tests start.
+    pub index: u32,
+    /// The test's name within its suite.
+    pub name: &'a str,
+    /// The key by which the suite's kind identifies the test.
+    pub key: TestKey,
+    /// The outcomes that hold in all variants alike.
+    pub outcomes: Outcomes,
+}
+
+impl<'a> Test<'a> {
+    /// Returns `suite/name`.
+    pub fn full_name(self) -> String {
+        [&self.suite.name, "/", self.name].concat()
+    }
+
+    /// Returns the test as its expectations know it.
+    pub fn subject(self) -> Subject<'a> {
+        self.suite.subject(self.name, self.key)
+    }
+
+    /// Returns the test as its suite's kind knows it.
+    pub fn to_ref(self) -> TestRef<'a> {
+        TestRef {
+            name: self.name,
+            key: self.key,
+            outcomes: self.outcomes,
+        }
+    }
+
+    /// Returns where the test's source is.
+    pub fn source(self) -> Source {
+        self.suite.kind.source(self.to_ref())
+    }
+
+    /// Returns the data that the test's instances share. Reads the source unless it was read recently.
+    pub fn prepared(self) -> Arc<PrepareResult> {
+        self.tree
+            .cache
+            .get(self.index, || self.suite.kind.prepare(self.to_ref()))
+    }
+
+    /// Asks the test's source a question. There is no answer if the source cannot be read: the test reports that when it runs.
+    pub fn ask<T>(self, question: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+        self.prepared().as_deref().ok().map(question)
+    }
+
+    /// Like [`Self::ask`], but reads no source in suites whose sources have no say in which instances there are.
+    fn ask_if_source_chooses<T>(self, question: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+        if self.suite.kind.sources_choose() {
+            self.ask(question)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the modes that the test runs in.
+    pub fn strictness(self) -> Strictness {
+        self.ask_if_source_chooses(|source| source.strictness())
+            .unwrap_or_default()
+    }
+
+    /// Returns the modes that the test runs in; `None` if its source says that it has no instances.
+    pub fn running_strictness(self) -> Option<Strictness> {
+        let is_withheld =
+            self.ask_if_source_chooses(|source| source.is_left_out() || source.skipped().is_some());
+        if is_withheld == Some(true) {
+            None
+        } else {
+            Some(self.strictness())
+        }
+    }
+
+    /// Returns why the test is skipped because of its source, whatever its status.
+    pub fn skipped_by_host(self) -> Option<SkippedByHost> {
+        self.ask_if_source_chooses(|source| source.skipped().cloned())?
+    }
+
+    /// Returns why the test is skipped before variants are applied, as far as that is known without its source.
+    pub fn skipped_before_variants(self) -> Option<SkipReason> {
+        if self.suite.kind.skipped_on_build().is_some() {
+            Some(SkipReason::Build)
+        } else if self.tree.run.rules.filters_before_variants {
+            self.whole().skip_reason()
+        } else {
+            None
+        }
+    }
+
+    /// Whether none of the test's instances runs, as far as that is known without its source.
+    pub fn is_left_out(self) -> bool {
+        // A rule that skips a test in all variants alike skips it in each of them.
+        self.tree.skip_reason(self.outcomes) == Some(SkipReason::Rule)
+            || self.skipped_before_variants().is_some()
+    }
+
+    /// Whether the test runs only in the fast variants, with flags of their own.
+    pub fn is_fast(self) -> bool {
+        self.suite.kind.variants().fast
+            || self.outcomes.has(Outcomes::FAST_VARIANTS)
+                && !self.outcomes.has(Outcomes::NO_VARIANTS)
+    }
+
+    /// Whether the test runs in a variant if that is selected.
+    pub fn may_run_in(self, variant: &str) -> bool {
+        let only = &self.suite.kind.variants().only;
+        if self.outcomes.has(Outcomes::NO_VARIANTS) {
+            variant == DEFAULT
+        } else if !only.is_empty() {
+            only.iter().any(|only| only == variant)
+        } else {
+            !self.is_fast() || [DEFAULT, FAST].contains(&variant)
+        }
+    }
+
+    /// Returns the variants that the test runs in, as indices into those of the run.
+    pub fn variants(self) -> impl Iterator<Item = usize> {
+        let also = self.suite.kind.variants().also;
+        (0..self.tree.variants.len()).filter(move |&index| {
+            let is_wanted = index < self.tree.selected_variants || also == Some(index);
+            is_wanted && self.may_run_in(&self.tree.variants[index].name)
+        })
+    }
+
+    /// Returns the pseudo-instance that stands for the test where it is skipped before it has variants.
+    pub fn whole(self) -> Instance<'a> {
+        self.instance(InstanceKey::BASE)
+    }
+
+    /// Returns one of the test's instances.
+    pub fn instance(self, key: InstanceKey) -> Instance<'a> {
+        let outcomes = match key.variant {
+            Some(variant) => {
+                self.suite
+                    .status
+                    .outcomes_of(self.subject(), self.outcomes, variant, key.strict)
+            }
+            None => self.outcomes,
+        };
+        Instance {
+            test: self,
+            key,
+            outcomes,
+        }
+    }
+
+    /// Returns the instances that `--exclude` and `--filter` leave, skipped ones included, in the order they start.
+    pub fn instances(self, past: Past) -> Vec<Instance<'a>> {
+        let Some(strictness) = self.running_strictness() else {
+            return Vec::new();
+        };
+        // A test whose source cannot be read has one phase. It is listed once for each variant, and reports its error when it
+        // runs.
+        let has_phases = self.outcomes.has(Outcomes::FAIL_PHASE_ONLY)
+            && strictness != Strictness::Module
+            && self.ask_if_source_chooses(|_| ()).is_some();
+        let phases: &[bool] = if has_phases { &[false, true] } else { &[false] };
+
+        // The nesting of these loops is the order of V8's generator, on which the ids of instances and the shards depend.
+        let mut instances = Vec::new();
+        for &second_phase in phases {
+            for variant in self.variants() {
+                for &strict in strictness.modes() {
+                    instances.push(self.instance(InstanceKey::new(variant, strict, second_phase)));
+                }
+            }
+        }
+        if self.tree.run.build.is_predictable {
+            instances.retain(|instance| instance.suits_predictable_build());
+        }
+        instances.retain(|instance| instance.passes_filters(past));
+        instances
+    }
+
+    /// Returns what a listing shows of the test: the instances of this shard, and those that are skipped.
+    pub fn listed(self) -> Vec<Instance<'a>> {
+        let mut listed;
+        if self.skipped_before_variants().is_some() || self.skipped_by_host().is_some() {
+            listed = vec![self.whole()];
+            listed.retain(|whole| whole.passes_filters(Past::Known));
+        } else {
+            listed = self.instances(Past::Known);
+            listed.retain(|instance| instance.skip_reason().is_some() || instance.is_in_shard());
+        }
+        listed
+    }
+
+    /// Returns the instances that this run runs, and notes those that it skips for its summary.
+    pub fn entries(self) -> Vec<Entry> {
+        // The status is looked at first, so that the source of a test that a rule skips is never read.
+        let unable = if self.is_left_out() {
+            self.suite.kind.skipped_on_build().map(String::from)
+        } else if let Some(skipped) = self.skipped_by_host() {
+            skipped.by_host.then_some(skipped.reason)
+        } else {
+            let (runnable, skipped): (Vec<_>, Vec<_>) = self
+                .instances(Past::Known)
+                .into_iter()
+                .partition(|instance| instance.skip_reason().is_none());
+            self.note_skipped(&skipped);
+            let own = runnable
+                .into_iter()
+                .filter(|instance| instance.is_in_shard());
+            return own.map(Instance::entry).collect();
+        };
+        // The test is skipped as a whole. If `--filter` leaves it out as well, the user has not asked for it, and it does not
+        // count as skipped.
+        if self.whole().passes_filters(Past::Known) {
+            if let Some(reason) = unable {
+                self.tree.skipped.count_unable(reason);
+            }
+            self.note_skipped(&[self.whole()]);
+        }
+        Vec::new()
+    }
+
+    fn note_skipped(self, instances: &[Instance<'_>]) {
+        if !instances.is_empty() && self.shard_reports_skips() {
+            self.tree
+                .skipped
+                .add(self.index, instances.iter().map(|instance| instance.key));
+        }
+    }
+}

@@ -1,0 +1,373 @@
+//! A V8 tree as a kind of tree: its version, its build and its tables, and the facts of a run that follow from them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_messages::{Arg, Program};
+
+use super::build::{V8Build, config_of};
+use super::conditions::{check_keys, variables};
+use super::conflict::Conflicts;
+use super::dialect::{Detected, Dialect, Layout, Property, SANITIZED, V9_2, detect};
+use super::tables::Tables;
+use super::{newer_tables, own_listing, sanitizers};
+use crate::files::select::Selector;
+use crate::kind::{
+    Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TestFlags, TreeKind,
+    TreeRules,
+};
+use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::options::{Options, split_option};
+use crate::kit::owned;
+use crate::kit::search_path::on_path;
+
+/// The shell that the built-in shell stands in for.
+pub const D8: &str = "d8";
+/// The interpreter of Python tests, found in PATH.
+pub const PYTHON: &str = "python3";
+
+/// Returns whether a directory has the files of one of V8's suites.
+pub fn is_suite(dir: &Path, name: &str) -> bool {
+    dir.join(format!("{name}.status")).is_file() || dir.join("testcfg.py").is_file()
+}
+
+/// A V8 tree with its build, read for one run.
+#[derive(Debug)]
+pub struct V8Tree {
+    /// The facts that trees of all kinds have.
+    pub(super) run: Arc<RunFacts>,
+    pub(super) detected: Detected,
+    pub(super) build: V8Build,
+    pub(super) tables: Tables,
+    /// The flags of the build's mode and of the runner.
+    pub(super) mode_flags: Vec<String>,
+    /// Flags after the extra flags, for the tests that d8 runs.
+    pub(super) extra_d8_flags: Vec<String>,
+    conflicts: Conflicts,
+}
+
+impl V8Tree {
+    /// Reads the tree and the build that the options select.
+    ///
+    /// # Errors
+    /// A problem with the build's configuration, the tree's tables or the options.
+    pub fn read(options: Options) -> Result<Self, OpenError> {
+        let root = &options.root;
+        let has_runner =
+            root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
+        // Without a runner in the tree, the build's configuration may show the version.
+        let config = if has_runner {
+            None
+        } else {
+            config_of(&options)
+        };
+        let detected = detect(root, config.as_deref());
+        let dialect = &detected.dialect;
+        let build = V8Build::read(&options, dialect, detected.newer)?;
+        let tables = if detected.newer && has_runner {
+            newer_tables::read(&options, dialect, build.mode)
+        } else {
+            Tables::read(root, dialect, options.framework)?
+        };
+
+        let mut groups = tables.groups.clone().unwrap_or_default();
+        for (name, members) in &mut groups {
+            if build.has(Property::NoI18n) && matches!(name.as_str(), "bot_default" | DEFAULT) {
+                members.retain(|suite| suite != "intl");
+            }
+        }
+        let rules = rules(&detected, &build, has_runner);
+        let effects = effects(&options, &detected, &build, &tables)?;
+        let conflicts = Conflicts::new(&tables, dialect.contradictions, |name| {
+            effects.variables.holds(name)
+        });
+        let run = RunFacts {
+            variants: tables.to_variants(),
+            groups,
+            keywords: tables.status_words.clone().map(|words| words.keywords),
+            quiet_variables: tables.quiet_variables.clone(),
+            ..RunFacts::new(options, detected.to_string(), rules, effects)?
+        };
+        Ok(Self {
+            run: Arc::new(run),
+            mode_flags: mode_flags(&build, &tables, dialect),
+            extra_d8_flags: if build.has(Property::Asan) && dialect.asan_flags_for_d8 {
+                owned(dialect.asan_flags)
+            } else {
+                Vec::new()
+            },
+            conflicts,
+            detected,
+            build,
+            tables,
+        })
+    }
+
+    /// Returns the rules of the tree's version.
+    pub(super) fn dialect(&self) -> &Dialect {
+        &self.detected.dialect
+    }
+
+    /// Returns the program that a shell's name stands for.
+    pub(super) fn program(&self, shell: &str) -> Program {
+        if shell == PYTHON {
+            Program::Shell(Arg::Text(on_path(shell)))
+        } else {
+            self.run.program(shell)
+        }
+    }
+
+    /// Returns the program of `shell` if it has not been built.
+    pub(super) fn missing(&self, suite: &str, shell: &str) -> Option<Missing> {
+        let Program::Shell(path) = self.run.program(shell) else {
+            return None;
+        };
+        // Python is not part of the build, so ninja has no target for it.
+        if shell == PYTHON || Path::new(&path.resolve(self.run.root())).exists() {
+            return None;
+        }
+        Some(Missing {
+            suite: suite.to_owned(),
+            program: path.relative(),
+            target: shell.to_owned(),
+            dir: self.run.build_place(),
+        })
+    }
+}
+
+impl TreeKind for Arc<V8Tree> {
+    fn facts(&self) -> &Arc<RunFacts> {
+        &self.run
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let options = &self.run.options;
+        let mut warnings = Vec::from_iter(self.detected.warning());
+        if options.host.is_some() || !options.features.is_empty() || options.warm.is_some() {
+            let ignored = "--host, --features and --warm are ignored";
+            warnings.push(format!(
+                "{ignored}: they apply only to a checkout of test262 itself"
+            ));
+        }
+        let mut unheeded = options.build_with.clone();
+        unheeded.retain(|with| !self.build.was_made_with(with));
+        if !unheeded.is_empty() && self.build.config.is_some() {
+            let names = unheeded.join(", ");
+            warnings.push(format!(
+                "ignored, because the build has a v8_build_config.json: {names}"
+            ));
+        }
+        warnings.extend(self.tables.problems.noise.clone());
+        warnings
+    }
+
+    fn doubts(&self) -> Result<Vec<String>, OpenError> {
+        let missing_keys = check_keys(
+            &self.build,
+            &self.tables,
+            &self.run.build.variables,
+            &self.detected,
+        )?;
+        Ok([
+            self.tables.problems.doubts.as_slice(),
+            &self.detected.doubts,
+            &missing_keys,
+        ]
+        .concat())
+    }
+
+    fn why_not_by_default(&self, suite: &str) -> Option<&'static str> {
+        let (_, written) = self
+            .tables
+            .groups
+            .iter()
+            .flatten()
+            .find(|(name, _)| name == DEFAULT)?;
+        written
+            .iter()
+            .any(|member| member == suite)
+            .then_some("the build has no i18n")
+    }
+
+    fn contradiction(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
+        self.conflicts.reason(variant, flags)
+    }
+
+    fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        if self.detected.needs_python2() {
+            return Err(OwnRunnerError::Python2);
+        }
+        Ok(own_listing::query(self, selectors))
+    }
+}
+
+/// Returns the build of an engine that runs a checkout of test262.
+///
+/// People bring V8's expectations and V8's options (`--asan`, `--mode`) along to such a checkout. These mean there what they
+/// mean in V8 9.2 without a build.
+///
+/// # Errors
+/// An unknown `--mode`, or an open quote in `--extra-flags`.
+pub fn assumed_build(options: &Options) -> Result<Build, OpenError> {
+    let build = V8Build::assumed(options, &V9_2)?;
+    effects(
+        options,
+        &Detected::new(&V9_2),
+        &build,
+        &Tables::without_tree(&V9_2),
+    )
+}
+
+/// Returns the build of a runtime that has none of V8's properties, and whose time limits follow rules of its own. Conditions
+/// of expectations can still use `arch`, `mode`, `system` and the other names that no configuration defines.
+///
+/// # Errors
+/// As [`assumed_build`].
+pub fn foreign_build(options: &Options) -> Result<Build, OpenError> {
+    let build = V8Build::assumed(options, &V9_2)?.without_properties();
+    let effects = effects(
+        options,
+        &Detected::new(&V9_2),
+        &build,
+        &Tables::without_tree(&V9_2),
+    )?;
+    Ok(Build {
+        timeout_factor: 1.0,
+        ..effects
+    })
+}
+
+/// Returns the rules of a version that matter for planning a run.
+fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
+    let dialect = &detected.dialect;
+    // A tree without any sign of V8, such as one of custom suites, is read by V8's rules but does not follow its habits.
+    let is_v8 = has_runner || detected.version.is_some() || build.config.is_some();
+    let mut conventions = Conventions::empty();
+    conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
+    conventions.set(Conventions::WRITES_LOGS, dialect.writes_logs);
+    conventions.set(Conventions::FLAKY_FAILS, is_v8 && dialect.flaky_fails);
+    conventions.set(
+        Conventions::NEW_SEED_EACH_RUN | Conventions::TOTAL_TIMEOUT_PASSES,
+        is_v8,
+    );
+    TreeRules {
+        shell: D8,
+        timeout: dialect.timeouts.default,
+        slow_factor: dialect.timeouts.slow,
+        sharding: dialect.sharding,
+        vocabulary: dialect.vocabulary,
+        syntax: dialect.status_syntax,
+        heavy_is_slow: dialect.heavy_is_slow,
+        heavy_first: dialect.heavy_first,
+        skips_slow: dialect.skips_slow,
+        filters_before_variants: dialect.filters_before_variants,
+        has_runner,
+        has_product: is_v8,
+        is_newer: detected.newer,
+        is_assumed: detected.assumed,
+        conventions,
+    }
+}
+
+/// Works out what a build means for all tests of a run.
+fn effects(
+    options: &Options,
+    detected: &Detected,
+    build: &V8Build,
+    tables: &Tables,
+) -> Result<Build, OpenError> {
+    let dialect = &detected.dialect;
+    let extra_flags = extra_flags(options, build, tables, dialect)?;
+    let is_predictable = build.has(Property::Predictable);
+    let is_too_slow_for_variants = match dialect.layout {
+        Layout::Configured => build.has(Property::Msan),
+        // In V8 3 to 5, builds with sanitizers still run in variants that were named.
+        Layout::PerMode => {
+            (build.has(Property::Msan) || build.has(Property::Tsan))
+                && matches!(options.variants.as_deref(), None | Some("exhaustive"))
+        }
+    };
+    Ok(Build {
+        dir: build.dir.clone(),
+        arch: build.arch.clone(),
+        mode: build.mode,
+        detected: build.detected(),
+        variables: variables(options, build, tables, detected, &extra_flags),
+        extra_flags,
+        env: sanitizers::environment(build, options, dialect),
+        symbolizer: build.is(SANITIZED).then_some(sanitizers::SYMBOLIZER),
+        timeout_factor: timeout_factor(build, tables, dialect),
+        is_predictable,
+        runs_default_only: is_predictable || is_too_slow_for_variants,
+    })
+}
+
+/// Returns the flags of the build's mode, followed by those of the runner.
+fn mode_flags(build: &V8Build, tables: &Tables, dialect: &Dialect) -> Vec<String> {
+    let is_debug = build.mode.has_debug_flags();
+    let mut flags = if is_debug {
+        tables.debug_flags.clone()
+    } else {
+        tables.release_flags.clone()
+    };
+    for (property, flag) in dialect.debug_flags_by_property {
+        if is_debug && build.has(*property) {
+            flags.push((*flag).into());
+        }
+    }
+    if build.mode == Mode::SlowRelease {
+        flags.push("--enable-slow-asserts".into());
+    }
+    flags.extend_from_slice(&tables.runner_flags);
+    flags
+}
+
+/// Returns `--extra-flags` with the flags that other options and the build add to them.
+fn extra_flags(
+    options: &Options,
+    build: &V8Build,
+    tables: &Tables,
+    dialect: &Dialect,
+) -> Result<Vec<String>, OpenError> {
+    let mut flags = Vec::new();
+    for value in &options.extra_flags {
+        flags.extend(split_option("--extra-flags", value)?);
+    }
+    if options.gc_stress {
+        flags.extend_from_slice(&tables.gc_stress_flags);
+    }
+    if options.random_gc_stress {
+        flags.extend_from_slice(&tables.random_gc_stress_flags);
+    }
+    if build.has(Property::Asan) && !dialect.asan_flags_for_d8 {
+        flags.extend(owned(dialect.asan_flags));
+    }
+    if options.novfp3 {
+        flags.push("--noenable-vfp3".into());
+    }
+    if build.has(Property::Predictable) {
+        flags.extend(owned(dialect.predictable_flags));
+    }
+    if build.has(Property::NoSnapshot) {
+        flags.extend(owned(dialect.no_snapshot_flags));
+    }
+    Ok(flags)
+}
+
+/// Returns the product of the factors for time limits that all tests of a build share.
+fn timeout_factor(build: &V8Build, tables: &Tables, dialect: &Dialect) -> f64 {
+    let timeouts = &dialect.timeouts;
+    let mut product = timeouts.always
+        * tables
+            .mode_factor
+            .unwrap_or(build.mode.patience(timeouts.debug));
+    if tables.slow_archs.contains(&build.arch) {
+        product *= timeouts.slow_arch;
+    }
+    for (variable, factor) in &tables.factors {
+        if build.is(variable) {
+            product *= factor;
+        }
+    }
+    product
+}
