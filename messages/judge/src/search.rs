@@ -156,7 +156,7 @@ impl Search {
             .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_COMPILED_BYTES)))
             .build(&pattern)
             .inspect_err(|error| {
-                log::debug!("cannot search a long output for {pattern:?}: {error}")
+                log::debug!("cannot search a long output for {pattern:?}: {error}");
             })
             .ok()?;
         let mut cache = automaton.create_cache();

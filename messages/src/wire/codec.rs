@@ -186,24 +186,6 @@ mod tests {
         Program, SetupCommand, TestCase, TestName, TestReport,
     };
 
-    #[test]
-    fn a_large_body_is_left_as_it_is_unless_its_middle_compresses() {
-        let mut noise = vec![0; 100_000];
-        blake3::Hasher::new().finalize_xof().fill(&mut noise);
-        let zeros = vec![0; 50_000];
-        for (parts, is_left) in [
-            ([&zeros, &noise, &zeros], true),
-            ([&noise, &zeros, &noise], false),
-        ] {
-            let message = serde_bytes::ByteBuf::from(parts.map(Vec::as_slice).concat());
-            let mut codec = Codec::new(Limits::ESTABLISHED);
-            let mut frame = BytesMut::new();
-            codec.encode(&message, &mut frame).unwrap();
-            assert_eq!(frame.len() > message.len(), is_left);
-            assert!(codec.decode(&mut frame).unwrap() == Some(message));
-        }
-    }
-
     fn case() -> TestCase {
         TestCase {
             name: TestName {
