@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext};
-use flotilla_cluster::peers::{Nobody, Peers, PeersOptions, RunTerms, StopPeers};
+use flotilla_cluster::peers::{Nobody, Peers, PeersOptions, StopPeers};
 use flotilla_cluster::proxy::Reach;
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_execution::marker::RunId;
 use flotilla_execution::orphans::Orphans;
-use flotilla_execution::pool::{Control, LocalPool, Setup, Trials};
+use flotilla_execution::pool::{Control, LocalPool, Setup};
 use flotilla_execution::process::Launcher;
 use flotilla_execution::reaper::{ReaperError, ReaperGuard};
 use flotilla_execution::scratch;
@@ -114,16 +114,15 @@ pub async fn drive(
         let aggregator = aggregator.clone();
         let cases = Arc::clone(&cases);
         let watch = Arc::clone(&watch);
-        let terms = RunTerms {
-            root: options.root.to_path_buf(),
-            output_cap: options.output_cap,
-            trials: options.trials.clone(),
-            memory: options.memory,
-            max_heavy: options.max_heavy,
-            keep_passing_output: options.keep_passing_output,
-        };
         Peers::new(
-            peers, &terms, cases, watch, scheduler, aggregator, without_us,
+            peers,
+            &options.root,
+            options.exec.clone(),
+            cases,
+            watch,
+            scheduler,
+            aggregator,
+            without_us,
         )
     });
     let scratch_dir = scratch::of(&run, options.temp_dir.as_deref());
@@ -135,13 +134,11 @@ pub async fn drive(
         run,
         launcher: Launcher::new(options.root.clone(), options.env),
         builtin: options.builtin,
-        output_cap: options.output_cap,
-        memory: options.memory,
-        writes_expected: options.writes_expected,
+        exec: options.exec,
         orphans,
         scratch: scratch_dir.clone(),
         client: None,
-        trials: Trials::new(options.trials, trial_failed),
+        trial_failed: Arc::new(trial_failed),
         viewer: options.viewer.take(),
         permits: options.permits,
         isolates_serial: options.isolates_serial,
@@ -152,18 +149,14 @@ pub async fn drive(
         control,
         sandbox,
     } = match jobs {
-        Some(jobs) => start_local(
-            jobs,
-            options.max_heavy,
-            setup,
-            options.sandbox,
-            cases,
-            &scheduler,
-        )
-        .map_err(|source| RunError::Prepare {
-            what: "start the pool for tests",
-            source,
-        })?,
+        Some(jobs) => {
+            start_local(jobs, setup, options.sandbox, cases, &scheduler).map_err(|source| {
+                RunError::Prepare {
+                    what: "start the pool for tests",
+                    source,
+                }
+            })?
+        }
         None => LocalExecutor {
             join: Nobody::join(LOCAL),
             control: None,
@@ -219,7 +212,6 @@ struct LocalExecutor {
 
 fn start_local(
     jobs: NonZeroUsize,
-    max_heavy: usize,
     setup: Setup,
     sandbox: Option<SandboxOptions>,
     cases: Arc<dyn Cases>,
@@ -231,6 +223,7 @@ fn start_local(
     } else {
         LocalPool::credit(jobs)
     };
+    let max_heavy = setup.exec.max_heavy.into();
     let join = |orders| Join {
         executor: LOCAL,
         place: Place::Local,
@@ -321,7 +314,7 @@ fn start_actors(
     events: &UnboundedSender<RunEvent>,
 ) -> Result<(Addr<Scheduler>, Addr<ResultAggregator>), RunError> {
     let policy = VerdictPolicy {
-        keep_passing_output: options.keep_passing_output,
+        keep_passing_output: options.exec.keep_passing_output,
         flaky_fails: options.flaky_fails,
         timeout_fails: options.timeout_fails,
         omissions: std::mem::take(&mut options.omissions),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_execution::pool::Permits;
-use flotilla_messages::{Omission, OutputViewer, PeerNews, RunHeader, Trial};
+use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::history::DurationEstimates;
@@ -29,14 +29,8 @@ pub struct RunOptions {
     pub builtin: Vec<OsString>,
     /// The environment of the tests. Nothing else is passed on.
     pub env: Vec<(OsString, OsString)>,
-    /// Number of bytes of each output stream that are kept: of a longer one, the first and the last half.
-    pub output_cap: usize,
-    /// Whether to record how much memory tests use ([`Output::memory`](flotilla_messages::Output::memory)).
-    pub memory: bool,
-    /// Whether a reporter writes the files with which outputs are compared: a test may then run without its file.
-    pub writes_expected: bool,
-    /// Number of HEAVY tests that run at a time; 0 counts as 1.
-    pub max_heavy: usize,
+    /// How tests are executed, here and on peers.
+    pub exec: ExecSettings,
     /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
     pub permits: Option<Arc<Permits>>,
     /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
@@ -46,8 +40,6 @@ pub struct RunOptions {
     pub temp_dir: Option<PathBuf>,
     /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run fail.
     pub exit_after_failures: Option<NonZeroU64>,
-    /// Whether to keep the output of tests that ended as expected.
-    pub keep_passing_output: bool,
     /// Which unexpected results of peers are confirmed on this machine before they count.
     pub confirm_failures: ConfirmFailures,
     /// Which tests with unexpected outcomes are run again.
@@ -67,9 +59,6 @@ pub struct RunOptions {
     /// The command that starts the [reaper](flotilla_execution::reaper); the run's id is appended. Without one, the tests
     /// outlive this process if it gets SIGKILL.
     pub reaper: Option<Vec<OsString>>,
-    /// The trials of engines that may be unable to run any test. Each runs on this machine before a verdict of its
-    /// engine counts.
-    pub trials: Vec<Trial>,
     /// What happens with keys that are typed during the run.
     pub keys: TypedKeys,
     /// Shows what tests on this machine print at once.
@@ -87,8 +76,36 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// The default of `output_cap`: 1 MiB.
-    pub const OUTPUT_CAP: usize = 1 << 20;
+    /// Creates the options of a plain run in `root`, with `jobs` tests at a time and an empty environment.
+    pub fn new(root: ReadRoot, jobs: usize) -> Self {
+        Self {
+            root,
+            jobs,
+            builtin: Vec::new(),
+            env: Vec::new(),
+            exec: ExecSettings::default(),
+            permits: None,
+            isolates_serial: false,
+            temp_dir: None,
+            exit_after_failures: None,
+            confirm_failures: ConfirmFailures::default(),
+            reruns: Reruns::default(),
+            flaky_fails: false,
+            timeout_fails: false,
+            omissions: Vec::new(),
+            total_timeout: None,
+            unsorted: false,
+            history: None,
+            reaper: None,
+            keys: TypedKeys::default(),
+            viewer: None,
+            sandbox: None,
+            watch: WatchOptions::default(),
+            peers: None,
+            unusable_peers: Vec::new(),
+            header: RunHeader::default(),
+        }
+    }
 }
 
 /// Why a run has no summary.
@@ -108,7 +125,7 @@ pub enum RunError {
     /// An actor that lives as long as the run has died; its name.
     #[error("internal error: the {0} stopped unexpectedly")]
     Died(&'static str),
-    /// An engine cannot run any test; its trial's [`Trial::failure`], with the engine's own message.
+    /// An engine cannot run any test; its trial's [`failure`](flotilla_messages::Trial::failure), with the engine's own message.
     #[error("{0}")]
     Trial(String),
     /// A part of the run cannot continue; the reason.

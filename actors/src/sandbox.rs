@@ -109,11 +109,8 @@ impl Sandbox {
             run: setup.run,
             jobs,
             builtin: setup.builtin,
-            output_cap: setup.output_cap,
-            memory: setup.memory,
-            writes_expected: setup.writes_expected,
+            exec: setup.exec,
             viewed: setup.viewer.is_some(),
-            trials: setup.trials.all(),
             ..JobSetup::of_sandbox(confinement, &setup.launcher, &setup.scratch)
         };
         let leases = Rc::new(SandboxLeases {
@@ -125,7 +122,7 @@ impl Sandbox {
         });
         let for_events = Rc::clone(&leases);
         let owner = JobOwner {
-            trial_failed: Box::new(move |reason| setup.trials.report(reason)),
+            trial_failed: Box::new(move |reason| (setup.trial_failed)(reason)),
             viewer: setup.viewer,
             ..JobOwner::of(move |kind| for_events.report(kind))
         };

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use flotilla_messages::{
-    Arg, CaseId, Event, EventKind, Outcome, PeerNews, PeerPart, Reporter, RunEnd, RunHeader,
-    StopReason, Summary, TestReport, Unrunnable,
+    Arg, CaseId, Event, EventKind, ExecSettings, Outcome, PeerNews, PeerPart, Reporter, RunEnd,
+    RunHeader, StopReason, Summary, TestReport, Unrunnable,
 };
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::fake::{Fake, case, name};
@@ -20,36 +20,12 @@ use super::{RunError, RunOptions, StopSource, run};
 
 fn options() -> RunOptions {
     RunOptions {
-        root: "/".into(),
-        jobs: 2,
-        builtin: Vec::new(),
         env: vec![("PATH".into(), env::var_os("PATH").unwrap())],
-        output_cap: RunOptions::OUTPUT_CAP,
-        memory: false,
-        writes_expected: false,
-        max_heavy: 1,
-        isolates_serial: false,
-        temp_dir: None,
-        exit_after_failures: None,
-        keep_passing_output: true,
-        confirm_failures: Default::default(),
-        reruns: Default::default(),
-        flaky_fails: false,
-        timeout_fails: false,
-        omissions: Vec::new(),
-        total_timeout: None,
-        unsorted: false,
-        history: None,
-        reaper: None,
-        trials: Vec::new(),
-        keys: Default::default(),
-        viewer: None,
-        permits: None,
-        sandbox: None,
-        watch: Default::default(),
-        peers: None,
-        unusable_peers: Vec::new(),
-        header: RunHeader::default(),
+        exec: ExecSettings {
+            keep_passing_output: true,
+            ..ExecSettings::default()
+        },
+        ..RunOptions::new("/".into(), 2)
     }
 }
 

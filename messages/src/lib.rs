@@ -25,6 +25,7 @@ pub mod case;
 pub mod confinement;
 pub mod datagram;
 pub mod event;
+mod exec_settings;
 pub mod file_times;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
@@ -60,6 +61,7 @@ pub use event::{
     ChangedInputs, Event, EventKind, OutputViewer, PeerNews, PeerPart, Place, Placement, PrintedTo,
     Reporter, Shortcut, TestReport, Times, Why,
 };
+pub use exec_settings::ExecSettings;
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use judge::{

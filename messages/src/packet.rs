@@ -12,6 +12,7 @@ use std::fmt;
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
 
+use crate::ExecSettings;
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::inputs::Digest;
 use crate::untrusted::{NAME, untrusted_text};
@@ -42,22 +43,14 @@ pub struct WorkPacket {
     pub client_root: String,
     /// The engine that runs the tests.
     pub engine: Engine,
-    /// The trials that engines must pass there before their verdicts count.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub trials: Vec<crate::Trial>,
+    /// How the client asks for its tests to be executed. The peer grants [`ExecSettings::bounded_for_guest`].
+    pub exec: ExecSettings,
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS, *_SYMBOLIZER_PATH, and
     /// those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
-    /// Maximum number of bytes kept of each output stream of a test.
-    pub output_cap: u64,
-    /// Whether to measure the memory use of tests. Absent in packets of older clients.
-    #[serde(default)]
-    pub memory: bool,
     /// Whether the client understands [`WantAll`](crate::port::work::WorkMessage::WantAll). Older ones do not.
     #[serde(default)]
     pub offers_all: bool,
-    /// Maximum number of HEAVY tests that run at a time.
-    pub max_heavy: u16,
     /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
@@ -191,6 +184,22 @@ pub enum PacketError {
 }
 
 impl WorkPacket {
+    /// Creates a packet with the default settings that names no recipient, connection or tree yet.
+    pub fn new(engine: Engine) -> Self {
+        Self {
+            recipient: Fingerprint([0; 32]),
+            exporter: [0; 32],
+            root: Digest::of(b""),
+            client_root: String::new(),
+            engine,
+            exec: ExecSettings::default(),
+            env: Vec::new(),
+            offers_all: false,
+            tests: 0,
+            issued: 0,
+        }
+    }
+
     /// The bytes of the packet, signed with `key`.
     ///
     /// # Errors
@@ -280,10 +289,10 @@ mod tests {
                 ..Native::here()
             }),
             env: vec![("LANG".into(), "en_US.UTF-8".into())],
-            trials: Vec::new(),
-            output_cap: 1 << 20,
-            memory: true,
-            max_heavy: 1,
+            exec: ExecSettings {
+                memory: true,
+                ..ExecSettings::default()
+            },
             tests: 5374,
             issued: 1_795_383_000,
         }
@@ -298,34 +307,6 @@ mod tests {
         let opened = SignedPacket::open(&packet().sign(&key(1)).unwrap()).unwrap();
         assert_eq!(opened.issuer, Fingerprint::of(&key(1).verifying_key()));
         assert_eq!(opened.content, packet());
-    }
-
-    #[test]
-    fn a_packet_of_a_client_of_before_asks_for_no_memory() {
-        let mut value = serde_cbor::value::to_value(packet()).unwrap();
-        let serde_cbor::Value::Map(map) = &mut value else {
-            unreachable!()
-        };
-        assert!(
-            map.remove(&serde_cbor::Value::Text("memory".into()))
-                .is_some()
-        );
-        let body = body::write(&value).unwrap();
-        let signature = key(1).sign(&[DOMAIN, &body].concat());
-        let bytes = [
-            key(1).verifying_key().as_bytes().as_slice(),
-            &signature.to_bytes(),
-            &body,
-        ]
-        .concat();
-        let opened = SignedPacket::open(&bytes).unwrap();
-        assert_eq!(
-            opened.content,
-            WorkPacket {
-                memory: false,
-                ..packet()
-            }
-        );
     }
 
     #[test]

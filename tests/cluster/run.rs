@@ -13,7 +13,7 @@ use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::{
-    Counts, Event, EventKind, Reporter, RunEnd, RunHeader, Summary, TestReport,
+    Counts, Event, EventKind, ExecSettings, Reporter, RunEnd, Summary, TestReport,
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
@@ -58,36 +58,14 @@ pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
 pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOptions {
     let marker = ("FIXTURE".into(), root.into());
     RunOptions {
-        root: root.into(),
-        jobs,
-        builtin: Vec::new(),
         env: vec![("PATH".into(), std::env::var_os("PATH").unwrap()), marker],
-        output_cap: 10_000,
-        memory: false,
-        writes_expected: false,
-        max_heavy: 1,
-        isolates_serial: false,
-        temp_dir: None,
-        exit_after_failures: None,
-        keep_passing_output: false,
+        exec: ExecSettings {
+            output_cap: 10_000,
+            ..ExecSettings::default()
+        },
         confirm_failures: ConfirmFailures::Off,
-        reruns: Default::default(),
-        flaky_fails: false,
-        timeout_fails: false,
-        omissions: Vec::new(),
-        total_timeout: None,
-        unsorted: false,
-        history: None,
-        reaper: None,
-        trials: Vec::new(),
-        keys: Default::default(),
-        viewer: None,
-        permits: None,
-        sandbox: None,
-        watch: Default::default(),
         peers,
-        unusable_peers: Vec::new(),
-        header: RunHeader::default(),
+        ..RunOptions::new(root.into(), jobs)
     }
 }
 

@@ -35,6 +35,7 @@ impl Attempts {
             actions,
             trials: planner
                 .packet
+                .exec
                 .trials
                 .iter()
                 .map(|_| OnceCell::new())
@@ -123,7 +124,7 @@ impl Attempts {
 
     /// Makes sure that the engine of a test can run any test at all.
     async fn trial(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
-        let mut trials = self.planner.packet.trials.iter().zip(&self.trials);
+        let mut trials = self.planner.packet.exec.trials.iter().zip(&self.trials);
         let Some((trial, passed)) = trials.find(|(trial, _)| trial.program == case.program) else {
             return Ok(());
         };
@@ -182,7 +183,7 @@ impl Attempts {
             )));
         }
         let compiled = compiled("$TMPDIR");
-        let cap = usize::try_from(self.planner.packet.output_cap).unwrap_or(usize::MAX);
+        let cap = self.planner.packet.exec.output_cap;
         let evidence = RunEvidence {
             case,
             expected,

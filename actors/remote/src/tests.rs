@@ -15,8 +15,7 @@ use flotilla_messages::port::work::{
     JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
 };
 use flotilla_messages::{
-    Arg, Exit, Fingerprint, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams,
-    TestCase,
+    Arg, Exit, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
 };
 use flotilla_store::inputs::{Selection, StatCache, scan};
 use tokio::sync::mpsc::unbounded_channel;
@@ -82,24 +81,18 @@ impl Site {
             ..Selection::default()
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
-        let packet = WorkPacket {
-            offers_all: false,
-            recipient: Fingerprint([0; 32]),
-            exporter: [0; 32],
+        let engine = Engine::Native(Native {
+            probes: self.probes.clone(),
+            ..Native::here()
+        });
+        let mut packet = WorkPacket {
             root: tree.root,
             client_root: root.display().to_string(),
-            engine: Engine::Native(Native {
-                probes: self.probes.clone(),
-                ..Native::here()
-            }),
-            trials: Vec::new(),
             env: vec![("A".into(), "of the run".into())],
-            output_cap: 4 << 20,
-            memory: false,
-            max_heavy: 1,
             tests: 1,
-            issued: 0,
+            ..WorkPacket::new(engine)
         };
+        packet.exec.output_cap = 4 << 20;
         let (to_gateway, orders) = unbounded_channel();
         let (events, mut incoming) = unbounded_channel();
         Arc::new(RemoteGateway::new(self.settings.clone())).serve(GatewayJob {

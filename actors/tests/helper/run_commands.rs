@@ -20,8 +20,7 @@ use std::{env, fs};
 use flotilla_actors::{RunOptions, StopSource, TypedKeys, drive};
 use flotilla_execution::reaper;
 use flotilla_messages::{
-    Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, RunHeader, TestCase, TestName,
-    Unrunnable,
+    Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, TestCase, TestName, Unrunnable,
 };
 use tokio::sync::Notify;
 
@@ -65,40 +64,14 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         .map(|line| line.split_whitespace().map(str::to_owned).collect())
         .collect();
     let options = RunOptions {
-        root: env::current_dir()?.into(),
-        jobs,
-        builtin: Vec::new(),
         env: env::vars_os().collect(),
-        output_cap: RunOptions::OUTPUT_CAP,
-        memory: false,
-        writes_expected: false,
-        max_heavy: 1,
-        isolates_serial: false,
-        temp_dir: None,
-        exit_after_failures: None,
-        keep_passing_output: false,
-        confirm_failures: Default::default(),
-        reruns: Default::default(),
-        flaky_fails: false,
-        timeout_fails: false,
-        omissions: Vec::new(),
-        total_timeout: None,
-        unsorted: false,
-        history: None,
         reaper,
-        trials: Vec::new(),
         keys: if panics {
             TypedKeys::Read
         } else {
             TypedKeys::Left
         },
-        viewer: None,
-        permits: None,
-        sandbox: None,
-        watch: Default::default(),
-        peers: None,
-        unusable_peers: Vec::new(),
-        header: RunHeader::default(),
+        ..RunOptions::new(env::current_dir()?.into(), jobs)
     };
     let ended = Rc::new(Notify::new());
     let first = Box::new(Printer {

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use flotilla_actors::{RunError, RunOptions, StopSource, drive};
 use flotilla_messages::{
-    BuildHeader, Cases, Event, EventKind, Forecast, Omission, OutputViewer, Program, Reporter,
-    Rounds, RunHeader, Warmth,
+    BuildHeader, Cases, Event, EventKind, ExecSettings, Forecast, Omission, OutputViewer, Program,
+    Reporter, Rounds, RunHeader, Warmth,
 };
 use flotilla_os::{ReadRoot, allow_descriptors};
 use flotilla_report::record::{Encoder, LogWriter, RunInfo};
@@ -323,6 +323,18 @@ fn options(
         ..
     } = *run;
     let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
+    let exec = ExecSettings {
+        output_cap: match settings.max_output {
+            Some(0) => usize::MAX,
+            cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
+        },
+        // The expected file of a test that should fail may be out of date.
+        keep_passing_output: context.shows.passed || special.regenerate_expected_files,
+        memory: settings.json_test_results.is_some(),
+        writes_expected: special.regenerate_expected_files,
+        max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
+        trials: tree.trials(),
+    };
     let max_failures = if tree.limits_failures() {
         MAX_FAILURES
     } else {
@@ -336,21 +348,13 @@ fn options(
             true => environment::of_sandbox(&settings.env, tree.keeps_lang()),
             false => environment::of_tests(tree.keeps_lang()),
         },
-        output_cap: match settings.max_output {
-            Some(0) => usize::MAX,
-            cap => cap.unwrap_or(RunOptions::OUTPUT_CAP),
-        },
-        memory: settings.json_test_results.is_some(),
-        writes_expected: special.regenerate_expected_files,
-        max_heavy,
-        permits: network.permits(max_heavy),
+        permits: network.permits(exec.max_heavy.into()),
+        exec,
         isolates_serial: jobs > 0 && node::isolates_serial(settings, program),
         temp_dir: settings.temp_dir.clone(),
         exit_after_failures: NonZeroU64::new(
             settings.exit_after_n_failures.unwrap_or(max_failures),
         ),
-        // The expected file of a test that should fail may be out of date.
-        keep_passing_output: context.shows.passed || special.regenerate_expected_files,
         confirm_failures: match settings.confirm_failures {
             None | Some(Confirm::Auto) => ConfirmFailures::Auto,
             Some(Confirm::All) => ConfirmFailures::All,
@@ -382,7 +386,6 @@ fn options(
         reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
         watch: watch(run),
-        trials: tree.trials(),
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),
         header: RunHeader {

@@ -13,7 +13,7 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Arg, Fingerprint, Program, TestCase};
+use flotilla_messages::{Arg, ExecSettings, Fingerprint, Program, TestCase};
 use flotilla_net::link::{
     Admission, End, Established, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
 };
@@ -188,22 +188,20 @@ impl Client {
     /// Returns a valid packet for this tree.
     pub fn packet(&self, files: &Files, root: Digest) -> WorkPacket {
         WorkPacket {
-            offers_all: false,
             recipient: self.peer,
             exporter: self.exporter,
             root,
             client_root: files.root().to_str().unwrap().to_owned(),
-            engine: Engine::Native(Native::here()),
             env: vec![
                 ("LANG".into(), "de_DE.UTF-8".into()),
                 ("LD_PRELOAD".into(), "/x.so".into()),
             ],
-            trials: Vec::new(),
-            output_cap: 1 << 20,
-            memory: true,
-            max_heavy: 1,
+            exec: ExecSettings {
+                memory: true,
+                ..ExecSettings::default()
+            },
             tests: 1,
-            issued: 0,
+            ..WorkPacket::new(Engine::Native(Native::here()))
         }
     }
 

@@ -5,6 +5,7 @@ mod rescan;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,10 +15,9 @@ use actix::{
     WrapFuture,
 };
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
-use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Cases, EventKind, Fingerprint, PeerNews, PeerPart};
+use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart};
 use flotilla_net::link;
 use flotilla_os::starting_threads;
 use flotilla_runtime::reactor_now;
@@ -29,7 +29,7 @@ use flotilla_store::inputs::{StatCache, Tree, scan_in_batches};
 
 use self::early_links::EarlyLinks;
 use super::core::{Effect, Input, PeersCore};
-use super::options::{PeersOptions, RunTerms};
+use super::options::PeersOptions;
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::Launchers;
@@ -50,8 +50,6 @@ pub struct Peers {
     options: PeersOptions,
     /// The template of the work packets.
     packet: WorkPacket,
-    max_heavy: usize,
-    keep_output: bool,
     limits: PeerLimits,
     cases: Arc<dyn Cases>,
     watch: Arc<InputWatch>,
@@ -112,45 +110,39 @@ struct ScannedInputs {
 pub struct StopPeers;
 
 impl Peers {
-    /// Creates the actor for a run with these options.
+    /// Creates the actor for a run in the tree at `root`.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "it is called once, where a run is wired"
+    )]
     pub fn new(
         peers: PeersOptions,
-        options: &RunTerms,
+        root: &Path,
+        exec: ExecSettings,
         cases: Arc<dyn Cases>,
         watch: Arc<InputWatch>,
         scheduler: Addr<Scheduler>,
         aggregator: Addr<ResultAggregator>,
         idle_local_executor: Option<ExecutorId>,
     ) -> Self {
+        // Each link fills in the recipient, the exporter and the time. The root and the number of tests are set later.
         let packet = WorkPacket {
             offers_all: true,
-            // Each link fills in the recipient, the exporter and the time; the root and the number of tests are set
-            // later.
-            recipient: Fingerprint([0; 32]),
-            exporter: [0; 32],
-            issued: 0,
-            root: Digest::of(b""),
-            client_root: options.root.to_string_lossy().into_owned(),
-            engine: peers.engine.clone(),
+            client_root: root.to_string_lossy().into_owned(),
             env: peers.env.clone(),
-            output_cap: options.output_cap as u64,
-            trials: options.trials.clone(),
-            memory: options.memory,
-            max_heavy: u16::try_from(options.max_heavy.max(1)).unwrap_or(u16::MAX),
-            tests: 0,
+            exec,
+            ..WorkPacket::new(peers.engine.clone())
         };
         Self {
             dialler: dialler(&peers),
             limits: PeerLimits {
-                output_cap: options.output_cap,
+                output_cap: packet.exec.output_cap,
                 timeout: peers.timeout,
             },
             core: PeersCore::new(idle_local_executor.is_some(), peers.infra_wait),
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
             packet,
-            max_heavy: options.max_heavy,
-            keep_output: options.keep_passing_output,
             cases,
             watch,
             scheduler,
@@ -319,8 +311,6 @@ impl Peers {
             },
             tree: Arc::new(tree),
             changed,
-            max_heavy: self.max_heavy,
-            keep_output: self.keep_output,
             limits: self.limits,
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),

@@ -18,4 +18,4 @@ mod worth;
 pub use actor::{Peers, StopPeers};
 pub use core::{Effect, Input, PeersCore};
 pub use nobody::Nobody;
-pub use options::{PeersOptions, RunTerms};
+pub use options::PeersOptions;

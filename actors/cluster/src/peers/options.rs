@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_messages::Fingerprint;
 use flotilla_messages::packet::Engine;
-use flotilla_messages::{Fingerprint, Trial};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Identity;
 use flotilla_store::inputs::Selection;
@@ -53,21 +53,4 @@ pub struct PeersOptions {
     /// it, and learns from it which peers lose trust, come back or move. Without it, all stays as it was when the run
     /// began.
     pub daemon: Option<DaemonSession>,
-}
-
-/// The settings of a run that apply on its peers as well.
-#[derive(Clone, Debug)]
-pub struct RunTerms {
-    /// The tree's root on this machine.
-    pub root: PathBuf,
-    /// Number of bytes of each output stream that are kept.
-    pub output_cap: usize,
-    /// The trials of engines that may be unable to run any test.
-    pub trials: Vec<Trial>,
-    /// Whether to record how much memory tests use.
-    pub memory: bool,
-    /// Number of HEAVY tests that run at a time on each machine; 0 counts as 1.
-    pub max_heavy: usize,
-    /// Whether to keep the output of tests that ended as expected.
-    pub keep_passing_output: bool,
 }

@@ -56,10 +56,6 @@ pub struct JobTerms {
     pub changed: SentChanges,
     /// The work packet. Recipient, exporter and time are filled in for each peer.
     pub packet: WorkPacket,
-    /// Number of HEAVY tests that run at a time on one peer.
-    pub max_heavy: usize,
-    /// Whether peers send the output of tests that end as expected.
-    pub keep_output: bool,
     /// What the run accepts from each peer.
     pub limits: PeerLimits,
     /// Starts the peers that are workers.
@@ -132,7 +128,7 @@ impl PeerProxy {
     pub fn new(executor: ExecutorId, target: Target, job: Rc<JobTerms>) -> Self {
         let blobs = job.tree.files.len() + job.tree.directories.len();
         let port = target.reach.address().map_or(0, |address| address.port());
-        let core = ProxyCore::new(blobs, job.keep_output, port, job.limits);
+        let core = ProxyCore::new(blobs, job.packet.exec.keep_passing_output, port, job.limits);
         Self {
             executor,
             target,
@@ -194,7 +190,11 @@ impl PeerProxy {
         };
         if let Engine::Native(native) = &packet.engine {
             relocate_programs(
-                packet.trials.iter_mut().map(|trial| &mut trial.program),
+                packet
+                    .exec
+                    .trials
+                    .iter_mut()
+                    .map(|trial| &mut trial.program),
                 &native.elsewhere,
             );
         }
@@ -324,7 +324,7 @@ impl CoreActor for PeerProxy {
                     executor: self.executor,
                     place: Place::Peer(self.target.name.clone()),
                     credit,
-                    max_heavy: self.job.max_heavy,
+                    max_heavy: self.job.packet.exec.max_heavy.into(),
                     orders: context.address().recipient(),
                 });
                 self.perform(Effect::News(ExecutorEventKind::Slots(self.slots)), context);

@@ -210,19 +210,12 @@ pub(super) mod tests {
 
     pub fn packet() -> WorkPacket {
         WorkPacket {
-            offers_all: false,
             recipient: policy().own,
             exporter: policy().exporter,
             root: Digest::of(b"root"),
             client_root: "/home/ada/v8".into(),
-            engine: Engine::Builtin,
-            env: Vec::new(),
-            trials: Vec::new(),
-            output_cap: 1 << 20,
-            memory: false,
-            max_heavy: 1,
             tests: 1,
-            issued: 0,
+            ..WorkPacket::new(Engine::Builtin)
         }
     }
 

@@ -14,9 +14,6 @@ use flotilla_sandbox::job_process::{BestConfinement, JobSetup, detect};
 
 use super::settings::WorkSettings;
 
-/// The maximum number of bytes kept of each stream, whatever the client requests: both streams fit in one frame.
-const MAX_OUTPUT: u64 = 3 << 19;
-
 /// The directories of a job.
 #[derive(Clone, Debug)]
 pub struct Place {
@@ -93,8 +90,7 @@ pub fn host_setup(
         scratch: place.tmp.join("flo").into(),
         env,
         builtin: settings.builtin.clone(),
-        output_cap: usize::try_from(packet.output_cap.min(MAX_OUTPUT)).unwrap_or(usize::MAX),
-        memory: packet.memory,
+        exec: packet.exec.bounded_for_guest(),
         client: Some(ClientPaths::of(
             &place.root,
             &place.tmp,
@@ -104,7 +100,6 @@ pub fn host_setup(
         probes: native
             .map(|native| native.probes.clone())
             .unwrap_or_default(),
-        trials: packet.trials.clone(),
         ..JobSetup::bare(Confinement {
             write,
             ..confinement

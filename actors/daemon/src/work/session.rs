@@ -287,7 +287,7 @@ impl Session {
                 match admit(&bytes, &self.policy) {
                     Ok(packet) => {
                         self.tests = packet.tests;
-                        self.max_heavy = packet.max_heavy;
+                        self.max_heavy = packet.exec.max_heavy;
                         effects.push(Effect::Admitted(Box::new(packet)));
                         effects.extend(self.early.take().map(Effect::Early));
                         self.survey(effects);

@@ -155,7 +155,7 @@ fn run_case(
         }
         Some(Err(reason)) => return LeaseResult::Failed(Box::new(Failed::of(case, reason))),
     }
-    let (expected, unreadable) = match expected(&case, root, setup.writes_expected) {
+    let (expected, unreadable) = match expected(&case, root, setup.exec.writes_expected) {
         Ok(expected) => (expected, None),
         Err(reason) => (None, Some(rewritten(reason))),
     };
@@ -232,7 +232,7 @@ fn run_case(
                     .map_err(|error| rewritten(error.to_string()))?
                     .map(|(output, _)| output))
             };
-            if !setup.trials.confirm(&case, run_trial) {
+            if !control.trials.confirm(&case, run_trial) {
                 return LeaseResult::Withdrawn;
             }
             let expected = expected.as_deref();
@@ -264,7 +264,7 @@ fn evidence<'a>(case: &'a TestCase, setup: &'a Setup) -> RunEvidence<'a> {
         root,
         compiled: None,
         client,
-        cap: setup.output_cap,
+        cap: setup.exec.output_cap,
     }
 }
 
@@ -282,7 +282,7 @@ fn limits(case: &TestCase, setup: &Setup) -> Limits {
         timeout: case.timeout,
         grace: case.term_grace,
         abort,
-        cap: setup.output_cap.max(least),
+        cap: setup.exec.output_cap.max(least),
     }
 }
 

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, OutputViewer};
+use flotilla_messages::{CaseId, ExecSettings, OutputViewer};
 
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
@@ -33,12 +33,8 @@ pub struct Setup {
     pub launcher: Launcher,
     /// The built-in shell's command.
     pub builtin: Vec<OsString>,
-    /// The number of bytes to keep of each stream.
-    pub output_cap: usize,
-    /// Whether to record the memory use of tests.
-    pub memory: bool,
-    /// Whether a missing expected file counts as an empty one: the run will write it.
-    pub writes_expected: bool,
+    /// How the run executes its tests.
+    pub exec: ExecSettings,
     /// Ends orphaned grandchildren, on systems that allow it.
     pub orphans: Option<Orphans>,
     /// The directory of files that are put together for tests; created for the first such file.
@@ -46,8 +42,8 @@ pub struct Setup {
     /// The client's paths, if the tests are from another machine. What this machine cannot do is then
     /// [`Unable`](LeaseResult::Unable), not a failure.
     pub client: Option<ClientPaths>,
-    /// The trials of the run's engines.
-    pub trials: Trials,
+    /// Gets the reason why an engine cannot run any test. The run should end then.
+    pub trial_failed: Arc<dyn Fn(String) + Send + Sync>,
     /// Shows what tests print at once.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.
@@ -58,9 +54,31 @@ pub struct Setup {
     pub review: Option<Review>,
 }
 
+impl Setup {
+    /// Creates the setup of a new run with the default settings, which nobody watches.
+    pub fn new(launcher: Launcher, scratch: PathBuf) -> Self {
+        Self {
+            run: RunId::random(),
+            launcher,
+            builtin: Vec::new(),
+            exec: ExecSettings::default(),
+            orphans: None,
+            scratch,
+            client: None,
+            trial_failed: Arc::new(|_| ()),
+            viewer: None,
+            permits: None,
+            isolates_serial: false,
+            review: None,
+        }
+    }
+}
+
 /// Shared state of a pool's threads, and the means to stop them from any thread, even after the pool's actor has ended.
 pub struct Control {
     pub(super) setup: Setup,
+    /// The trials of the run's engines.
+    pub(super) trials: Trials,
     /// The setup commands of the run's tests.
     pub(super) setups: Setups,
     /// The fork servers of the built-in shell.
@@ -99,7 +117,9 @@ impl Control {
         let stop_signals = (0..threads.get())
             .map(stop_signal)
             .collect::<io::Result<_>>()?;
+        let report = Arc::clone(&setup.trial_failed);
         Ok(Self {
+            trials: Trials::new(setup.exec.trials.clone(), move |reason| report(reason)),
             setup,
             setups: Setups::default(),
             servers: Residents::default(),
@@ -265,22 +285,8 @@ mod tests {
     use super::*;
 
     fn control() -> Control {
-        let setup = Setup {
-            run: RunId::random(),
-            launcher: Launcher::new("/".into(), Vec::new()),
-            builtin: Vec::new(),
-            output_cap: 0,
-            memory: false,
-            writes_expected: false,
-            orphans: None,
-            scratch: PathBuf::new(),
-            client: None,
-            trials: Trials::default(),
-            viewer: None,
-            permits: None,
-            isolates_serial: false,
-            review: None,
-        };
+        let launcher = Launcher::new("/".into(), Vec::new());
+        let setup = Setup::new(launcher, PathBuf::new());
         Control::new(NonZeroUsize::MIN, setup).unwrap()
     }
 

@@ -58,4 +58,4 @@ pub use runner::{EventSink, ProcessRunner};
 pub use scratch_dir::NAME as COMPILED_NAME;
 pub use threads::PoolThreads;
 pub use tree_file::read_tree_file;
-pub use trials::{Trials, trial_failure};
+pub use trials::trial_failure;

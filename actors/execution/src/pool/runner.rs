@@ -74,7 +74,7 @@ impl ProcessRunner {
         }
         stop_signal.output.begin(nameless);
         // Taken out while in use, so that a worker is not reused after a panic.
-        let new = || Worker::new().map(|worker| worker.measuring(control.setup.memory));
+        let new = || Worker::new().map(|worker| worker.measuring(control.setup.exec.memory));
         let worker = self.worker.take().map_or_else(new, Ok);
         let worker_index = self.worker_index.unwrap_or_default();
         let mut scratch_dir = self

@@ -1,41 +1,27 @@
 //! Finds out whether an engine can run tests at all, before any of its verdicts counts.
 
-use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{Output, TestCase, Trial, untrusted_lines};
 
 /// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
-#[derive(Default)]
-pub struct Trials {
+pub(super) struct Trials {
     /// Each trial, and whether it has passed, once that is known.
     trials: Vec<(Trial, Mutex<Option<bool>>)>,
-    report: Option<Box<dyn Fn(String) + Send + Sync>>,
+    report: Box<dyn Fn(String) + Send + Sync>,
 }
 
 impl Trials {
     /// Creates the trials of a run. `report` is told why an engine cannot run any test; the run should end then.
-    pub fn new(trials: Vec<Trial>, report: impl Fn(String) + Send + Sync + 'static) -> Self {
+    pub(super) fn new(trials: Vec<Trial>, report: impl Fn(String) + Send + Sync + 'static) -> Self {
         let trials = trials
             .into_iter()
             .map(|trial| (trial, Mutex::new(None)))
             .collect();
         Self {
             trials,
-            report: Some(Box::new(report)),
-        }
-    }
-
-    /// Returns the trials, for a pool in another process.
-    pub fn all(&self) -> Vec<Trial> {
-        self.trials.iter().map(|(trial, _)| trial.clone()).collect()
-    }
-
-    /// Reports why an engine cannot run any test.
-    pub fn report(&self, reason: String) {
-        if let Some(report) = &self.report {
-            report(reason);
+            report: Box::new(report),
         }
     }
 
@@ -64,15 +50,9 @@ impl Trials {
             Err(reason) => Some(reason),
         };
         if let Some(failure) = &failure {
-            self.report(format!("{}: {failure}", trial.failure));
+            (self.report)(format!("{}: {failure}", trial.failure));
         }
         *passed.insert(failure.is_none())
-    }
-}
-
-impl fmt::Debug for Trials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(&self.trials).finish()
     }
 }
 

@@ -32,16 +32,9 @@ pub fn list_confined(
     scratch::make(&tmp).map_err(|error| format!("cannot create {}: {error}", tmp.display()))?;
     let result = actix_rt::System::new().block_on(async {
         let confinement = detect(host, least).await?.confinement;
-        let setup = JobSetup::of_sandbox(confinement, launcher, &tmp);
-        run_alone(
-            host,
-            &JobSetup {
-                output_cap: command.max_output,
-                ..setup
-            },
-            case,
-        )
-        .await
+        let mut setup = JobSetup::of_sandbox(confinement, launcher, &tmp);
+        setup.exec.output_cap = command.max_output;
+        run_alone(host, &setup, case).await
     });
     scratch::remove(&tmp);
     let output = match result? {

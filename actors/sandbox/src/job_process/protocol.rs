@@ -12,7 +12,7 @@ use flotilla_execution::pool::ClientPaths;
 use flotilla_execution::process::Launcher;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
-use flotilla_messages::{CaseId, PrintedTo, TestName, Trial};
+use flotilla_messages::{CaseId, ExecSettings, PrintedTo, TestName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -50,20 +50,14 @@ pub struct JobSetup {
     pub env: Vec<(OsString, OsString)>,
     /// The built-in shell's command.
     pub builtin: Vec<OsString>,
-    /// The number of bytes to keep of each stream.
-    pub output_cap: usize,
-    /// Whether to record the memory use of tests.
-    pub memory: bool,
-    /// Whether a missing expected file counts as an empty one.
-    pub writes_expected: bool,
+    /// How the tests are executed.
+    pub exec: ExecSettings,
     /// Whether to pass on what tests print at once.
     pub viewed: bool,
     /// The paths of the client, if the tests are those of another machine.
     pub client: Option<ClientPaths>,
     /// Commands that must run before the job is ready. Each program is relative to the root.
     pub probes: Vec<Vec<String>>,
-    /// The trials of the engines.
-    pub trials: Vec<Trial>,
 }
 
 impl JobSetup {
@@ -78,13 +72,10 @@ impl JobSetup {
             scratch: OsString::new(),
             env: Vec::new(),
             builtin: Vec::new(),
-            output_cap: 0,
-            memory: false,
-            writes_expected: false,
+            exec: ExecSettings::default(),
             viewed: false,
             client: None,
             probes: Vec::new(),
-            trials: Vec::new(),
         }
     }
 

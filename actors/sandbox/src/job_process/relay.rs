@@ -13,7 +13,7 @@ use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
 use flotilla_execution::orphans::Orphans;
-use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup, Trials};
+use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup};
 use flotilla_execution::process::Launcher;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
@@ -63,17 +63,13 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         run: setup.run,
         launcher: Launcher::new(root, setup.env).enter_root()?,
         builtin: setup.builtin,
-        output_cap: setup.output_cap,
-        memory: setup.memory,
-        writes_expected: setup.writes_expected,
+        exec: setup.exec,
         scratch: setup.scratch.into(),
         client: setup.client,
         permits: None,
         isolates_serial: false,
         review: None,
-        trials: Trials::new(setup.trials, move |reason| {
-            for_trials.send(&JobEvent::TrialFailed(reason))
-        }),
+        trial_failed: Arc::new(move |reason| for_trials.send(&JobEvent::TrialFailed(reason))),
         viewer: setup
             .viewed
             .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),

@@ -6,7 +6,6 @@ use std::num::NonZeroUsize;
 use std::rc::Rc;
 
 use flotilla_execution::executor::{ExecutorEventKind, Judged, Lease, LeaseResult};
-use flotilla_execution::marker::RunId;
 use flotilla_execution::pool::{LocalPool, Setup};
 use flotilla_execution::process::Launcher;
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, Summary, TestReport};
@@ -146,25 +145,8 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             max_heavy: 1,
             orders,
         });
-        let setup = Setup {
-            run: RunId::random(),
-            launcher: Launcher::new(
-                "/".into(),
-                vec![("PATH".into(), env::var_os("PATH").unwrap())],
-            ),
-            builtin: Vec::new(),
-            output_cap: 0,
-            memory: false,
-            writes_expected: false,
-            orphans: None,
-            scratch: "/nonexistent".into(),
-            client: None,
-            trials: Default::default(),
-            viewer: None,
-            permits: None,
-            isolates_serial: false,
-            review: None,
-        };
+        let env = vec![("PATH".into(), env::var_os("PATH").unwrap())];
+        let setup = Setup::new(Launcher::new("/".into(), env), "/nonexistent".into());
         let jobs = NonZeroUsize::new(2).unwrap();
         let pool = LocalPool::new(HERE, jobs, setup, cases, scheduler.clone().recipient()).unwrap();
         let place = Place::Local;

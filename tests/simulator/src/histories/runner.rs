@@ -10,7 +10,7 @@ use flotilla_cluster::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_daemon::status;
 use flotilla_execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
 use flotilla_execution::pool::LocalPool;
-use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
 use flotilla_messages::wire::Hello;
@@ -33,7 +33,7 @@ const LOCAL: ExecutorId = ExecutorId(0);
 const INFRA_WAIT: Duration = Duration::from_secs(60);
 /// `--peer-timeout` is shorter than by default, which keeps histories short.
 const LIMITS: PeerLimits = PeerLimits {
-    output_cap: 1 << 20,
+    output_cap: flotilla_messages::ExecSettings::DEFAULT_OUTPUT_CAP,
     timeout: Duration::from_secs(30),
 };
 /// More blobs than a history can damage.
@@ -495,19 +495,12 @@ impl Proxy {
 
 fn packet(room: &Room, socket: Socket, machine: usize) -> WorkMessage {
     let packet = WorkPacket {
-        offers_all: false,
         recipient: key(machine),
         exporter: exporter(socket),
         issued: room.date(),
-        root: Digest::of(b""),
         client_root: "/".into(),
-        engine: Engine::Builtin,
-        env: Vec::new(),
-        trials: Vec::new(),
-        output_cap: LIMITS.output_cap as u64,
-        memory: false,
-        max_heavy: 1,
         tests: room.plan.tests.len() as u64,
+        ..WorkPacket::new(Engine::Builtin)
     };
     WorkMessage::Packet(
         packet
