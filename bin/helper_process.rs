@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use flotilla_execution::{preparation, reaper};
+use flotilla_os::process::{preparation, reaper};
 use flotilla_sandbox::job_process;
 use flotilla_shell;
 
@@ -33,7 +33,10 @@ pub fn reaper_command(program: &Path) -> Vec<OsString> {
 
 /// Returns the words that start this program as a job process: this very version, even if its file has been replaced.
 pub fn job_process_command() -> Vec<OsString> {
-    vec!["/proc/self/exe".into(), JOB_PROCESS.into()]
+    vec![
+        flotilla_os::machine::own_program().into(),
+        JOB_PROCESS.into(),
+    ]
 }
 
 /// Runs the helper process that a command line, given without the program's name, asks for; `None` if it asks for none.

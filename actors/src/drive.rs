@@ -10,13 +10,10 @@ use actix::{Actor, Addr, AsyncContext};
 use flotilla_cluster::peers::{Nobody, Peers, PeersOptions, StopPeers};
 use flotilla_cluster::proxy::Reach;
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
-use flotilla_execution::marker::RunId;
-use flotilla_execution::orphans::Orphans;
 use flotilla_execution::pool::{Control, LocalPool, Setup};
-use flotilla_execution::process::Launcher;
-use flotilla_execution::reaper::{ReaperError, ReaperGuard};
-use flotilla_execution::scratch;
 use flotilla_messages::{Cases, EventKind, Place, Reporter, RunEnd, RunHeader};
+use flotilla_os::process::reaper::{ReaperError, ReaperGuard};
+use flotilla_os::process::{Launcher, Orphans, RunId, scratch};
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
 use flotilla_scheduler::changes::InputWatch;
@@ -24,7 +21,6 @@ use flotilla_scheduler::scheduler::{
     FailureLimit, History, INFRA_RETRIES, Join, NoHistory, Scheduler, Stop,
 };
 use flotilla_scheduler::{RunEvent, StopRequest};
-use flotilla_store::workspace::remove_tree;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -46,7 +42,7 @@ const KILLED: Duration = Duration::from_secs(3);
 const STOPPED: Duration = Duration::from_secs(15);
 
 /// Runs the tests to the end in a new actor system. Blocks. Call it on the main thread: see
-/// [`orphans`](flotilla_execution::orphans).
+/// [`orphans`](flotilla_os::process).
 ///
 /// # Errors
 /// [`RunError`]. No test process is left behind in any case.
@@ -83,7 +79,7 @@ pub async fn drive(
     }
 
     let (events, mut incoming) = mpsc::unbounded_channel();
-    let suspend_signal = stop
+    let ctrl_z = stop
         .listen(events.clone())
         .map_err(|source| RunError::Prepare {
             what: "catch signals",
@@ -94,8 +90,7 @@ pub async fn drive(
         paused: Rc::default(),
     };
 
-    #[cfg(target_os = "linux")]
-    flotilla_execution::process::keep_child_status().map_err(|source| RunError::Prepare {
+    flotilla_os::process::keep_child_status().map_err(|source| RunError::Prepare {
         what: "learn how processes end",
         source,
     })?;
@@ -125,7 +120,7 @@ pub async fn drive(
             without_us,
         )
     });
-    let scratch_dir = scratch::of(&run, options.temp_dir.as_deref());
+    let scratch_dir = scratch::path(&run, options.temp_dir.as_deref());
     let owner = events.clone();
     let trial_failed = move |reason| {
         let _ = owner.send(RunEvent::TrialFailed(reason));
@@ -179,7 +174,7 @@ pub async fn drive(
     }
     let peers = peers.map(Actor::start);
     let terminal = RunTerminal {
-        suspend_signal,
+        ctrl_z,
         control: control.as_deref(),
         sandbox: sandbox.as_deref(),
         reaper: reaper.as_mut(),
@@ -197,8 +192,7 @@ pub async fn drive(
         let _ = peers.send(StopPeers).await;
     }
     clean_up(control.as_deref(), reaper);
-    // Tests may have left directories there without permissions. What remains is reported.
-    let _ = remove_tree(&scratch_dir);
+
     scratch::remove(&scratch_dir);
     result
 }
@@ -268,14 +262,8 @@ fn watch_processes(
             ));
         })
         .ok();
-    let spawn = |command| {
-        ReaperGuard::spawn(
-            command,
-            run,
-            options.temp_dir.as_deref(),
-            options.keys.terminal(),
-        )
-    };
+    let spawn =
+        |command| ReaperGuard::spawn(command, run, options.temp_dir.as_deref(), options.keys);
     let reaper = match options.reaper.as_deref().map(spawn) {
         Some(Ok(guard)) => Some(guard),
         Some(Err(error)) => {
@@ -285,7 +273,7 @@ fn watch_processes(
         None => None,
     };
     if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
-        orphans.spare(guard.pid());
+        orphans.spare(guard);
     }
     let launches = |peers: &PeersOptions| {
         peers

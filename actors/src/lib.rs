@@ -6,13 +6,12 @@ mod drive;
 mod options;
 mod sandbox;
 mod stop;
-mod suspend_signal;
 mod terminal;
 #[cfg(test)]
 mod tests;
 
 pub use drive::{drive, run};
+pub use flotilla_os::terminal::TypedKeys;
 pub use options::{RunError, RunOptions};
 pub use sandbox::SandboxOptions;
 pub use stop::StopSource;
-pub use terminal::TypedKeys;

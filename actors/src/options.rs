@@ -11,12 +11,12 @@ use flotilla_cluster::peers::PeersOptions;
 use flotilla_execution::pool::Permits;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
 use flotilla_os::ReadRoot;
+use flotilla_os::terminal::TypedKeys;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::history::DurationEstimates;
 use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
 
 use crate::sandbox::SandboxOptions;
-use crate::terminal::TypedKeys;
 
 /// The options of a run on this machine.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ pub struct RunOptions {
     /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
     pub permits: Option<Arc<Permits>>,
     /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
-    /// [`check_isolation`](flotilla_execution::preparation::check_isolation).
+    /// [`check_isolation`](flotilla_os::process::preparation::check_isolation).
     pub isolates_serial: bool,
     /// Where the run creates its temporary directory; `None`: in that of the system.
     pub temp_dir: Option<PathBuf>,
@@ -56,7 +56,7 @@ pub struct RunOptions {
     pub unsorted: bool,
     /// The known durations of the tests.
     pub history: Option<DurationEstimates>,
-    /// The command that starts the [reaper](flotilla_execution::reaper); the run's id is appended. Without one, the tests
+    /// The command that starts the [reaper](flotilla_os::process::reaper); the run's id is appended. Without one, the tests
     /// outlive this process if it gets SIGKILL.
     pub reaper: Option<Vec<OsString>>,
     /// What happens with keys that are typed during the run.

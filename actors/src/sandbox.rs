@@ -15,9 +15,9 @@ use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult, Order,
 };
 use flotilla_execution::pool::{Permit, Permits, Review, Setup};
-use flotilla_execution::scratch;
 use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{CaseId, Cases, TestCase};
+use flotilla_os::process::scratch;
 use flotilla_runtime::shell::run_later;
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{JobOwner, JobProcess, JobSetup};

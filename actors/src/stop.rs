@@ -1,18 +1,12 @@
 //! Requests to stop a run.
 
 use std::io;
-use std::os::fd::AsFd;
 
-use actix_rt::signal::unix::{SignalKind, signal};
-use flotilla_os::is_ignored;
+use flotilla_messages::StopReason;
+use flotilla_os::interrupts::{CtrlZ, Interrupts};
+use flotilla_os::stdio::reader_left;
 use flotilla_scheduler::{RunEvent, StopRequest};
-use rustix::fs::{FileType, fstat};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use tokio::io::Interest;
-use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
-
-use super::suspend_signal::SuspendSignal;
 
 /// Where requests to stop come from.
 pub enum StopSource {
@@ -31,7 +25,7 @@ pub enum StopSource {
 impl StopSource {
     /// Forwards every request to `run`. Must be called inside an actix `System`. The returned value must live as long as
     /// the run.
-    pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<SuspendSignal> {
+    pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<CtrlZ> {
         match self {
             Self::Signals {
                 with_reader,
@@ -46,7 +40,7 @@ impl StopSource {
                         }
                     });
                 }
-                Ok(SuspendSignal::handle())
+                Ok(CtrlZ::handle())
             }
             Self::Channel(mut requests) => {
                 actix_rt::spawn(async move {
@@ -56,40 +50,25 @@ impl StopSource {
                         }
                     }
                 });
-                Ok(SuspendSignal::unhandled())
+                Ok(CtrlZ::unhandled())
             }
         }
     }
 }
 
 fn listen_to_signals(run: &UnboundedSender<RunEvent>) -> io::Result<()> {
-    let caught = [
-        (SIGINT, StopRequest::Interrupt),
-        (SIGTERM, StopRequest::Terminate),
-        (SIGHUP, StopRequest::Terminate),
-    ];
-    for (number, request) in caught {
-        if number == SIGHUP && is_ignored(number) {
-            continue;
+    let mut interrupts = Interrupts::catch()?;
+    let run = run.clone();
+    actix_rt::spawn(async move {
+        loop {
+            let request = match interrupts.next().await {
+                StopReason::Interrupted => StopRequest::Interrupt,
+                _ => StopRequest::Terminate,
+            };
+            if run.send(RunEvent::Stop(request)).is_err() {
+                return;
+            }
         }
-        let mut signals = signal(SignalKind::from_raw(number))?;
-        let run = run.clone();
-        actix_rt::spawn(async move {
-            while signals.recv().await.is_some() && run.send(RunEvent::Stop(request)).is_ok() {}
-        });
-    }
+    });
     Ok(())
-}
-
-/// Waits until nothing reads standard output anymore, and returns true. Returns false at once if it is not a pipe.
-async fn reader_left() -> io::Result<bool> {
-    let output = io::stdout();
-    if FileType::from_raw_mode(fstat(&output)?.st_mode) != FileType::Fifo {
-        return Ok(false);
-    }
-    // Only watched, never written to, so that it need not be non-blocking: all who print here share that mode.
-    let pipe = pipe::Sender::from_owned_fd_unchecked(output.as_fd().try_clone_to_owned()?)?;
-    // The state of a pipe without a reader.
-    while !pipe.ready(Interest::ERROR).await?.is_error() {}
-    Ok(true)
 }

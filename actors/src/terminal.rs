@@ -4,41 +4,16 @@ use std::time::{Duration, Instant};
 
 use actix::Addr;
 use flotilla_execution::pool::Control;
-use flotilla_execution::reaper::{ReaperGuard, TerminalModes};
 use flotilla_messages::{Asked, EventKind};
+use flotilla_os::interrupts::CtrlZ;
+use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_scheduler::aggregator::{AggregatorMsg, Pause, ResultAggregator};
-use rustix::termios::LocalModes;
 use tokio::sync::oneshot;
 
 use super::sandbox::Sandbox;
-use super::suspend_signal::SuspendSignal;
 
 /// The time between two looks at the terminal.
 pub(super) const LOOK: Duration = Duration::from_millis(100);
-
-/// What a run does with the keys that are typed while it is in the foreground. Needs the reaper, which restores the
-/// terminal if this process is killed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TypedKeys {
-    /// Nothing: the terminal stays as it is.
-    #[default]
-    Left,
-    /// They are not echoed, as they would garble a display that is drawn again and again.
-    Hidden,
-    /// They are read, and some do something. None reaches the shell.
-    Read,
-}
-
-impl TypedKeys {
-    /// Prepares the terminal. `None` if it stays as it is, or there is none.
-    pub(super) fn terminal(self) -> Option<TerminalModes> {
-        match self {
-            Self::Left => None,
-            Self::Hidden => TerminalModes::without(LocalModes::ECHO),
-            Self::Read => TerminalModes::without(LocalModes::ECHO | LocalModes::ICANON),
-        }
-    }
-}
 
 /// What a key does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +52,7 @@ pub(super) struct Looked {
 
 /// The terminal of a run, and the parts of the run that it needs.
 pub(super) struct RunTerminal<'a> {
-    pub(super) suspend_signal: SuspendSignal,
+    pub(super) ctrl_z: CtrlZ,
     pub(super) control: Option<&'a Control>,
     pub(super) sandbox: Option<&'a Sandbox>,
     pub(super) reaper: Option<&'a mut ReaperGuard>,
@@ -88,7 +63,7 @@ impl RunTerminal<'_> {
     /// Does what the user has asked for since the last look.
     pub(super) async fn look(&mut self) -> Looked {
         let mut looked = Looked::default();
-        if self.suspend_signal.is_wanted() {
+        if self.ctrl_z.is_wanted() {
             looked.paused = self.pause().await;
         }
         let typed = self
@@ -130,7 +105,7 @@ impl RunTerminal<'_> {
         if let Some(guard) = &mut self.reaper {
             guard.restore_terminal();
         }
-        self.suspend_signal.suspend();
+        self.ctrl_z.suspend();
         drop(tests);
         if let Some(sandbox) = self.sandbox {
             sandbox.host.resume();

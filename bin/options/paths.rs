@@ -2,8 +2,6 @@
 //!
 //! For fields of options: `#[serde(with = "crate::options::paths")]`, on an `Option<PathBuf>` or a `Vec<PathBuf>`.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
 use serde::de::{DeserializeOwned, Error as _};
@@ -73,7 +71,7 @@ pub fn text(path: &Path) -> String {
         None => {
             let digits = path
                 .as_os_str()
-                .as_bytes()
+                .as_encoded_bytes()
                 .iter()
                 .map(|byte| format!("{byte:02x}"));
             HEX_PREFIX
@@ -95,7 +93,7 @@ fn path(text: String) -> Option<PathBuf> {
     let bytes = pairs
         .map(|pair| u8::from_str_radix(pair?, 16).ok())
         .collect::<Option<Vec<u8>>>()?;
-    Some(OsString::from_vec(bytes).into())
+    Some(flotilla_os::os_string(bytes).into())
 }
 
 #[cfg(test)]

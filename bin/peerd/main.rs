@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::Parser;
-use flotilla_os::keep_descriptors;
+use flotilla_os::stdio::keep_descriptors;
 
 use crate::helper_process;
 use crate::peerd::cli::PeerdCli;

@@ -14,7 +14,8 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
-use flotilla_os::{explain_thread_panics, keep_descriptors};
+use flotilla_os::explain_thread_panics;
+use flotilla_os::stdio::keep_descriptors;
 use log::LevelFilter;
 
 use self::cli::{Cli, command_line, rerun_command};

@@ -52,8 +52,8 @@ pub mod warm;
 pub mod wire;
 
 pub use case::{
-    Arg, CaseId, Expectation, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams, Supplied,
-    TestCase, TestContent, Trial,
+    Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
+    Supplied, TestCase, TestContent, Trial,
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};

@@ -2,7 +2,7 @@
 //! and jobs need.
 
 use flotilla_net::link::Quotas;
-use flotilla_os::allow_descriptors;
+use flotilla_os::machine::allow_open_files;
 
 /// The quotas of the Local port. All its links have the same key.
 const LOCAL: Quotas = Quotas {
@@ -33,7 +33,7 @@ impl PortQuotas {
             local: LOCAL,
         };
         let needed = (wanted.descriptors() + kept(jobs)) as u64;
-        let available = allow_descriptors(needed);
+        let available = allow_open_files(needed);
         let quotas = wanted.within(usize::try_from(available).unwrap_or(usize::MAX), jobs);
         if quotas != wanted {
             let links = quotas.network.links;

@@ -20,7 +20,8 @@ use flotilla_net::link::{self, ByteStream, Duplex, Link, PrivateSocket, broke, g
 use flotilla_net::pilot::{PilotError, PilotFile};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
-use flotilla_os::{host_name, lock_error};
+use flotilla_os::files::lock_error;
+use flotilla_os::host_name;
 use flotilla_runtime::DeathWatch;
 use flotilla_sandbox::confine::guest_user;
 use flotilla_sandbox::limits::JobLimits;

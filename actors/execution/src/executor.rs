@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use actix::Message;
+pub use flotilla_messages::LeaseId;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
@@ -17,10 +18,6 @@ use flotilla_messages::{
 /// An executor's number within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutorId(pub u32);
-
-/// A lease's number within one run; never used twice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LeaseId(pub u64);
 
 /// Permission to run one test once; answered by exactly one `Finished`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -27,12 +27,4 @@
 pub mod environment;
 pub mod executor;
 pub mod listing;
-pub mod marker;
-pub mod orphans;
 pub mod pool;
-pub mod preparation;
-pub mod process;
-#[cfg(target_os = "linux")]
-pub mod procfs;
-pub mod reaper;
-pub mod scratch;

@@ -5,12 +5,13 @@ use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::{ListCommand, ListOutput, ListRunner};
+use flotilla_os::process::reaper::ReaperGuard;
+use flotilla_os::process::{
+    Ended, Launch, Launcher, Limits, Orphans, RunId, StopStage, StopSwitch, Worker,
+};
+use flotilla_os::terminal::TypedKeys;
 
 use super::executor::LeaseId;
-use super::marker::RunId;
-use super::orphans::Orphans;
-use super::process::{Ended, Launch, Launcher, Limits, StopSignal, StopStage, Worker};
-use super::reaper::ReaperGuard;
 
 /// The time before the limit at which a command gets SIGTERM. It gets SIGKILL after three quarters of this time, so
 /// that there is a result within the limit.
@@ -21,7 +22,7 @@ const REAPER_START: Duration = Duration::from_secs(2);
 /// Runs the commands that list tests like tests: each has a time limit, and none of its processes outlives it, even if
 /// this process is killed.
 ///
-/// Call it on the main thread: see [`orphans`](super::orphans).
+/// Call it on the main thread: see [`orphans`](flotilla_os::process).
 pub struct ListProcesses {
     launcher: Launcher,
     reaper: Vec<OsString>,
@@ -29,7 +30,7 @@ pub struct ListProcesses {
 
 impl ListProcesses {
     /// Creates a runner of commands. The words of `reaper`, followed by an id, must start a process that calls
-    /// [`reaper::main`](super::reaper::main()).
+    /// [`reaper::main`](flotilla_os::process::reaper::main()).
     pub fn new(launcher: Launcher, reaper: Vec<OsString>) -> Self {
         Self { launcher, reaper }
     }
@@ -44,11 +45,11 @@ impl ListProcesses {
         };
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
-        let prepared = Worker::new().and_then(|worker| Ok((worker, StopSignal::new()?)));
-        let (mut worker, stop_signal) =
+        let prepared = Worker::new().and_then(|worker| Ok((worker, StopSwitch::new()?)));
+        let (mut worker, switch) =
             prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?;
         // A list that is cut off is useless.
-        let end = |_: &[u8]| stop_signal.stop(StopStage::Kill);
+        let end = |_: &[u8]| switch.stop(StopStage::Kill);
         let mut long_out = end;
         let mut long_err = end;
         let ended = worker.run(
@@ -56,7 +57,7 @@ impl ListProcesses {
             launch,
             limits,
             [&mut long_out, &mut long_err],
-            &stop_signal,
+            &switch,
         );
         let Ended {
             output, suspended, ..
@@ -70,13 +71,12 @@ impl ListProcesses {
 
 impl ListRunner for ListProcesses {
     fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
-        #[cfg(target_os = "linux")]
-        super::process::keep_child_status()
+        flotilla_os::process::keep_child_status()
             .map_err(|error| format!("cannot learn how processes end: {error}"))?;
         let run = RunId::random();
         // Adopt before spawning the reaper: children that exist already do not belong to the command.
         let mut orphans = Orphans::adopt(&run).ok();
-        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, None)
+        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, TypedKeys::Left)
             .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
             .inspect_err(|error| {
                 log::warn!(
@@ -85,7 +85,7 @@ impl ListRunner for ListProcesses {
             })
             .ok();
         if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
-            orphans.spare(guard.pid());
+            orphans.spare(guard);
         }
         let output = self.run_guarded(command, &run);
         // A guard that is only dropped makes the reaper look for what is left.

@@ -7,8 +7,8 @@ use std::ffi::OsString;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::listing::ListProcesses;
-use flotilla_execution::process::Launcher;
 use flotilla_messages::{Exit, ListCommand, ListOutput, ListRunner};
+use flotilla_os::process::Launcher;
 
 fn listed(script: &str, timeout: Duration) -> ListOutput {
     let env = vec![("PATH".into(), "/usr/bin:/bin".into())];

@@ -5,17 +5,14 @@
     reason = "the directory is checked not to be planted"
 )]
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_os::means_no_locks;
+use flotilla_os::files::{lacks_record_locks, open_lock_file};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
-use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock};
 
 use super::planted::guarded;
 
@@ -318,14 +315,14 @@ fn is_refused(error: &rusqlite::Error) -> bool {
 /// Returns the URI by which SQLite reads a file that nothing changes meanwhile.
 fn immutable(path: &Path) -> PathBuf {
     let mut uri = b"file:".to_vec();
-    for &byte in path.as_os_str().as_bytes() {
+    for &byte in path.as_os_str().as_encoded_bytes() {
         match byte {
             b'%' | b'?' | b'#' => uri.extend(format!("%{byte:02x}").into_bytes()),
             _ => uri.push(byte),
         }
     }
     uri.extend(b"?immutable=1");
-    OsString::from_vec(uri).into()
+    flotilla_os::os_string(uri).into()
 }
 
 /// Retries an operation while the database is busy. SQLite does not wait by itself where waiting might be in vain, as
@@ -354,7 +351,7 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     };
     // Two processes may have found the damage. The second must not rename the file that the first has created since.
     let guard = with(path, ".lock");
-    let lock = open_guard(&guard).map_err(io(&guard))?;
+    let lock = open_lock_file(&guard).map_err(io(&guard))?;
     patient_lock(&lock).map_err(io(&guard))?;
     if is_whole(path, schema) {
         return Ok(None);
@@ -371,30 +368,24 @@ pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>,
     Ok(Some(aside))
 }
 
-/// Opens a file beside the database that is only there to be locked.
-fn open_guard(guard: &Path) -> io::Result<File> {
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    Ok(rustix::fs::open(guard, flags, Mode::from_raw_mode(0o666))?.into())
-}
-
 /// Whether the file system of a database has no locks. The database itself must not be opened to find out: to close it
 /// would release the locks of this process.
 fn lacks_locks(path: &Path) -> bool {
     let probe = with(path, ".probe");
-    let Ok(file) = open_guard(&probe) else {
+    let Ok(file) = open_lock_file(&probe) else {
         return false;
     };
-    let locked = fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive);
+    let lacks_them = lacks_record_locks(&file);
     let _ = fs::remove_file(&probe);
-    locked.is_err_and(|error| means_no_locks(&error.into()))
+    lacks_them
 }
 
 /// Waits for the lock, but not for ever: its holder only renames a file.
 fn patient_lock(lock: &File) -> io::Result<()> {
     const ATTEMPTS: u32 = 20;
     for _ in 0..ATTEMPTS {
-        match flock(lock, FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) => std::thread::park_timeout(PATIENCE / ATTEMPTS),
+        match lock.try_lock() {
+            Err(fs::TryLockError::WouldBlock) => std::thread::park_timeout(PATIENCE / ATTEMPTS),
             done => return done.map_err(io::Error::from),
         }
     }

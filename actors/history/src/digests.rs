@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::fs::{self};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
-use flotilla_os::{has_reliable_times, nanoseconds, unix_nanos};
+use flotilla_os::files::{FileStamp, FileSystem};
+use flotilla_os::unix_nanos;
 use flotilla_store::digest_of;
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
@@ -92,12 +92,12 @@ impl EngineFiles {
         let mut hasher = Hasher::new();
         let now = unix_nanos();
         for file in &self.0 {
-            let metadata = file.metadata().ok()?;
-            let changed = nanoseconds(metadata.ctime(), metadata.ctime_nsec());
-            if !has_reliable_times(file, changed, now) {
+            let stamp = FileStamp::from(&file.metadata().ok()?);
+            if !FileSystem::at(file)?.shows_changes(&stamp, now) {
                 return None;
             }
-            hasher.update(format!("{} {} {changed};", metadata.dev(), metadata.ino()).as_bytes());
+            hasher
+                .update(format!("{} {} {};", stamp.device, stamp.inode, stamp.changed).as_bytes());
         }
         Some(number(&hasher.digest()))
     }
@@ -140,7 +140,7 @@ fn as_of(began: i64, path: &Path) -> Option<Digest> {
                 .find_map(|above| fs::metadata(above).ok())?,
         ),
     };
-    (nanoseconds(dated.ctime(), dated.ctime_nsec()) <= began).then_some(digest)
+    (FileStamp::from(&dated).changed <= began).then_some(digest)
 }
 
 /// Returns the digest of a regular file. Another one, such as a pipe, might never end.

@@ -29,7 +29,6 @@ pub use database::DatabaseError;
 pub use db::HistoryDb;
 pub use digests::{EngineFiles, TestDigests};
 pub use mean::{MAX_SAMPLES, Mean};
-pub use planted::{BUILD_HISTORY_DIR, check_not_planted};
 pub use reader::{HistoryReader, KeptTest};
 pub use record::{NewVerdict, Record, UnrunTest};
 pub use store::{DurationStore, Restored, Stored};

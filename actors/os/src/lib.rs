@@ -1,36 +1,37 @@
-//! The system calls for which neither std nor rustix has a safe wrapper.
+//! Everything that a local run needs from the operating system.
 //!
-//! This is the only crate of Flotilla that may have `unsafe` code. Its functions are sound however they are called.
+//! The other crates of a local run name no system call, descriptor or signal: they speak of
+//! [processes](process) and their trees, [interrupts], the [terminal], [standard streams](stdio),
+//! [files] with their stamps and locks, and the [machine]. A port to another system replaces the
+//! bodies in this crate.
+//!
+//! Files whose paths somebody else has chosen (a tree, a peer, a record) are read through a
+//! [`ReadRoot`] and written through a [`WriteRoot`]. Such a path may lead anywhere through a link, and
+//! may end at a pipe or at a file of any size. [`open`], [`read`], [`replace`] and [`create_dirs`] do
+//! the same for one path that the user has named. In other crates, clippy refuses the plain calls
+//! of `std::fs`. docs/security.md has the rule for what lies outside a tree.
+//!
+//! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
-pub mod clock;
-pub mod ctrl_z;
-mod descriptors;
-mod disk;
-mod file_system;
-mod fork;
-mod machine;
-pub mod namespaces;
-mod open_files;
-mod owner;
+mod clock;
+mod errors;
+pub mod files;
+pub mod interrupts;
+pub mod linux;
+pub mod machine;
+pub mod process;
 mod read_root;
 pub mod sealed;
-mod signals;
-mod thread_limit;
+pub mod stdio;
+pub mod terminal;
 mod write_root;
 
 pub use clock::{date, nanoseconds, unix_nanos, unix_seconds};
-pub use descriptors::keep_descriptors;
-pub use disk::{DiskSpace, make_directory};
-pub use file_system::{has_reliable_times, lock_error, means_no_locks};
-pub use fork::{Forked, fork};
-pub use machine::host_name;
-pub use open_files::allow_descriptors;
-pub use owner::other_owner;
-pub use read_root::{OutsideError, ReadRoot, open, read};
-pub use signals::is_ignored;
-pub use thread_limit::{
-    THREAD_LIMIT, explain_thread_panics, is_about_thread_limit, starting_threads,
+pub use errors::{
+    THREAD_LIMIT, explain_thread_panics, is_about_thread_limit, is_damage, is_shortage,
+    starting_threads,
 };
+pub use files::os_string;
+pub use machine::host_name;
+pub use read_root::{OutsideError, ReadRoot, open, read};
 pub use write_root::{Draft, WriteRoot, create_dirs, replace};

@@ -1,4 +1,9 @@
-//! Facts about this machine.
+//! Facts about this machine, and the limits that it sets this process.
+
+use std::path::Path;
+use std::{fs, io};
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Returns the name of this machine.
 pub fn host_name() -> String {
@@ -6,4 +11,92 @@ pub fn host_name() -> String {
         .nodename()
         .to_string_lossy()
         .into_owned()
+}
+
+/// Returns the kernel's description of the processors; empty if there is none.
+pub fn cpuinfo() -> String {
+    fs::read_to_string("/proc/cpuinfo").unwrap_or_default()
+}
+
+/// The kernel's file about memory.
+const MEMINFO: &str = "/proc/meminfo";
+
+/// Returns the memory in use in percent: all memory that is not available (psutil's `virtual_memory().percent`).
+///
+/// # Errors
+/// The system does not tell.
+pub fn memory_in_use() -> io::Result<f64> {
+    let text = fs::read_to_string(MEMINFO)
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot read {MEMINFO}: {error}")))?;
+    percent_in_use(&text).ok_or_else(|| {
+        io::Error::other(format!(
+            "{MEMINFO} does not say how much memory is available"
+        ))
+    })
+}
+
+fn percent_in_use(text: &str) -> Option<f64> {
+    let kib = |name: &str| -> Option<f64> {
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        line.trim().strip_suffix("kB")?.trim().parse().ok()
+    };
+    let total = kib("MemTotal")?;
+    let available = kib("MemAvailable")?;
+    (total > 0.0).then(|| (total - available) / total * 100.0)
+}
+
+/// Returns how many processes the kernel has killed for lack of memory, including those at the memory limit of a cgroup.
+pub fn oom_kills() -> Option<u64> {
+    let statistics = std::fs::read_to_string("/proc/vmstat").ok()?;
+    statistics
+        .lines()
+        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+}
+
+/// Returns a path to the program of this process: to this very version, even if its file has been
+/// replaced or removed.
+pub fn own_program() -> &'static Path {
+    Path::new("/proc/self/exe")
+}
+
+/// Returns the size of the main thread's stack in bytes (`ulimit -s`); `None` if it has no limit.
+pub fn max_stack_size() -> Option<u64> {
+    getrlimit(Resource::Stack).current
+}
+
+/// Returns how many bytes a file may have (`ulimit -f`). A process that writes more is killed.
+pub fn max_file_size() -> u64 {
+    getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX)
+}
+
+/// Raises the soft limit of open files towards `needed`, and returns how many of these it allows.
+pub fn allow_open_files(needed: u64) -> u64 {
+    let limit = getrlimit(Resource::Nofile);
+    let Some(current) = limit.current.filter(|current| *current < needed) else {
+        return needed;
+    };
+    let raised = limit.maximum.map_or(needed, |maximum| maximum.min(needed));
+    setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: Some(raised),
+            ..limit
+        },
+    )
+    .map_or(current, |()| raised)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_not_available_is_in_use() {
+        let text = "MemTotal:        8000000 kB\nMemFree:   1 kB\nMemAvailable:    5000000 kB\n";
+        assert_eq!(percent_in_use(text), Some(37.5));
+        assert_eq!(percent_in_use("MemTotal: 8000000 kB\n"), None);
+        assert_eq!(percent_in_use("MemTotal: 0 kB\nMemAvailable: 0 kB\n"), None);
+    }
 }

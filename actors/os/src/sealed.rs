@@ -52,10 +52,14 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
 /// The file is not synced: after a power failure it may be damaged, which [`read`] detects.
 ///
 /// # Errors
-/// It cannot be written, for example because its directory is missing.
+/// The file or its directory cannot be written.
 pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<()> {
     let mut bytes = [magic, body].concat();
     bytes.extend(Digest::of(&bytes).0);
+    if bytes.len() as u64 > crate::machine::max_file_size() {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    crate::create_dirs(path.parent().unwrap_or(path))?;
     crate::replace(path, &bytes)
 }
 

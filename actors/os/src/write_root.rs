@@ -1,9 +1,9 @@
 //! A directory below which files are written.
 
 use std::ffi::OsString;
-use std::fs::{DirBuilder, File};
+use std::fs::{DirBuilder, File, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt};
@@ -78,6 +78,24 @@ impl WriteRoot {
         draft.replace()
     }
 
+    /// Begins a file as [`Self::draft`] does: with exactly these permissions, or else the usual ones.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn draft_with(
+        &self,
+        path: &Path,
+        permissions: Option<Permissions>,
+    ) -> io::Result<Draft<'_>> {
+        let Some(permissions) = permissions else {
+            return self.draft(path, Draft::USUAL_MODE);
+        };
+        // The file is created with the mode, so that nobody else can open a private one meanwhile.
+        let draft = self.draft(path, permissions.mode())?;
+        draft.file.set_permissions(permissions)?;
+        Ok(draft)
+    }
+
     /// Begins a file under a hidden name beside `path`. The umask applies to `mode`.
     ///
     /// # Errors
@@ -119,7 +137,7 @@ impl Draft<'_> {
     /// The end of the names of drafts, which a process that is killed leaves behind.
     pub const SUFFIX: &'static str = ".draft";
     /// The mode of a file that is not private.
-    pub const USUAL_MODE: u32 = 0o666;
+    const USUAL_MODE: u32 = 0o666;
 
     /// Puts the file in its place, instead of what is there.
     ///

@@ -13,7 +13,7 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
     GetCapabilitiesRequest, RequestMetadata, ServerCapabilities, ToolDetails, compressor,
     digest_function,
 };
-use flotilla_execution::marker::RunId;
+use flotilla_os::process::RunId;
 use prost::Message;
 use tonic::metadata::{Ascii, MetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};

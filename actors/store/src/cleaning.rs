@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_os::DiskSpace;
+use flotilla_os::files::DiskSpace;
 
 use super::blobs::BlobStore;
 use super::workspace::{FoundWorkspace, remove_tree};
@@ -65,7 +65,7 @@ impl Retention {
 
     /// Whether a workspace could grow by this many bytes if all other inputs were removed.
     pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
-        let lacking = DiskSpace::of(work, self.free_disk)
+        let lacking = DiskSpace::measure(work, self.free_disk)
             .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
         let workspaces = || {
             FoundWorkspace::all(work)
@@ -85,7 +85,7 @@ impl Retention {
     fn free_until(&self, work: &Path, store: &mut BlobStore, wanted: impl Fn(u64) -> u64) {
         let lacking = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
         free(work, store, |path| {
-            DiskSpace::of(path, self.free_disk).map_or(0, lacking)
+            DiskSpace::measure(path, self.free_disk).map_or(0, lacking)
         });
     }
 }

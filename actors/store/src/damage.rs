@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
 use flotilla_messages::inputs::{Digest, Hasher};
-use rustix::io::Errno;
+pub(super) use flotilla_os::is_damage;
 
 /// The number of bytes to read at a time.
 const BUFFER: usize = 64 << 10;
@@ -16,15 +16,6 @@ pub struct Findings {
     pub files: usize,
     /// Those that are damaged. Clients choose the names in workspaces.
     pub damaged: Vec<PathBuf>,
-}
-
-/// Whether an error of reading means that the content is lost, and must be fetched again: the file is gone or too short,
-/// a sector is bad, or a checksum of the file system is wrong.
-pub(super) fn is_damage(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
-    ) || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
 /// Reads to the end, and returns the digest of the bytes.

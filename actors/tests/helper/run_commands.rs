@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use flotilla_actors::{RunOptions, StopSource, TypedKeys, drive};
-use flotilla_execution::reaper;
 use flotilla_messages::{
     Arg, CaseId, Cases, Entry, Event, EventKind, Program, Reporter, TestCase, TestName, Unrunnable,
 };
+use flotilla_os::process::reaper;
 use tokio::sync::Notify;
 
 type Error = Box<dyn std::error::Error>;

@@ -17,7 +17,7 @@ pub const NAME: &str = "peerd.toml";
 const OTHER_VARIABLES: [&str; 3] = [
     "FLOTILLA_HOME",
     "FLOTILLA_LOG",
-    flotilla_execution::marker::VARIABLE,
+    flotilla_os::process::marker::VARIABLE,
 ];
 /// The prefix of the runner's variables.
 const RUNNER_PREFIX: &str = "FLOTILLA_RUNNER__";

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 
 use clap::ValueEnum;
-use rustix::process::getpgrp;
-use rustix::termios::{tcgetpgrp, tcgetwinsize};
+use flotilla_os::terminal;
+pub use flotilla_os::terminal::{in_foreground, size};
 use serde::{Deserialize, Serialize};
 
 /// When output is coloured.
@@ -61,25 +61,12 @@ pub fn is_dumb() -> bool {
 /// Returns true if a display can be drawn on standard output repeatedly: not on a terminal that belongs to other
 /// processes (`setsid`).
 pub fn can_redraw() -> bool {
-    is_capable() && tcgetpgrp(io::stdout()).is_ok()
+    is_capable() && terminal::owns_output()
 }
 
 /// Returns true if keys can be read: standard input and output are the terminal of this process.
 pub fn has_keys() -> bool {
-    can_redraw() && tcgetpgrp(io::stdin()).is_ok()
-}
-
-/// Returns true if this process is in the terminal's foreground. In the background (`runner &`), somebody types there.
-pub fn in_foreground() -> bool {
-    tcgetpgrp(io::stdout()) == Ok(getpgrp())
-}
-
-/// Returns the numbers of columns and rows of the terminal; 80 and 24 if they are not known.
-pub fn size() -> (usize, usize) {
-    let size = tcgetwinsize(io::stdout()).map(|size| (size.ws_col.into(), size.ws_row.into()));
-    size.ok()
-        .filter(|(columns, rows)| *columns > 0 && *rows > 0)
-        .unwrap_or((80, 24))
+    can_redraw() && terminal::owns_input()
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use flotilla_execution::marker::RunId;
-use flotilla_execution::preparation::check_isolation;
 use flotilla_os::ReadRoot;
+use flotilla_os::process::RunId;
+use flotilla_os::process::preparation::check_isolation;
 use flotilla_report::refuse_links;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
 

@@ -6,9 +6,8 @@ pub(crate) mod runs;
 pub(crate) mod verify;
 pub(crate) mod why;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -334,7 +333,7 @@ fn value(option: &str, words: &[OsString]) -> Option<OsString> {
         let rest = word.as_encoded_bytes().strip_prefix(option.as_bytes());
         match rest {
             Some([]) => return words.next().cloned(),
-            Some([b'=', value @ ..]) => return Some(OsStr::from_bytes(value).to_owned()),
+            Some([b'=', value @ ..]) => return Some(flotilla_os::os_string(value)),
             _ => {}
         }
     }

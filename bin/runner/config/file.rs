@@ -2,11 +2,11 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_os::{ReadRoot, other_owner};
+use flotilla_os::ReadRoot;
+use flotilla_os::files::{is_private, other_owner};
 use flotilla_report::is_protected;
 use toml::{Table, Value};
 
@@ -74,8 +74,7 @@ impl ConfigFile {
             Some(Value::Table(profiles)) => profiles,
             _ => Table::new(),
         };
-        let is_closed = matches!(found.mode() & 0o777, 0o600 | 0o400);
-        let private = is_closed && other_owner(&found).is_none() && !path.is_symlink();
+        let private = is_private(&found) && !path.is_symlink();
         Ok(Some(Self {
             path,
             settings,

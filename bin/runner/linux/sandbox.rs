@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use flotilla_actors::SandboxOptions;
-use flotilla_execution::process::Launcher;
 use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
 use flotilla_os::ReadRoot;
+use flotilla_os::process::Launcher;
 use flotilla_sandbox::confine::{Confinement, JobNetwork};
 use flotilla_sandbox::job_process::{detect, list_confined};
 use flotilla_store::engine::survey;

@@ -8,7 +8,8 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use clap::Parser;
 use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
-use flotilla_os::{allow_descriptors, host_name};
+use flotilla_os::host_name;
+use flotilla_os::machine::allow_open_files;
 
 use crate::helper_process::{job_process_command, shell_command};
 use crate::runner;
@@ -85,7 +86,7 @@ impl WorkerCommand {
             .map_or_else(default, |store| expanded(&store))
             .ok_or(WorkerFailure::NoStore)?;
         let jobs = u16::try_from(run::wanted(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
-        allow_descriptors(1024 + 10 * u64::from(jobs));
+        allow_open_files(1024 + 10 * u64::from(jobs));
         let builtin = shell_command(&std::env::current_exe()?);
         let settings = WorkSettings {
             builtin,

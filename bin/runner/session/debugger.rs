@@ -1,9 +1,9 @@
 //! `--debugger`: runs the one selected test in a debugger.
 
 use flotilla_execution::pool::{DebuggingError, debug};
-use flotilla_execution::process::Launcher;
 use flotilla_messages::{CaseId, Cases};
 use flotilla_os::ReadRoot;
+use flotilla_os::process::Launcher;
 use flotilla_report::Console;
 use flotilla_suites::syntax::text::shlex::{self, SplitError};
 

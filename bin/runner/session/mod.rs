@@ -7,14 +7,14 @@ pub mod recording;
 pub mod reporters;
 pub mod rounds;
 pub mod run;
-pub mod signals;
 pub mod unstarted;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Entry, RunHeader};
+use flotilla_messages::{Cases, Entry, RunHeader, StopReason};
+use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
 use flotilla_report::record::RecordStore;
 use flotilla_report::{Console, random_order};
@@ -28,7 +28,6 @@ use self::history::{History, LastRun};
 use self::recording::{EventLogs, check_events};
 use self::rounds::{Deadline, Round, SelectedCases};
 use self::run::{Asked, Run};
-use self::signals::SignalWatch;
 use self::unstarted::Unstarted;
 use crate::runner::cli::selection::{self, PrintedNames};
 use crate::runner::cli::{Cli, node};
@@ -159,7 +158,7 @@ fn execute(
             return Err(debugger::DebuggerError::Sandbox.into());
         }
         let debugger = debugger::words(value)?;
-        let signals = SignalWatch::start(signals::exit_code)?;
+        let signals = InterruptWatch::start(interrupt_exit_code)?;
         return once(
             cli,
             &settings,
@@ -170,7 +169,7 @@ fn execute(
         );
     }
     if cli.lists() || cli.shows_peers {
-        SignalWatch::start(signals::exit_code)?.arm();
+        InterruptWatch::start(interrupt_exit_code)?.arm();
         return once(cli, &settings, root, &chosen, only, &Purpose::Look);
     }
     if let Some(path) = settings
@@ -186,7 +185,7 @@ fn execute(
     }
     node::prepare_temp_dir(&mut settings, root)?;
     let interrupted = unstarted.clone();
-    let signals = SignalWatch::start(move |reason| interrupted.interrupted(reason))?;
+    let signals = InterruptWatch::start(move |reason| interrupted.interrupted(reason))?;
     let run = Purpose::Run(signals.clone(), unstarted.logs());
     if cli.control.until_fail {
         settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(1));
@@ -208,9 +207,9 @@ enum Purpose {
     /// They are listed or printed.
     Look,
     /// They run, with these logs. Until they do, the watch ends the program at a signal.
-    Run(SignalWatch, EventLogs),
+    Run(InterruptWatch, EventLogs),
     /// The only one runs in the debugger of these words. Signals end the program; SIGINT only until the debugger runs.
-    Debug(Vec<String>, SignalWatch),
+    Debug(Vec<String>, InterruptWatch),
 }
 
 /// The settings: those of the command line (taken out of `cli`), merged with the environment and `runner.toml`.
@@ -655,5 +654,14 @@ fn last_run(
             configuration,
             others: history::configurations(&path)?,
         }),
+    }
+}
+
+/// Returns the exit code of a command that this signal ends.
+pub fn interrupt_exit_code(reason: StopReason) -> u8 {
+    if reason == StopReason::Interrupted {
+        3
+    } else {
+        4
     }
 }

@@ -7,12 +7,12 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, Write};
-use std::os::fd::AsFd;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_messages::{CaseId, Cases};
+use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
     Encoder, LogEnd, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
 };
@@ -44,11 +44,6 @@ impl EventLogs {
     /// # Errors
     /// No descriptor is left.
     pub fn new(events: Option<&Path>) -> Result<Self, ReportError> {
-        let take_stdout = || -> io::Result<File> {
-            let stdout = io::stdout().as_fd().try_clone_to_owned()?;
-            rustix::stdio::dup2_stdout(io::stderr())?;
-            Ok(stdout.into())
-        };
         let dash = events.filter(|path| path.as_os_str() == "-");
         let opened = dash
             .map(|dash| take_stdout().map_err(|error| ReportError::new(dash, error)))
@@ -117,9 +112,7 @@ impl EventLogs {
 /// Why the log must not go there.
 pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     // `/dev/stderr` may lead to a file that is being appended to.
-    let is_stream = ["-", "/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
-        .iter()
-        .any(|name| path.starts_with(name));
+    let is_stream = path.starts_with("-") || names_stream(path);
     let has_content = !is_stream
         && path
             .metadata()
@@ -191,10 +184,7 @@ pub fn invocation(root: &Path) -> RunInfo {
     env_names.sort();
     RunInfo {
         version: env!("CARGO_PKG_VERSION").into(),
-        machine: rustix::system::uname()
-            .nodename()
-            .to_string_lossy()
-            .into_owned(),
+        machine: flotilla_os::host_name(),
         argv: std::env::args_os().map(text_of).collect(),
         root: text_of(root),
         cwd: text_of(std::env::current_dir().unwrap_or_default()),

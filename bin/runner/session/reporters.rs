@@ -4,10 +4,10 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_actors::TypedKeys;
 use flotilla_messages::{Cases, Reporter};
 use flotilla_os::ReadRoot;
+use flotilla_os::interrupts::Interrupts;
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,
@@ -399,16 +399,16 @@ pub fn of_expectations(
     ))))
 }
 
-/// Waits for a signal that ends a program.
+/// Waits for a request to end the program.
 pub async fn interrupted() {
-    let next = async |kind| match signal(kind) {
-        Ok(mut signals) => signals.recv().await,
-        Err(_) => std::future::pending().await,
-    };
-    tokio::select! {
-        _ = next(SignalKind::interrupt()) => {}
-        _ = next(SignalKind::terminate()) => {}
-        _ = next(SignalKind::hangup()) => {}
+    match Interrupts::catch() {
+        Ok(mut interrupts) => {
+            interrupts.next().await;
+        }
+        Err(error) => {
+            log::debug!("cannot catch interrupts: {error}");
+            std::future::pending::<()>().await;
+        }
     }
 }
 

@@ -12,7 +12,9 @@ use flotilla_messages::{
     BuildHeader, Cases, Event, EventKind, ExecSettings, Forecast, Omission, OutputViewer, Program,
     Reporter, Rounds, RunHeader, Warmth,
 };
-use flotilla_os::{ReadRoot, allow_descriptors};
+use flotilla_os::ReadRoot;
+use flotilla_os::interrupts::InterruptWatch;
+use flotilla_os::machine::allow_open_files;
 use flotilla_report::record::{Encoder, LogWriter, RunInfo};
 use flotilla_report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Rerun};
 use flotilla_scheduler::changes::WatchOptions;
@@ -32,7 +34,6 @@ use crate::runner::linux::{peers_command, sandbox};
 use crate::runner::session::history::{self, History, programs};
 use crate::runner::session::recording::{self, EventLogs, TreeFacts};
 use crate::runner::session::reporters;
-use crate::runner::session::signals::SignalWatch;
 use crate::runner::tree::environment::{self, library_path};
 use crate::runner::tree::root::TreeRoot;
 
@@ -108,7 +109,7 @@ pub struct Run<'a> {
     /// The time after which the run ends.
     pub total_timeout: Option<Duration>,
     /// What handles signals until the run does.
-    pub signals: SignalWatch,
+    pub signals: InterruptWatch,
     /// The history, unless none is kept.
     pub history: Option<History>,
     /// Where the event log goes.
@@ -572,7 +573,7 @@ const DESCRIPTORS: (u64, u64) = (10, 64);
 /// [`TooFewDescriptors`] if there are too few even for one job.
 fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
     let (a_job, fixed) = DESCRIPTORS;
-    let available = allow_descriptors(descriptors_for(jobs.get()));
+    let available = allow_open_files(descriptors_for(jobs.get()));
     let affordable = usize::try_from(available.saturating_sub(fixed) / a_job).unwrap_or(usize::MAX);
     if affordable >= jobs.get() {
         return Ok(jobs);
@@ -595,7 +596,7 @@ pub fn affordable_peers(jobs: usize, peers: usize) -> usize {
     // They fit into the descriptors of the rest of the process.
     const FREE_PEERS: u64 = 8;
     let taken = descriptors_for(jobs) - FREE_PEERS * PER_PEER;
-    let available = allow_descriptors(taken.saturating_add(PER_PEER * peers as u64));
+    let available = allow_open_files(taken.saturating_add(PER_PEER * peers as u64));
     let affordable = (available.saturating_sub(taken) / PER_PEER)
         .max(1)
         .min(peers as u64) as usize;

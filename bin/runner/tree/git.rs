@@ -4,9 +4,8 @@
 //! to start another git, which would read another configuration.
 
 use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -149,7 +148,7 @@ impl GitSession {
             let Some((commit, name)) = parts.next().zip(parts.next()) else {
                 continue;
             };
-            let path = tests.join(OsStr::from_bytes(name));
+            let path = tests.join(flotilla_os::os_string(name));
             if !is_repository(&path) {
                 continue;
             }
@@ -203,7 +202,7 @@ impl GitSession {
     /// Returns the path that an option of `rev-parse` prints.
     fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, String> {
         let line = self.run(dir, &["rev-parse", option])?;
-        let path = dir.join(OsString::from_vec(
+        let path = dir.join(flotilla_os::os_string(
             line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
         ));
         Ok(path.canonicalize().unwrap_or(path))
@@ -298,7 +297,11 @@ fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 
         .split(|byte| *byte == 0)
         .filter(|name| !name.is_empty());
     // The name of a directory ends in a slash.
-    names.map(|name| dir.join(OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name))))
+    names.map(|name| {
+        dir.join(flotilla_os::os_string(
+            name.strip_suffix(b"/").unwrap_or(name),
+        ))
+    })
 }
 
 /// The most bytes that are read of a file. Branches come first among packed references.

@@ -1,8 +1,7 @@
 //! Reports which tests a run skips and why, so that nobody mistakes some of the tests for all of them.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -55,7 +54,7 @@ pub fn needs_data(lacking: &[Lacking], lists: bool) -> Result<(), AppError> {
 /// are: suites whose programs are not built were not requested.
 pub fn are_for_any_suite(selectors: &[OsString]) -> bool {
     let is_for_any = |text: &OsString| {
-        let suite = text.as_bytes().split(|byte| *byte == b'/').next();
+        let suite = text.as_encoded_bytes().split(|byte| *byte == b'/').next();
         suite.is_some_and(|suite| suite.contains(&b'*'))
     };
     !selectors.is_empty() && selectors.iter().all(is_for_any)
@@ -170,7 +169,7 @@ fn report(tree: &Products, coverage_dir: Option<&Path>) {
     }
     if let Some(dir) = coverage_dir {
         let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();
-        let option = shell_words::word(OsStr::from_bytes(&option));
+        let option = shell_words::word(&flotilla_os::os_string(option));
         notice!(
             "runner: coverage is in {}; to merge it: tools/sanitizers/sancov_merger.py {}",
             dir.display(),

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_execution::listing::ListProcesses;
-use flotilla_execution::process::Launcher;
-use flotilla_history::BUILD_HISTORY_DIR;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, shell_words, with_bytes_shown};
-use flotilla_os::{ReadRoot, other_owner};
+use flotilla_os::ReadRoot;
+use flotilla_os::files::{BUILD_HISTORY_DIR, other_owner};
+use flotilla_os::process::Launcher;
 use flotilla_suites::{
     Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard,
     Shell, Tree,

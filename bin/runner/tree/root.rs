@@ -9,12 +9,12 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Deref;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::Home;
+use flotilla_os::files::has_execute_bit;
 use flotilla_os::{OutsideError, ReadRoot};
 use flotilla_sandbox::confine::is_installed;
 use flotilla_store::engine::survey;
@@ -261,9 +261,7 @@ impl TreeRoot {
             let Ok(real) = program.canonicalize() else {
                 return false;
             };
-            let is_executable = real
-                .metadata()
-                .is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0);
+            let is_executable = has_execute_bit(&real);
             let is_known = is_installed(&real)
                 || is_in_path(program, &real)
                 || self.is_of_build(program, inputs);

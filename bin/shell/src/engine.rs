@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use flotilla_messages::case::normalize;
+use flotilla_os::machine::max_stack_size;
 use rquickjs::loader::{ImportAttributes, Loader, Resolver};
 use rquickjs::module::Declared;
 use rquickjs::{Context, Ctx, Function, Module, Persistent, Promise, Runtime, Value};
-use rustix::process::{Resource, getrlimit};
 
 use crate::args::{self, Options, ShellCommand, Source};
 use crate::host::{self, Host, Output, Phase, UNNAMED};
@@ -56,9 +56,7 @@ pub(super) fn run(words: &[OsString]) -> u8 {
 /// take up to a quarter, and the engine's own functions need room too. (A thread with a larger stack would cost half a
 /// millisecond at each start.)
 fn stack_limit() -> usize {
-    let limit = getrlimit(Resource::Stack)
-        .current
-        .and_then(|bytes| usize::try_from(bytes).ok());
+    let limit = max_stack_size().and_then(|bytes| usize::try_from(bytes).ok());
     limit.map_or(STACK_LIMIT_BYTES, |bytes| {
         STACK_LIMIT_BYTES.min(bytes / 8 * 5)
     })

@@ -10,7 +10,7 @@ use std::hash::BuildHasher;
 use std::io;
 use std::path::PathBuf;
 
-use flotilla_execution::process::{FORK_SERVER, ForkServer};
+use flotilla_os::process::{FORK_SERVER, ForkServer};
 
 use crate::args::{self, Options, ShellCommand, Source};
 use crate::engine::{self, Realm};
@@ -44,8 +44,7 @@ fn serve() -> io::Result<()> {
                 || engine::run(&words),
                 |(realm, groups)| realm.resume(&groups),
             );
-            // The output is flushed. Handlers for the exit would only touch pages.
-            signal_hook::low_level::exit(code.into());
+            ForkServer::end_fork(code);
         };
         server = parent;
     }

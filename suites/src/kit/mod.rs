@@ -3,7 +3,6 @@
 //! | file | holds |
 //! |---|---|
 //! | `options` | [`Options`](options::Options): the options with which a tree is opened |
-//! | `cache_file` | files that keep what was read for later runs |
 //! | `cause` | where a flag or a skip comes from |
 //! | `error` | errors that can occur before any test runs |
 //! | `facts` | what `--filter` asks about tests that the tree does not know |
@@ -12,7 +11,6 @@
 //! | `search_path` | lookup of programs in PATH |
 //! | `shard` | shards of all tests |
 
-pub mod cache_file;
 pub mod cause;
 pub mod error;
 pub mod facts;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::Program;
+use flotilla_os::files::DiskSpace;
 
 use super::checkout::NodeCheckout;
 use super::test_files::NodeTest;
@@ -126,13 +127,7 @@ fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Opti
     };
     let size = std::fs::metadata(binary.resolve(run.root())).ok()?.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
-    let disk = rustix::fs::statvfs(
-        run.options
-            .node
-            .temp_dir
-            .clone()
-            .unwrap_or_else(std::env::temp_dir),
-    )
-    .ok()?;
-    Some(size.saturating_mul(processors * 3) <= disk.f_bavail.saturating_mul(disk.f_frsize))
+    let temp_dir = run.options.node.temp_dir.clone();
+    let disk = DiskSpace::measure(temp_dir.unwrap_or_else(std::env::temp_dir), 0)?;
+    Some(size.saturating_mul(processors * 3) <= disk.free)
 }

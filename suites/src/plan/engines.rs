@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use flotilla_messages::Program;
+use flotilla_os::files::has_execute_bit;
 
 use super::tree::Tree;
 use crate::kind::RunFacts;
@@ -72,7 +73,7 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
                 // The program is an argument of another program, which knows best how to use it.
                 Ok(_) if !run.prefix.is_empty() => continue,
                 Ok(found) if !found.is_file() => "is not a file".into(),
-                Ok(found) if !is_executable(&found) => "is not executable".into(),
+                Ok(_) if !has_execute_bit(&path) => "is not executable".into(),
                 Ok(_) => continue,
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
                     format!("does not exist{}", run.how_to_make(&path))
@@ -93,15 +94,4 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
         });
     }
     Ok(())
-}
-
-#[cfg(unix)]
-fn is_executable(file: &fs::Metadata) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    file.permissions().mode() & 0o111 != 0
-}
-
-#[cfg(not(unix))]
-fn is_executable(_: &fs::Metadata) -> bool {
-    true
 }

@@ -1,22 +1,22 @@
 //! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
 //!
-//! The [file](crate::kit::cache_file) has a line for each test: its name, its stamp if it has one, and its facts.
+//! The [sealed] file has a line for each test: its name, its stamp if it has one, and its facts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
-use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::time::SystemTime;
 
 use flotilla_messages::{Negative, Phase};
-use flotilla_os::ReadRoot;
-use rustix::fs::{AtFlags, FileType, Mode, OFlags, fstat, fstatfs, open, statat};
+use flotilla_os::files::{Directory, FileSystem};
+use flotilla_os::{ReadRoot, sealed, unix_nanos};
 
 use super::frontmatter::Frontmatter;
-use crate::kit::cache_file::{hash, load, save, stamp};
 use crate::kit::parallel::map_in_parallel;
 
+/// The first bytes of the file, with the version of its form.
+const MAGIC: &sealed::Magic = b"FLOFRNT1";
 /// Fewer tests are read sooner than the file.
 const MIN_FILES: usize = 256;
 /// More than there are processors: on a cold disk, most threads wait.
@@ -43,7 +43,8 @@ impl ReadAhead {
         }
         let file = cache
             .map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
-        let text = file.as_deref().and_then(load).unwrap_or_default();
+        let saved = file.as_deref().and_then(|file| sealed::read(file, MAGIC));
+        let text = String::from_utf8(saved.unwrap_or_default()).unwrap_or_default();
         let mut all = Self {
             lines: HashMap::with_capacity(names.len()),
             text: String::new(),
@@ -83,9 +84,9 @@ impl ReadAhead {
                 .map(|range| &all.text[range.clone()])
                 .collect();
             lines.sort_unstable();
-            // If this fails, the next listing is only slower.
-            if let Err(error) = save(&file, lines.concat()) {
-                log::debug!("cannot save {}: {error}", file.display());
+            if let Err(error) = sealed::write(&file, MAGIC, lines.concat().as_bytes()) {
+                // The next listing is only slower.
+                log::debug!("cannot write {}: {error}", file.display());
             }
         }
         all
@@ -128,9 +129,8 @@ struct OpenDirectory(Option<TestDirectory>);
 
 struct TestDirectory {
     name: String,
-    descriptor: OwnedFd,
-    device: u64,
-    file_system: u32,
+    directory: Directory,
+    file_system: FileSystem,
 }
 
 impl OpenDirectory {
@@ -138,26 +138,27 @@ impl OpenDirectory {
     fn stamp(&mut self, dir: &Path, file: &str) -> Option<u64> {
         let (parent, name) = file.rsplit_once('/').unwrap_or(("", file));
         if self.0.as_ref().is_none_or(|open| open.name != parent) {
-            let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-            let descriptor = open(dir.join(parent), flags, Mode::empty()).ok()?;
-            let device = fstat(&descriptor).ok()?.st_dev;
-            let file_system = fstatfs(&descriptor).ok()?.f_type as u32;
+            let path = dir.join(parent);
             self.0 = Some(TestDirectory {
                 name: parent.into(),
-                descriptor,
-                device,
-                file_system,
+                directory: Directory::open(&path).ok()?,
+                file_system: FileSystem::at(&path)?,
             });
         }
         let open = self.0.as_ref()?;
-        let now = SystemTime::now();
-        let stat = statat(&open.descriptor, name, AtFlags::empty()).ok()?;
-        // A link may lead to another file system.
-        if stat.st_dev != open.device || !FileType::from_raw_mode(stat.st_mode).is_file() {
-            return None;
-        }
-        stamp(&stat, open.file_system, now)
+        let now = unix_nanos();
+        let stamp = open.directory.stamp(name.as_ref()).ok()??;
+        open.file_system
+            .shows_changes(&stamp, now)
+            .then(|| hash(stamp))
     }
+}
+
+/// Returns a hash that is stable across runs, but not across builds.
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Returns `known` if it is valid, or else reads the test, which is `file` below `dir`.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use flotilla_execution::preparation::check_isolation;
 use flotilla_messages::for_tests::skipped;
+use flotilla_os::process::preparation::check_isolation;
 use support::{Fixture, Ran, runner_path, says};
 
 #[test]

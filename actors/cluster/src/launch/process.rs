@@ -8,10 +8,10 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_execution::marker;
-use flotilla_execution::preparation::{self, PrepareStep};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::link::Duplex;
+use flotilla_os::process::marker;
+use flotilla_os::process::preparation::{self, PrepareStep};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;

@@ -10,7 +10,6 @@ use actix::{
     MessageResult, Recipient, ResponseActFuture, SpawnHandle,
 };
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseResult};
-use flotilla_execution::marker::RunId;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobActivity, Subject};
@@ -19,6 +18,7 @@ use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
 use flotilla_messages::{Exit, Fingerprint};
 use flotilla_net::link::{Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, SendMessage};
 use flotilla_net::trust::TrustedKeys;
+use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
 use flotilla_runtime::shell::{CoreActor, Timed, Timer};
 use flotilla_runtime::{reactor_now, runtime};

@@ -14,7 +14,7 @@ use flotilla_messages::inputs::{
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_net::link::LinkId;
-use flotilla_os::make_directory;
+use flotilla_os::files::create_private_dirs;
 use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use flotilla_store::cleaning::Retention;
 use flotilla_store::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
@@ -407,7 +407,7 @@ impl InputStore {
 
     fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Laid, StoreError> {
         let tmp = work(&self.paths)?.join("tmp").join(name);
-        make_directory(&tmp).map_err(not_created(&tmp))?;
+        create_private_dirs(&tmp).map_err(not_created(&tmp))?;
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         // An earlier layout that found damaged blobs has left its directory.
@@ -491,7 +491,7 @@ impl InputStore {
 
 /// Returns the directory of workspaces by the path that tests see, since that path is what is replaced in their output.
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
-    make_directory(&paths.work).map_err(not_created(&paths.work))?;
+    create_private_dirs(&paths.work).map_err(not_created(&paths.work))?;
     let found = paths.work.canonicalize();
     found.map_err(|source| StoreError::Io {
         doing: "find",

@@ -5,10 +5,10 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use flotilla_execution::environment::guest_environment;
-use flotilla_execution::marker::RunId;
 use flotilla_execution::pool::ClientPaths;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_os::process::RunId;
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobSetup, detect};
 

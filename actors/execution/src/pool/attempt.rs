@@ -4,19 +4,21 @@ use std::time::Duration;
 
 use flotilla_judge::Judging;
 use flotilla_messages::{Judgement, Memory, Outcome, Output, SetupCommand, TestCase, Warmth};
+use flotilla_os::is_shortage;
+use flotilla_os::process::{
+    Ended, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
+};
 
-use super::client_paths::{Rewriter, is_machines_fault, is_shortage};
+use super::client_paths::Rewriter;
 use super::control::{Control, Setup};
 use super::evidence::{RunEvidence, expected, setup_failed, setup_failure};
 use super::leased_test::LeasedTest;
 use super::permits::Permits;
 use super::residents::can_fork;
 use super::scratch_dir::ScratchDir;
-use super::serial_lock::SerialLock;
 use super::surroundings::Surroundings;
 use super::warming::{self, warm_run};
 use crate::executor::{Failed, Judged, LeaseId, LeaseResult};
-use crate::process::{Ended, Launch, Limits, LongReader, ProcessError, StopSignal, Worker};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -39,7 +41,7 @@ pub(super) fn attempt(
     control: &Control,
     (lease, alone): (LeaseId, bool),
     test: LeasedTest,
-    stop_signal: &StopSignal,
+    switch: &StopSwitch,
     started: &mut dyn FnMut(&TestCase),
 ) -> LeaseResult {
     let setup = &control.setup;
@@ -65,48 +67,34 @@ pub(super) fn attempt(
         .as_ref()
         .is_some_and(|permit| !permit.wait(Permits::LOOK))
     {
-        if stop_signal.is_raised() {
+        if switch.is_raised() {
             return LeaseResult::Withdrawn;
         }
     }
     if case.serial && !isolated {
-        let Some(lock) = SerialLock::take(stop_signal) else {
+        let Some(lock) = SerialLock::take(switch) else {
             return LeaseResult::Withdrawn;
         };
         *state.serial_lock = Some(lock);
     }
     let Some(warm) = warm_run(&case, control) else {
-        return run_case(
-            state,
-            control,
-            (lease, isolated),
-            case,
-            stop_signal,
-            started,
-        );
+        return run_case(state, control, (lease, isolated), case, switch, started);
     };
     started(&case);
     let passed = warming::pass(
         (state.worker, state.scratch_dir),
         control,
         (lease, &case, warm),
-        stop_signal,
+        switch,
     );
     match passed {
         Some((output, judgement)) if !warm.checked => {
             let run = evidence(&case, setup).of(output, judgement);
             LeaseResult::Judged(Box::new(Judged::new(case, run)))
         }
-        _ if stop_signal.is_raised() => LeaseResult::Withdrawn,
+        _ if switch.is_raised() => LeaseResult::Withdrawn,
         _ => {
-            let mut result = run_case(
-                state,
-                control,
-                (lease, isolated),
-                case,
-                stop_signal,
-                &mut |_| {},
-            );
+            let mut result = run_case(state, control, (lease, isolated), case, switch, &mut |_| {});
             if let LeaseResult::Judged(judged) = &mut result
                 && passed.is_some()
                 && judged.run.judgement.outcome != Outcome::Pass
@@ -128,7 +116,7 @@ fn run_case(
     control: &Control,
     (lease, isolated): (LeaseId, bool),
     case: TestCase,
-    stop_signal: &StopSignal,
+    switch: &StopSwitch,
     started: &mut dyn FnMut(&TestCase),
 ) -> LeaseResult {
     let setup = &control.setup;
@@ -139,9 +127,9 @@ fn run_case(
         None => reason,
     };
     let prepared = match &case.setup {
-        Some(command) => control.setups.result(command, || {
-            prepare(worker, setup, lease, command, stop_signal)
-        }),
+        Some(command) => control
+            .setups
+            .result(command, || prepare(worker, setup, lease, command, switch)),
         None => Some(Ok(())),
     };
     match prepared {
@@ -203,7 +191,7 @@ fn run_case(
         &case,
         expected.as_deref(),
         (launch, limits),
-        stop_signal,
+        switch,
     );
     let ran = ran.and_then(|ran| surroundings.checked(ran));
     match ran {
@@ -227,7 +215,7 @@ fn run_case(
                     cap: SETUP_OUTPUT,
                     ..limits
                 };
-                let ran = run(worker, place, trial, None, (launch, limits), stop_signal);
+                let ran = run(worker, place, trial, None, (launch, limits), switch);
                 Ok(ran
                     .map_err(|error| rewritten(error.to_string()))?
                     .map(|(output, _)| output))
@@ -245,7 +233,7 @@ fn run_case(
             .of(output, judgement);
             LeaseResult::of_run(case, run, unreadable)
         }
-        Err(error) if setup.client.is_some() && is_machines_fault(&error, root) => {
+        Err(error) if setup.client.is_some() && error.is_machines_fault(root) => {
             LeaseResult::Unable {
                 reason: rewritten(error.to_string()),
             }
@@ -292,7 +280,7 @@ fn prepare(
     setup: &Setup,
     lease: LeaseId,
     command: &SetupCommand,
-    stop_signal: &StopSignal,
+    switch: &StopSwitch,
 ) -> Option<Result<(), String>> {
     let argv = command.argv(setup.launcher.root(), &setup.builtin);
     let marker = setup.run.value(lease);
@@ -308,7 +296,7 @@ fn prepare(
         launch,
         limits,
         [&mut |_| {}, &mut |_| {}],
-        stop_signal,
+        switch,
     );
     if let Some(orphans) = &setup.orphans {
         // The test has the same lease, and would be blamed for them.
@@ -337,7 +325,7 @@ fn run(
     case: &TestCase,
     expected: Option<&[u8]>,
     (launch, limits): (Launch<'_>, Limits),
-    stop_signal: &StopSignal,
+    switch: &StopSwitch,
 ) -> Result<Option<(Output, Judgement)>, ProcessError> {
     if can_fork(case, launch.argv, &setup.builtin) {
         let forked = servers.with_server(
@@ -346,18 +334,18 @@ fn run(
             |server, args| {
                 let once = &mut |limits, long: [LongReader<'_>; 2]| {
                     worker
-                        .run_forked(server, args, limits, long, stop_signal)
+                        .run_forked(server, args, limits, long, switch)
                         .ok_or(())
                 };
                 until_judged(setup, case, expected, limits, once).ok()
             },
         );
-        if forked.is_some() || stop_signal.is_raised() {
+        if forked.is_some() || switch.is_raised() {
             return Ok(forked.flatten());
         }
     }
     until_judged(setup, case, expected, limits, &mut |limits, long| {
-        worker.run(&setup.launcher, launch, limits, long, stop_signal)
+        worker.run(&setup.launcher, launch, limits, long, switch)
     })
 }
 

@@ -1,15 +1,11 @@
 //! Tests from another machine: their output has the client's paths, and this machine's faults are not theirs.
 
 use std::borrow::Cow;
-use std::io;
 use std::path::Path;
 
 use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{Captured, Output};
-use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-
-use crate::process::{ProcessError, has_execute_bit};
 
 /// The client's names for directories of this machine. They replace the local ones in the output, before it is judged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,41 +152,6 @@ impl<'s> Rewriter<'s> {
     }
 }
 
-/// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
-/// the cause is something that the client has sent.
-pub(super) fn is_machines_fault(error: &ProcessError, root: &Path) -> bool {
-    match error {
-        ProcessError::Spawn {
-            source, program, ..
-        } => match Errno::from_io_error(source) {
-            Some(Errno::TOOBIG) => false,
-            Some(Errno::ACCESS) => has_execute_bit(program),
-            Some(Errno::NOENT) => program.exists() || !program.starts_with(root),
-            _ => source.kind() != io::ErrorKind::InvalidInput,
-        },
-        ProcessError::Follow { source, .. } => is_shortage(source),
-        ProcessError::Prepare(_) | ProcessError::NotInPath(_) => true,
-        ProcessError::Empty => false,
-    }
-}
-
-/// Whether the system is short of a resource.
-pub(super) fn is_shortage(error: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(error),
-        Some(
-            Errno::NOSPC
-                | Errno::DQUOT
-                | Errno::NOMEM
-                | Errno::AGAIN
-                | Errno::MFILE
-                | Errno::NFILE
-                | Errno::IO
-                | Errno::TXTBSY
-        )
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -294,7 +255,7 @@ mod tests {
             source: errno.into(),
             hint: "",
         };
-        let is_machines = |error| is_machines_fault(&error, Path::new("/tree"));
+        let is_machines = |error| error.is_machines_fault(Path::new("/tree"));
         assert!(is_machines(spawn("/", Errno::NOENT)));
         assert!(!is_machines(spawn("/tree/missing", Errno::NOENT)));
         assert!(is_machines(spawn("/opt/not/installed", Errno::NOENT)));

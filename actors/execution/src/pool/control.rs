@@ -9,6 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use flotilla_messages::{CaseId, ExecSettings, OutputViewer};
+use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
 
 use super::client_paths::ClientPaths;
 use super::leased_test::QueuedTest;
@@ -18,9 +19,6 @@ use super::residents::Residents;
 use super::setups::Setups;
 use super::trials::Trials;
 use crate::executor::{LeaseId, LeaseResult};
-use crate::marker::RunId;
-use crate::orphans::Orphans;
-use crate::process::{Launcher, PausedProcess, StopSignal, StopStage};
 
 /// Amends the result of a test that has just ended. It may block.
 pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
@@ -86,8 +84,8 @@ pub struct Control {
     /// The warm engines.
     pub(super) engines: Residents,
     pub(super) oom_kills: OomKills,
-    /// One stop signal per thread.
-    stop_signals: Vec<StopSignal>,
+    /// One stop switch per thread.
+    switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
     idle: Condvar,
 }
@@ -113,10 +111,8 @@ impl Control {
     /// # Errors
     /// No descriptors are left.
     pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
-        let stop_signal = |_| Ok(StopSignal::new()?.viewed_by(setup.viewer.clone()));
-        let stop_signals = (0..threads.get())
-            .map(stop_signal)
-            .collect::<io::Result<_>>()?;
+        let switch = |_| Ok(StopSwitch::new()?.viewed_by(setup.viewer.clone()));
+        let switches = (0..threads.get()).map(switch).collect::<io::Result<_>>()?;
         let report = Arc::clone(&setup.trial_failed);
         Ok(Self {
             trials: Trials::new(setup.exec.trials.clone(), move |reason| report(reason)),
@@ -125,7 +121,7 @@ impl Control {
             servers: Residents::default(),
             engines: Residents::default(),
             oom_kills: OomKills::from_now(),
-            stop_signals,
+            switches,
             state: Mutex::default(),
             idle: Condvar::new(),
         })
@@ -136,12 +132,12 @@ impl Control {
         let mut state = self.state();
         let worker_index = state.seated;
         state.seated += 1;
-        (worker_index < self.stop_signals.len()).then_some(worker_index)
+        (worker_index < self.switches.len()).then_some(worker_index)
     }
 
     /// Returns the switch of the thread in this place.
-    pub(super) fn stop_signal(&self, worker_index: usize) -> Option<&StopSignal> {
-        self.stop_signals.get(worker_index)
+    pub(super) fn switch(&self, worker_index: usize) -> Option<&StopSwitch> {
+        self.switches.get(worker_index)
     }
 
     /// Queues leases for the threads: the urgent ones behind those that are urgent too, the others at the end.
@@ -164,9 +160,9 @@ impl Control {
     }
 
     /// Begins this lease on the calling thread; false if it has been withdrawn or the pool is being stopped.
-    pub(super) fn begin(&self, lease: LeaseId, stop_signal: &StopSignal) -> bool {
+    pub(super) fn begin(&self, lease: LeaseId, switch: &StopSwitch) -> bool {
         // The switch first: a withdrawal that no longer finds the lease queued then finds it there.
-        let stage = stop_signal.begin(lease);
+        let stage = switch.begin(lease);
         let mut state = self.state();
         let wanted = state.queued.remove(&lease)
             && stage == StopStage::Run
@@ -174,14 +170,14 @@ impl Control {
         if wanted {
             state.running.insert(lease);
         } else {
-            stop_signal.end();
+            switch.end();
         }
         wanted
     }
 
     /// Ends this lease on the calling thread.
-    pub(super) fn end(&self, lease: LeaseId, stop_signal: &StopSignal) {
-        stop_signal.end();
+    pub(super) fn end(&self, lease: LeaseId, switch: &StopSwitch) {
+        switch.end();
         let mut state = self.state();
         state.running.remove(&lease);
         // A notification costs a system call even if nothing waits for it.
@@ -199,9 +195,7 @@ impl Control {
         for &lease in leases {
             let queued = self.state().queued.remove(&lease);
             if !queued {
-                self.stop_signals
-                    .iter()
-                    .any(|stop_signal| stop_signal.withdraw(lease));
+                self.switches.iter().any(|switch| switch.withdraw(lease));
             }
         }
     }
@@ -226,22 +220,22 @@ impl Control {
         let mut state = self.state();
         state.stopped = state.stopped.max(stage);
         drop(state);
-        for stop_signal in &self.stop_signals {
-            stop_signal.stop(stage);
+        for switch in &self.switches {
+            switch.stop(stage);
         }
     }
 
     /// Stops all running tests and their clocks until the returned values are dropped. Meanwhile no process is started.
     /// A process that has left its test's group runs on.
     pub fn pause(&self) -> Vec<PausedProcess<'_>> {
-        self.stop_signals.iter().map(StopSignal::pause).collect()
+        self.switches.iter().map(StopSwitch::pause).collect()
     }
 
     /// Returns the last part of what each thread's test has printed so far. The test may have ended meanwhile.
     pub fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
-        self.stop_signals
+        self.switches
             .iter()
-            .filter_map(|stop_signal| stop_signal.output.look())
+            .filter_map(|switch| switch.output.look())
             .collect()
     }
 
@@ -314,14 +308,14 @@ mod tests {
     #[test]
     fn a_queued_lease_that_is_withdrawn_is_not_begun() {
         let control = control();
-        let stop_signal = control.stop_signal(0).unwrap();
+        let switch = control.switch(0).unwrap();
         control.enqueue([queued(1, false), queued(2, false)]);
         control.withdraw(&[LeaseId(1)]);
-        assert!(!control.begin(LeaseId(1), stop_signal));
-        assert!(control.begin(LeaseId(2), stop_signal));
+        assert!(!control.begin(LeaseId(1), switch));
+        assert!(control.begin(LeaseId(2), switch));
         assert_eq!(control.running(), 1);
         assert!(!control.await_idle(Duration::ZERO));
-        control.end(LeaseId(2), stop_signal);
+        control.end(LeaseId(2), switch);
         assert!(control.await_idle(Duration::ZERO));
     }
 
@@ -330,7 +324,7 @@ mod tests {
         let control = control();
         control.enqueue([queued(1, false)]);
         control.stop(false);
-        assert!(!control.begin(LeaseId(1), control.stop_signal(0).unwrap()));
+        assert!(!control.begin(LeaseId(1), control.switch(0).unwrap()));
     }
 
     #[test]

@@ -2,21 +2,16 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::process::ExitStatus;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use flotilla_messages::TestCase;
-use rustix::process::getpgrp;
-use signal_hook::consts::{SIGINT, SIGQUIT};
+use flotilla_os::interrupts::share_terminal;
+use flotilla_os::process::reaper::ReaperGuard;
+use flotilla_os::process::{Launch, Launcher, ProcessError, RunId, scratch};
+use flotilla_os::terminal::TypedKeys;
 
 use super::scratch_dir::{ScratchDir, ScratchError};
 use crate::executor::LeaseId;
-use crate::marker::RunId;
-use crate::process::{Launch, Launcher, ProcessError};
-use crate::reaper::ReaperGuard;
-use crate::scratch;
 
 /// Why a test cannot run in a debugger.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +37,7 @@ impl From<ScratchError> for DebuggingError {
 }
 
 /// Runs the setup command of a test, if it has one, and then the words `debugger`, followed by the command of the test, to
-/// the end. `builtin` is the command of the built-in shell, `reaper` that of the [reaper](crate::reaper), which
+/// the end. `builtin` is the command of the built-in shell, `reaper` that of the [reaper](flotilla_os::process::reaper), which
 /// ends what the debugger leaves behind.
 ///
 /// The debugger shares this process's standard streams and process group. So it is in the foreground if this process is,
@@ -59,8 +54,8 @@ pub fn debug(
 ) -> Result<ExitStatus, DebuggingError> {
     let run = RunId::random();
     // Without it, only a debugger that leaves processes behind is a nuisance.
-    let guard = ReaperGuard::spawn(reaper, &run, None, None);
-    let scratch = scratch::of(&run, None);
+    let guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
+    let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     let recipe = case.recipe.take();
     let compiled = recipe
@@ -72,9 +67,8 @@ pub fn debug(
         let argv = setup.argv(launcher.root(), builtin);
         let launch = Launch::plain(&argv, &setup.env, &setup.unset_env, &marker);
         let mut command = launcher.command(launch)?;
-        let status = command
-            .process_group(getpgrp().as_raw_nonzero().get())
-            .status();
+        share_terminal(&mut command);
+        let status = command.status();
         let status =
             status.map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
         if !status.success() {
@@ -84,11 +78,7 @@ pub fn debug(
     let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
     let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
     let mut command = launcher.command(launch)?;
-    command.process_group(getpgrp().as_raw_nonzero().get());
-    for signal in [SIGINT, SIGQUIT] {
-        // A handler that does nothing. Unlike an ignored signal, it does not pass to the debugger.
-        let _ = signal_hook::flag::register(signal, Arc::new(AtomicBool::new(false)));
-    }
+    share_terminal(&mut command);
     let mut child = command
         .spawn()
         .map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;

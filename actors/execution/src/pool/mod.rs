@@ -37,7 +37,6 @@ mod permits;
 mod residents;
 mod runner;
 mod scratch_dir;
-mod serial_lock;
 mod setups;
 mod surroundings;
 mod threads;

@@ -1,13 +1,9 @@
 //! Tells a test that was killed for lack of memory from one that crashed.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are the kernel's, in /proc, /sys and /dev"
-)]
-
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use flotilla_messages::{Exit, Judgement, Outcome, Output};
+use flotilla_os::machine::oom_kills;
 
 /// The ends of a process that SIGKILL causes: its own, and that of a shell whose child got it.
 const KILLED: [Exit; 2] = [Exit::Signal(9), Exit::Code(128 + 9)];
@@ -19,7 +15,7 @@ pub(super) struct OomKills(AtomicU64);
 impl OomKills {
     /// Begins to count.
     pub(super) fn from_now() -> Self {
-        Self(count().unwrap_or(u64::MAX).into())
+        Self(oom_kills().unwrap_or(u64::MAX).into())
     }
 
     /// Adds the lack of memory to the reason of a failure, if the OOM killer has struck. The kernel does not say whom it
@@ -28,7 +24,7 @@ impl OomKills {
         let is_killed = KILLED.contains(&output.exit)
             && !output.timed_out
             && judgement.outcome != Outcome::Pass;
-        if is_killed && count().is_some_and(|kills| self.claim(kills)) {
+        if is_killed && oom_kills().is_some_and(|kills| self.claim(kills)) {
             judgement.why = Some(format!(
                 "ended by {}: out of memory (the OOM killer has struck; try fewer tests at a time with -j)",
                 output.exit
@@ -43,14 +39,6 @@ impl OomKills {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
             .is_ok()
     }
-}
-
-/// Returns the number of kills since the system started, including those at the memory limit of a cgroup.
-fn count() -> Option<u64> {
-    let statistics = std::fs::read_to_string("/proc/vmstat").ok()?;
-    statistics
-        .lines()
-        .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 #[cfg(test)]

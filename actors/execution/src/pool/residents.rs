@@ -9,8 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Program, TestCase};
-
-use crate::process::{FORK_SERVER, Launch, Launcher, Resident};
+use flotilla_os::process::{FORK_SERVER, Launch, Launcher, Resident};
 
 /// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
 /// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.

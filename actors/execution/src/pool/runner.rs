@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use actix::{Actor, Handler, Message, SyncContext};
 use flotilla_messages::TestCase;
+use flotilla_os::process::Worker;
 
 use super::attempt::{WorkerState, attempt};
 use super::control::Control;
 use super::leased_test::{LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
 use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult};
-use crate::process::Worker;
 
 /// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job process.
 pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
@@ -62,17 +62,17 @@ impl ProcessRunner {
     fn answer(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
         let nameless = test.id(lease);
         let control = Arc::clone(&self.control);
-        let Some(stop_signal) = self
+        let Some(switch) = self
             .worker_index
-            .and_then(|worker_index| control.stop_signal(worker_index))
+            .and_then(|worker_index| control.switch(worker_index))
         else {
             let reason = "internal error: a worker thread without an index".to_owned();
             return LeaseResult::Failed(Box::new(Failed::nameless(nameless, reason)));
         };
-        if !control.begin(lease, stop_signal) {
+        if !control.begin(lease, switch) {
             return LeaseResult::Withdrawn;
         }
-        stop_signal.output.begin(nameless);
+        switch.output.begin(nameless);
         // Taken out while in use, so that a worker is not reused after a panic.
         let new = || Worker::new().map(|worker| worker.measuring(control.setup.exec.memory));
         let worker = self.worker.take().map_or_else(new, Ok);
@@ -90,7 +90,7 @@ impl ProcessRunner {
                         let name = case.name.clone();
                         let timeout = case.timeout;
                         known = Some(name.clone());
-                        stop_signal.output.starts(&name);
+                        switch.output.starts(&name);
                         self.report(ExecutorEventKind::Started {
                             lease,
                             name,
@@ -102,14 +102,8 @@ impl ProcessRunner {
                         scratch_dir: &mut scratch_dir,
                         serial_lock: &mut serial_lock,
                     };
-                    let ending = attempt(
-                        state,
-                        &control,
-                        (lease, alone),
-                        test,
-                        stop_signal,
-                        &mut started,
-                    );
+                    let ending =
+                        attempt(state, &control, (lease, alone), test, switch, &mut started);
                     (worker, scratch_dir, ending)
                 }));
                 match attempted {
@@ -137,8 +131,8 @@ impl ProcessRunner {
                 }
             }
         };
-        stop_signal.output.ends();
-        control.end(lease, stop_signal);
+        switch.output.ends();
+        control.end(lease, switch);
         // Only now are the processes that the test left behind gone, with their ports.
         drop(serial_lock);
         if let Some(scratch_dir) = &mut self.scratch_dir {

@@ -6,16 +6,16 @@
 )]
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{FileExt, symlink};
+use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::{Recipe, RecipeError};
 use flotilla_os::ReadRoot;
+use flotilla_os::files::{is_same_file, symlink};
+use flotilla_os::process::scratch;
 
 use super::tree_file::read_tree_file;
-use crate::scratch;
 
 /// The name of the file. The test's imports are next to it under their original names, which never begin like this.
 pub const NAME: &str = ".flotilla-compiled.js";
@@ -165,7 +165,7 @@ impl ScratchDir {
             };
             let link = self.dir.join(name);
             let _ = fs::remove_file(&link);
-            symlink(root.join(path), &link)?;
+            symlink(&root.join(path), &link)?;
             self.links.push(link);
         }
         Ok(())
@@ -184,15 +184,15 @@ impl ReusedFile {
         let length = bytes.len() as u64;
         // A test may have removed the file.
         let same = |file: &File| {
-            use std::os::unix::fs::MetadataExt;
             let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else {
                 return false;
             };
-            (own.dev(), own.ino()) == (there.dev(), there.ino())
+            is_same_file(&own, &there)
         };
         match &mut self.0 {
             Some((file, before)) if same(file) => {
-                file.write_all_at(bytes, 0)?;
+                file.rewind()?;
+                file.write_all(bytes)?;
                 if length < *before {
                     file.set_len(length)?;
                 }

@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
 use flotilla_os::ReadRoot;
+use flotilla_os::files::is_disk_full;
+use flotilla_os::process::preparation::{self, PrepareStep};
+use flotilla_os::process::{ProcessError, Wiring};
 
 use super::control::Setup;
 use super::scratch_dir::{ScratchDir, ScratchError};
 use super::tree_file::read_tree_file;
 use crate::executor::LeaseId;
-use crate::preparation::{self, PrepareStep};
-use crate::process::{ProcessError, Wiring};
 
 /// What one attempt is started with.
 pub(super) struct Surroundings<'a> {
@@ -82,7 +83,7 @@ impl<'a> Surroundings<'a> {
             .output_file
             .as_deref()
             .and_then(Path::parent)
-            .filter(|dir| is_full(dir))
+            .filter(|dir| is_disk_full(dir))
         {
             return Err(ProcessError::Prepare(format!(
                 "no space is left for its output in {}",
@@ -111,15 +112,6 @@ impl<'a> Surroundings<'a> {
             (None, None) => Wiring::Pipes,
         }
     }
-}
-
-/// Whether this user can write nothing more to the file system of a directory.
-fn is_full(dir: &Path) -> bool {
-    rustix::fs::statvfs(dir).is_ok_and(|disk| {
-        disk.f_blocks > 0
-            && disk.f_bavail == 0
-            && (disk.f_bfree == 0 || !rustix::process::geteuid().is_root())
-    })
 }
 
 /// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use flotilla_judge::Judging;
 use flotilla_messages::{Judgement, Outcome, Output, TestCase, WarmRun};
+use flotilla_os::process::{Launch, Limits, StopSwitch, Worker};
 
 use super::control::Control;
 use super::scratch_dir::ScratchDir;
 use crate::executor::LeaseId;
-use crate::process::{Launch, Limits, StopSignal, Worker};
 
 /// A test that prints more bytes to a stream runs in a process of its own.
 const MAX_OUTPUT: usize = 64 << 10;
@@ -28,7 +28,7 @@ pub(super) fn pass(
     (worker, scratch_dir): (&mut Worker, &mut ScratchDir),
     control: &Control,
     (lease, case, warm): (LeaseId, &TestCase, &WarmRun),
-    stop_signal: &StopSignal,
+    switch: &StopSwitch,
 ) -> Option<(Output, Judgement)> {
     let setup = &control.setup;
     let root = setup.launcher.root();
@@ -42,7 +42,7 @@ pub(super) fn pass(
         abort: false,
         cap: MAX_OUTPUT,
     };
-    let run = |engine: &mut _| worker.run_warm(engine, &file, limits, stop_signal);
+    let run = |engine: &mut _| worker.run_warm(engine, &file, limits, switch);
     let mut output = control.engines.with(
         (scratch_dir.slot(), &setup.launcher, launch),
         warm.tests.get(),

@@ -44,7 +44,7 @@ impl Confinement {
         }
         // Root needs a user namespace only to have the job's processes counted apart, and can do without.
         let own_users =
-            full && (!is_root || flotilla_os::namespaces::enter_user_namespace().is_ok());
+            full && (!is_root || flotilla_os::linux::namespaces::enter_user_namespace().is_ok());
         user::drop_capabilities()?;
         // Tests have the same user, but must not trace this process or open its pipes through /proc.
         set_dumpable_behavior(DumpableBehavior::NotDumpable).doing("forbid tracing")?;

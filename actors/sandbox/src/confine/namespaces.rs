@@ -2,7 +2,7 @@
 
 use std::io;
 
-use flotilla_os::namespaces::{enter_user_namespace, loopback_up};
+use flotilla_os::linux::namespaces::{enter_user_namespace, loopback_up};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::geteuid;
 use rustix::thread::{

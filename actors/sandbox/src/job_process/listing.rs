@@ -4,11 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use flotilla_execution::executor::{ExecutorEventKind, LeaseResult};
-use flotilla_execution::marker::RunId;
-use flotilla_execution::process::Launcher;
-use flotilla_execution::scratch;
 use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{Arg, ListCommand, ListOutput, Program, TestCase, TestName};
+use flotilla_os::process::{Launcher, RunId, scratch};
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::detect::detect;
@@ -28,7 +26,7 @@ pub fn list_confined(
     command: &ListCommand,
 ) -> Result<ListOutput, String> {
     let case = case_of(command, launcher.root()).ok_or("the command is empty")?;
-    let tmp = scratch::of(&RunId::random(), None);
+    let tmp = scratch::path(&RunId::random(), None);
     scratch::make(&tmp).map_err(|error| format!("cannot create {}: {error}", tmp.display()))?;
     let result = actix_rt::System::new().block_on(async {
         let confinement = detect(host, least).await?.confinement;

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
-use flotilla_execution::process::{Ended, Launch, Launcher, Limits, StopSignal, Worker};
 use flotilla_messages::{Exit, Output};
+use flotilla_os::process::{Ended, Launch, Launcher, Limits, StopSwitch, Worker};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::protocol::JobSetup;
@@ -55,7 +55,7 @@ fn probe(setup: &JobSetup, probe: &[String], begun: Instant) -> Result<(), Strin
         )
     };
     let mut worker = Worker::new().map_err(|error| failed(error.to_string()))?;
-    let never = StopSignal::new().map_err(|error| failed(error.to_string()))?;
+    let never = StopSwitch::new().map_err(|error| failed(error.to_string()))?;
     let Ended { output, .. } = worker
         .run(
             &launcher,

@@ -7,12 +7,11 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use bytes::BytesMut;
-use flotilla_execution::marker::RunId;
 use flotilla_execution::pool::ClientPaths;
-use flotilla_execution::process::Launcher;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{CaseId, ExecSettings, PrintedTo, TestName};
+use flotilla_os::process::{Launcher, RunId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;

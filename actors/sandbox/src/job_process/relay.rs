@@ -12,13 +12,13 @@ use bytes::BytesMut;
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
-use flotilla_execution::orphans::Orphans;
 use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup};
-use flotilla_execution::process::Launcher;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
 use flotilla_messages::{OutputViewer, PrintedTo, TestName};
-use flotilla_os::{DiskSpace, ReadRoot};
+use flotilla_os::ReadRoot;
+use flotilla_os::files::DiskSpace;
+use flotilla_os::process::{Launcher, Orphans};
 use tokio::sync::Notify;
 
 use super::protocol::{JobEvent, JobOrder, JobSetup, PIPE, read_frame};
@@ -99,7 +99,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
 /// Takes back an unexpected outcome if the disk is full. The supervisor ends such a job too, but not at once.
 fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
     if result.as_expected() == Some(false)
-        && let Some(disk) = DiskSpace::of(dir, keep_free)
+        && let Some(disk) = DiskSpace::measure(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
         *result = LeaseResult::Unable {

@@ -5,9 +5,9 @@ use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus};
 
-use flotilla_execution::process::keep_child_status;
-use flotilla_execution::procfs;
 use flotilla_messages::Extent;
+use flotilla_os::linux::procfs;
+use flotilla_os::process::keep_child_status;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, pidfd_open,

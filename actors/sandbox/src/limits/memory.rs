@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use flotilla_execution::procfs;
+use flotilla_os::linux::procfs;
 use rustix::fs::{MemfdFlags, fstat, memfd_create};
 
 /// Returns the bytes that the descendants use together. A result of at most `limit` may be too high.

@@ -5,7 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use flotilla_os::{DiskSpace, unix_nanos};
+use flotilla_os::files::DiskSpace;
+use flotilla_os::unix_nanos;
 use rustix::fs::statvfs;
 use walkdir::WalkDir;
 
@@ -112,7 +113,7 @@ impl<'a> LimitWatch<'a> {
         let disk = self
             .dirs
             .first()
-            .and_then(|dir| DiskSpace::of(dir, self.limits.free_disk));
+            .and_then(|dir| DiskSpace::measure(dir, self.limits.free_disk));
         let Some(DiskSpace { free, floor }) = disk else {
             return Ok(());
         };

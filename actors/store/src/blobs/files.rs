@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
-use flotilla_os::make_directory;
+use flotilla_os::files::create_private_dirs;
 use rayon::prelude::*;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT};
 
@@ -55,7 +55,7 @@ impl Incoming {
         if let (Err(error), Some(parent)) = (&renamed, path.parent())
             && error.kind() == io::ErrorKind::NotFound
         {
-            make_directory(parent).map_err(BlobError::io("create the directory", parent))?;
+            create_private_dirs(parent).map_err(BlobError::io("create the directory", parent))?;
             renamed = fs::rename(&self.path, path);
         }
         self.kept = renamed.is_ok();

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Unpacked};
-use flotilla_os::{lock_error, make_directory, unix_nanos};
+use flotilla_os::files::{create_private_dirs, lock_error};
+use flotilla_os::unix_nanos;
 use rayon::prelude::*;
 
 use super::error::BlobError;
@@ -122,7 +123,7 @@ impl BlobStore {
     /// [`BlobError::Locked`] if another process has the store open, or an error of the system.
     pub fn open(dir: impl Into<PathBuf>, limit: u64) -> Result<Self, BlobError> {
         let dir = dir.into();
-        make_directory(&dir).map_err(BlobError::io("create the directory", &dir))?;
+        create_private_dirs(&dir).map_err(BlobError::io("create the directory", &dir))?;
         let lock_path = dir.join("lock");
         let opened = OpenOptions::new()
             .create(true)
@@ -144,7 +145,7 @@ impl BlobStore {
         {
             return Err(BlobError::io("remove", &incoming)(error));
         }
-        make_directory(&incoming).map_err(BlobError::io("create the directory", &incoming))?;
+        create_private_dirs(&incoming).map_err(BlobError::io("create the directory", &incoming))?;
         let mut ledger = BlobLedger::new(limit);
         let found: Vec<_> = (0..=u8::MAX)
             .into_par_iter()
@@ -153,7 +154,7 @@ impl BlobStore {
         for (digest, size, used) in found.into_iter().flatten() {
             ledger.insert(Unit::Blob(digest), size, [(digest, size)], used);
         }
-        make_directory(&dir.join(PACKS))
+        create_private_dirs(&dir.join(PACKS))
             .map_err(BlobError::io("create the directory", &dir.join(PACKS)))?;
         for Indexed {
             path,

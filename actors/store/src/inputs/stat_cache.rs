@@ -7,8 +7,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::files::{FileStamp, FileSystem};
 use flotilla_os::sealed::{self, Magic};
-use flotilla_os::{has_reliable_times, unix_nanos};
+use flotilla_os::unix_nanos;
 
 use super::file::Stat;
 
@@ -130,7 +131,20 @@ impl StatRecord {
 /// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
 /// reading it began.
 pub(super) fn may_keep(path: &Path, stat: &Stat, began: i64) -> bool {
-    stat.size >= LARGE && has_reliable_times(path, stat.ctime, began)
+    stat.size >= LARGE
+        && FileSystem::at(path).is_some_and(|system| {
+            system.shows_changes(
+                &FileStamp {
+                    device: stat.dev,
+                    inode: stat.ino,
+                    size: stat.size,
+                    modified: stat.mtime,
+                    changed: stat.ctime,
+                    mode: stat.mode,
+                },
+                began,
+            )
+        })
 }
 
 /// Returns the number of days since the epoch.

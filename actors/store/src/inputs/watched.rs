@@ -197,7 +197,7 @@ impl WatchedFile {
 
     /// Opens the original content if it is the program of this process. That may have lost its name since.
     fn own_program(&self) -> Option<fs::File> {
-        let program = fs::File::open("/proc/self/exe").ok()?;
+        let program = fs::File::open(flotilla_os::machine::own_program()).ok()?;
         self.is_unwritten(Stat::of(&program.metadata().ok()?))
             .then_some(program)
     }

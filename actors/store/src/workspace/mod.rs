@@ -57,8 +57,8 @@ mod tests;
 mod update;
 mod verify;
 
-pub use confined::remove_tree;
 pub use error::WorkspaceError;
+pub use flotilla_os::linux::trash::remove_tree;
 pub use laying::{Laying, Updated};
 pub use shelf::FoundWorkspace;
 pub use update::Workspace;

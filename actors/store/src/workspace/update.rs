@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::inputs::{Digest, Survey, TreeLimits, survey};
-use flotilla_os::make_directory;
+use flotilla_os::files::create_private_dirs;
 use rustix::fs::{Mode, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 
@@ -49,7 +49,7 @@ impl Workspace {
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, WorkspaceError> {
         let path = dir.into();
         // Nobody else may see what a client sends.
-        let made = make_directory(&path);
+        let made = create_private_dirs(&path);
         made.map_err(WorkspaceError::io("create the directory", &path))?;
         let lock_path = path.join("lock");
         let opened = OpenOptions::new()

@@ -13,17 +13,14 @@ pub mod v8_logs;
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use flotilla_os::{Draft, ReadRoot, WriteRoot};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::OFlags;
-use rustix::io::Errno;
+use flotilla_os::files::{is_device, is_pipe, private_options, private_permissions};
+use flotilla_os::stdio::{open_pipe_if_read, standard_stream, wait_for_room};
+use flotilla_os::{ReadRoot, WriteRoot};
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 
@@ -60,22 +57,26 @@ impl ReportFiles {
     /// # Errors
     /// The same.
     pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
-        self.log_with(path, append, Draft::USUAL_MODE)
+        self.log_with(path, append, File::options())
     }
 
-    fn log_with(&mut self, path: &Path, append: bool, mode: u32) -> Result<ReportLog, ReportError> {
+    fn log_with(
+        &mut self,
+        path: &Path,
+        append: bool,
+        mut options: OpenOptions,
+    ) -> Result<ReportLog, ReportError> {
         self.take(path)?;
-        let open = || match standard_stream(path)? {
+        let mut open = || match standard_stream(path)? {
             Some(stream) => Ok(stream),
-            None if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_fifo()) => {
+            None if fs::metadata(path).is_ok_and(|meta| is_pipe(meta.file_type())) => {
                 open_pipe(path)
             }
-            None => OpenOptions::new()
+            None => options
                 .write(true)
                 .create(true)
                 .append(append)
                 .truncate(!append)
-                .mode(mode)
                 .open(path),
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
@@ -102,12 +103,12 @@ impl ReportFiles {
                 file
             }
             None => {
-                let file = opened.insert(self.log_with(path, false, PRIVATE_MODE)?.file);
+                let file = opened.insert(self.log_with(path, false, private_options())?.file);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
                     let _ = file.try_lock();
                     // The file may be older than this run. Some file systems have no modes.
                     if matches!(standard_stream(path), Ok(None)) {
-                        let _ = file.set_permissions(Permissions::from_mode(PRIVATE_MODE));
+                        let _ = file.set_permissions(private_permissions());
                     }
                 }
                 file
@@ -156,7 +157,7 @@ impl ReportFiles {
 
     fn take(&mut self, path: &Path) -> Result<(), ReportError> {
         // A terminal or /dev/null takes any number of reports.
-        if fs::metadata(path).is_ok_and(|meta| meta.file_type().is_char_device()) {
+        if fs::metadata(path).is_ok_and(|meta| is_device(meta.file_type())) {
             return Ok(());
         }
         refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
@@ -212,11 +213,7 @@ impl ReportLog {
         while !self.stalled {
             match self.file.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let limit = Timespec::try_from(STALL).ok();
-                    self.stalled = poll(
-                        &mut [PollFd::new(&self.file, PollFlags::OUT)],
-                        limit.as_ref(),
-                    )? == 0;
+                    self.stalled = !wait_for_room(&self.file, STALL)?;
                 }
                 written => return written,
             }
@@ -241,9 +238,6 @@ impl Write for ReportLog {
 
 /// The number of links that the kernel follows in one path.
 const MAX_LINKS: u32 = 40;
-
-/// The mode of a file that only its owner may read.
-pub(crate) const PRIVATE_MODE: u32 = 0o600;
 
 /// Why a report cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -341,7 +335,7 @@ impl ReportFile {
     /// # Errors
     /// The same.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        self.write_with(bytes, Some(Permissions::from_mode(PRIVATE_MODE)))
+        self.write_with(bytes, Some(private_permissions()))
     }
 
     fn write_with(
@@ -397,36 +391,18 @@ impl Target {
         }
         match fs::metadata(path).map(|meta| meta.file_type()) {
             Ok(kind) if kind.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
-            Ok(kind) if kind.is_fifo() => PipeReport::open(path).map(Self::Pipe),
+            Ok(kind) if is_pipe(kind) => open_pipe_if_read(path).map(Self::Pipe),
             Ok(kind) if !kind.is_file() => {
                 OpenOptions::new().write(true).open(path).map(Self::Open)
             }
             _ => {
                 let path = followed(path);
                 let (dir, name) = directory_and_name(&path)?;
-                dir.draft(name, Draft::USUAL_MODE)?;
+                dir.draft_with(name, None)?;
                 Ok(Self::Replaced(path))
             }
         }
     }
-}
-
-/// Returns standard output or standard error, if the path leads to the same file (`/dev/stdout`). Opened once more, a
-/// file would be written from its beginning.
-pub(crate) fn standard_stream(path: &Path) -> io::Result<Option<File>> {
-    let Ok(wanted) = fs::metadata(path) else {
-        return Ok(None);
-    };
-    let output = io::stdout();
-    let errors = io::stderr();
-    for stream in [output.as_fd(), errors.as_fd()] {
-        let file = File::from(BorrowedFd::try_clone_to_owned(&stream)?);
-        let own = file.metadata()?;
-        if (own.dev(), own.ino()) == (wanted.dev(), wanted.ino()) {
-            return Ok(Some(file));
-        }
-    }
-    Ok(None)
 }
 
 /// Returns the path that a path leads to when all links are followed, whether a file is there or not.
@@ -453,16 +429,8 @@ pub(crate) fn replace(
     permissions: Option<Permissions>,
 ) -> io::Result<()> {
     let (dir, name) = directory_and_name(path)?;
-    let mut draft = dir.draft(
-        name,
-        permissions
-            .as_ref()
-            .map_or(Draft::USUAL_MODE, Permissions::mode),
-    )?;
+    let mut draft = dir.draft_with(name, permissions)?;
     draft.file.write_all(bytes)?;
-    permissions.map_or(Ok(()), |permissions| {
-        draft.file.set_permissions(permissions)
-    })?;
     draft.replace()
 }
 
@@ -571,20 +539,6 @@ pub(crate) struct PipeReport {
 }
 
 impl PipeReport {
-    /// Opens a pipe for writing without waiting; `None` if it has no reader yet.
-    pub(crate) fn open(path: &Path) -> io::Result<Option<File>> {
-        let flags = OFlags::NONBLOCK.bits().cast_signed();
-        match OpenOptions::new()
-            .write(true)
-            .custom_flags(flags)
-            .open(path)
-        {
-            Ok(pipe) => Ok(Some(pipe)),
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::NXIO) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
     /// Writes the report; returns false after printing why that failed.
     async fn write(self) -> bool {
         let path = self.path.clone();
@@ -603,7 +557,7 @@ impl PipeReport {
                 None if Instant::now() >= until => return Err(no_reader()),
                 None => tokio::time::sleep(LOOK).await,
             }
-            opened = Self::open(&self.path)?;
+            opened = open_pipe_if_read(&self.path)?;
         };
         let mut pipe = pipe::Sender::from_file(pipe)?;
         let mut rest = &self.bytes[..];
@@ -620,7 +574,7 @@ impl PipeReport {
 pub(crate) fn open_pipe(path: &Path) -> io::Result<File> {
     let until = Instant::now() + READER;
     while Instant::now() < until {
-        match PipeReport::open(path)? {
+        match open_pipe_if_read(path)? {
             Some(pipe) => return Ok(pipe),
             None => std::thread::sleep(LOOK),
         }

@@ -2,7 +2,6 @@
 //! outside sees how far it was.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::{self, Write};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
@@ -10,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, Utc};
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
+use flotilla_os::machine;
 use serde::Serialize;
 
 use super::{ReportFile, ReportLog};
@@ -269,8 +269,6 @@ impl Reporter for Flakiness {
     }
 }
 
-/// The kernel's file about memory.
-const MEMINFO: &str = "/proc/meminfo";
 /// The time between two samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Number of samples per line.
@@ -286,7 +284,7 @@ pub struct SystemMemory {
 impl SystemMemory {
     /// Returns true if this system reports its memory in use.
     pub fn is_known() -> bool {
-        used().is_ok()
+        machine::memory_in_use().is_ok()
     }
 
     /// Starts to write to `file`.
@@ -294,7 +292,7 @@ impl SystemMemory {
     /// # Errors
     /// The system does not report its memory, or no thread can be started.
     pub fn start(file: ReportLog) -> io::Result<Self> {
-        used()?;
+        machine::memory_in_use()?;
         let (going, over) = mpsc::channel();
         let log = move || {
             let wait = || {
@@ -344,7 +342,7 @@ fn log_memory(mut file: impl Write, mut wait: impl FnMut() -> bool) -> io::Resul
     let mut looks = Vec::with_capacity(SAMPLES_PER_LINE);
     let mut going = true;
     while going {
-        looks.push(used()?);
+        looks.push(machine::memory_in_use()?);
         going = wait();
         if looks.len() >= SAMPLES_PER_LINE || !going {
             file.write_all(memory_line(Utc::now(), &looks).as_bytes())?;
@@ -362,29 +360,6 @@ fn memory_line(now: DateTime<Utc>, looks: &[f64]) -> String {
         now.format("%Y-%m-%d %H:%M:%S%.6f"),
         looks.join(", ")
     )
-}
-
-/// Returns the memory in use in percent: all memory that is not available (psutil's `virtual_memory().percent`).
-fn used() -> io::Result<f64> {
-    let text = fs::read_to_string(MEMINFO)
-        .map_err(|error| io::Error::new(error.kind(), format!("cannot read {MEMINFO}: {error}")))?;
-    used_of(&text).ok_or_else(|| {
-        io::Error::other(format!(
-            "{MEMINFO} does not say how much memory is available"
-        ))
-    })
-}
-
-fn used_of(text: &str) -> Option<f64> {
-    let kib = |name: &str| -> Option<f64> {
-        let line = text
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-        line.trim().strip_suffix("kB")?.trim().parse().ok()
-    };
-    let total = kib("MemTotal")?;
-    let available = kib("MemAvailable")?;
-    (total > 0.0).then(|| (total - available) / total * 100.0)
 }
 
 #[cfg(test)]
@@ -441,14 +416,6 @@ mod tests {
             ..report(Outcome::Fail, false, None)
         };
         assert_eq!(schedule_line(&nothing, at(0)), None);
-    }
-
-    #[test]
-    fn what_is_not_available_is_in_use() {
-        let text = "MemTotal:        8000000 kB\nMemFree:   1 kB\nMemAvailable:    5000000 kB\n";
-        assert_eq!(used_of(text), Some(37.5));
-        assert_eq!(used_of("MemTotal: 8000000 kB\n"), None);
-        assert_eq!(used_of("MemTotal: 0 kB\nMemAvailable: 0 kB\n"), None);
     }
 
     #[test]

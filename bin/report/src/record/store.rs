@@ -2,12 +2,15 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, TryLockError};
+use std::fs::{self, File, Metadata, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use flotilla_history::{BUILD_HISTORY_DIR, check_not_planted};
+use flotilla_os::files::{
+    BUILD_HISTORY_DIR, FileStamp, check_not_planted, create_private_dirs, private_options,
+    read_exact_at,
+};
+use flotilla_os::machine::max_file_size;
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveWriter};
 use zstd::stream::raw::CParameter;
@@ -172,21 +175,13 @@ impl RecordStore {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
             self.dir.parent().map_or(Ok(()), flotilla_os::create_dirs)?;
-            DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&self.dir)?;
+            create_private_dirs(&self.dir)?;
             loop {
                 let exhausted =
                     || io::Error::other(format!("no run number is left: remove {number}{SUFFIX}"));
                 number = number.checked_add(1).ok_or_else(exhausted)?;
                 let path = self.path(number);
-                match OpenOptions::new()
-                    .write(true)
-                    .create_new(true)
-                    .mode(0o600)
-                    .open(&path)
-                {
+                match private_options().write(true).create_new(true).open(&path) {
                     // Another run has just taken it.
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                     file => {
@@ -263,11 +258,10 @@ impl RecordFile {
         } else {
             Vec::new()
         };
-        // To exceed `ulimit -f` would kill the runner.
-        let limit = rustix::process::getrlimit(rustix::process::Resource::Fsize).current;
+
         let mut file = LimitedFile {
             file,
-            room: limit.unwrap_or(u64::MAX).min(MAX_BYTES),
+            room: max_file_size().min(MAX_BYTES),
         };
         file.write_all(&mark)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
@@ -342,9 +336,12 @@ pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
 /// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.
 fn mark(file: &Metadata) -> Vec<u8> {
     skippable(
-        [file.ino(), file.created().map_or(0, micros)]
-            .map(u64::to_le_bytes)
-            .as_flattened(),
+        [
+            FileStamp::from(file).inode,
+            file.created().map_or(0, micros),
+        ]
+        .map(u64::to_le_bytes)
+        .as_flattened(),
     )
 }
 
@@ -354,19 +351,19 @@ pub fn is_original(file: &File) -> bool {
         return false;
     };
     let mut found = vec![0; wanted.len()];
-    file.read_exact_at(&mut found, 0).is_ok() && found == wanted
+    read_exact_at(file, &mut found, 0).is_ok() && found == wanted
 }
 
 /// Returns the last line of a record that was ended.
 pub fn last_line(file: &File) -> Option<Vec<u8>> {
     let end = file.metadata().ok()?.len().checked_sub(4)?;
     let mut length = [0; 4];
-    file.read_exact_at(&mut length, end).ok()?;
+    read_exact_at(file, &mut length, end).ok()?;
     let length =
         Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= LONGEST_LINE)?;
     let start = end.checked_sub(length as u64)?;
     let mut line = vec![0; length];
-    file.read_exact_at(&mut line, start).ok().map(|()| line)
+    read_exact_at(file, &mut line, start).ok().map(|()| line)
 }
 
 /// Whether a process is still writing this file.
@@ -402,7 +399,11 @@ const ENTRY: &str = "events.ndjson.zst";
 pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
     let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
-        let modified = UtcDateTime::from_unix(record.metadata()?.mtime());
+        let modified = UtcDateTime::from_unix(
+            FileStamp::from(&record.metadata()?)
+                .modified
+                .div_euclid(1_000_000_000),
+        );
         let (mut entry, config) = archive
             .new_file(ENTRY)
             .last_modified(modified)

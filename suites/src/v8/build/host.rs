@@ -1,9 +1,6 @@
 //! V8's names for this host, and a check of its SIMD support.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are the kernel's, in /proc, /sys and /dev"
-)]
+use flotilla_os::machine::cpuinfo;
 
 /// Returns V8's name for this host's architecture.
 pub fn host_arch() -> &'static str {
@@ -39,10 +36,6 @@ pub fn has_lsx() -> bool {
         .lines()
         .filter(is_features)
         .any(|line| line.split(' ').any(|feature| feature == "lsx"))
-}
-
-fn cpuinfo() -> String {
-    std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default()
 }
 
 /// Whether `cpuinfo` lists facilities, and 135 (VEF1) is not one of them.

@@ -7,10 +7,11 @@ use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use flotilla_execution::marker::RunId;
 use flotilla_net::link::find_line;
 use flotilla_net::pilot::PilotFile;
-use flotilla_os::{WriteRoot, other_owner};
+use flotilla_os::WriteRoot;
+use flotilla_os::files::other_owner;
+use flotilla_os::process::RunId;
 use flotilla_store::digest_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;

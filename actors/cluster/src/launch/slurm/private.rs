@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use flotilla_os::other_owner;
+use flotilla_os::files::other_owner;
 use flotilla_sandbox::confine::guest_user;
 
 /// The bits of a mode that let the group or everybody write.

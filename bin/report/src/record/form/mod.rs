@@ -32,7 +32,6 @@ pub mod test;
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
-use std::os::unix::ffi::OsStringExt;
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{CaseId, Counts, Outcome, Place, RunStats, StopReason, TestName};
@@ -325,7 +324,7 @@ pub fn os_string(text: &str) -> OsString {
             None => bytes.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes()),
         }
     }
-    OsString::from_vec(bytes)
+    flotilla_os::os_string(bytes)
 }
 
 /// The maximum length of a line in bytes.

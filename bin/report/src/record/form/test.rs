@@ -1,7 +1,5 @@
 //! The lines about tests before their results, and about peers.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
@@ -542,7 +540,7 @@ impl From<ProcessForm> for Output {
 impl From<Captured> for StreamForm {
     fn from(captured: Captured) -> Self {
         let (head, tail) = captured.parts();
-        let [text, tail] = [head, tail].map(|part| text_of(OsStr::from_bytes(part)));
+        let [text, tail] = [head, tail].map(|part| text_of(&flotilla_os::os_string(part)));
         Self {
             text,
             cut_bytes: captured.cut(),
@@ -559,7 +557,7 @@ impl From<StreamForm> for Captured {
             tail,
         }: StreamForm,
     ) -> Self {
-        let [mut bytes, tail] = [text, tail].map(|part| os_string(&part).into_vec());
+        let [mut bytes, tail] = [text, tail].map(|part| os_string(&part).into_encoded_bytes());
         bytes.extend_from_slice(&tail);
         Self {
             total: cut_bytes.saturating_add(bytes.len() as u64),

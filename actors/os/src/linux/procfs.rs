@@ -1,0 +1,69 @@
+//! The parts of /proc that are needed to find processes.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
+
+use crate::process::marker::{self, Mark};
+
+/// Looks for the run with this needle in a process's environment. A process whose environment may not be read is
+/// foreign; one that no longer has an environment is unknown.
+pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
+    let mut block = Vec::new();
+    let read = File::open(format!("/proc/{pid}/environ"))
+        .and_then(|mut environ| environ.read_to_end(&mut block));
+    match read {
+        Ok(0) if has_empty_environment(pid) => Mark::Foreign,
+        Ok(_) => marker::find(&block, needle),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Mark::Foreign,
+        Err(_) => Mark::Unknown,
+    }
+}
+
+/// Whether a process runs a program that was started without any variable. In the middle of an exec, the environment
+/// seems empty too, but the program has no code yet (proc_pid_stat(5): endcode, env_start and env_end).
+fn has_empty_environment(pid: Pid) -> bool {
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let after_name = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
+    let field = |number: usize| after_name.split(|byte| *byte == b' ').nth(number - 2);
+    field(27).is_some_and(|end| end != b"0") && field(50) == field(51)
+}
+
+/// Returns the children of a thread, given by its directory, oldest first.
+pub fn children(thread: &Path) -> Vec<Pid> {
+    pids(&fs::read(thread.join("children")).unwrap_or_default()).collect()
+}
+
+/// Returns the children of this thread. The main thread of a subreaper also has the orphans.
+pub fn own_children() -> Vec<Pid> {
+    children("/proc/thread-self".as_ref())
+}
+
+/// Parses a list of children.
+pub(crate) fn pids(list: &[u8]) -> impl Iterator<Item = Pid> {
+    let words = list.split(|byte| !byte.is_ascii_digit());
+    words.filter_map(|word| Pid::from_raw(std::str::from_utf8(word).ok()?.parse().ok()?))
+}
+
+/// Returns all processes.
+pub(crate) fn processes() -> io::Result<impl Iterator<Item = Pid>> {
+    let entries = fs::read_dir("/proc")?;
+    Ok(entries.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)))
+}
+
+/// Sends SIGKILL if `still` holds for the process after a pidfd was opened: before that, its number may have been
+/// reused.
+pub(crate) fn kill(pid: Pid, still: impl Fn(Pid) -> bool) {
+    match pidfd_open(pid, PidfdFlags::empty()) {
+        Ok(held) if still(pid) => {
+            let _ = pidfd_send_signal(&held, Signal::KILL);
+        }
+        Err(Errno::NOSYS | Errno::PERM | Errno::MFILE | Errno::NFILE) if still(pid) => {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+        _ => {}
+    }
+}

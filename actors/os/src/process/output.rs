@@ -1,0 +1,404 @@
+//! What a process prints: the part that is kept, and the latest part, which other threads can look at.
+
+use std::fs::File;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use flotilla_messages::{Captured, CaseId, OutputViewer, PrintedTo, TestName};
+use rustix::io::{Errno, ioctl_fionbio, read};
+
+/// How many bytes beyond the cap are read from a file at once.
+const MAX_BEHIND: u64 = 4 << 20;
+
+/// The result of reading from the pipe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PipeRead {
+    /// Bytes; there may be more.
+    Some,
+    /// No bytes for now.
+    Nothing,
+    /// The end of the stream.
+    End,
+}
+
+/// Takes all bytes of a stream that is longer than the cap, piece by piece, from the first one on. It is not called for
+/// other streams.
+pub type LongReader<'a> = &'a mut dyn FnMut(&[u8]);
+
+/// What is kept of a stream: all of it up to the cap, otherwise its first and its last half of the cap.
+struct KeptOutput {
+    bytes: Vec<u8>,
+    total: u64,
+    cap: usize,
+    /// Where the next byte goes once `bytes` is full: its second half is a ring.
+    next: usize,
+}
+
+impl KeptOutput {
+    fn new(cap: usize) -> Self {
+        Self {
+            bytes: Vec::new(),
+            total: 0,
+            cap,
+            next: cap - cap / 2,
+        }
+    }
+
+    fn add(&mut self, piece: &[u8], long: &mut dyn FnMut(&[u8])) {
+        let fits = self.total <= self.cap as u64;
+        self.total += piece.len() as u64;
+        if self.total <= self.cap as u64 {
+            return self.bytes.extend_from_slice(piece);
+        }
+        if fits {
+            long(&self.bytes);
+        }
+        long(piece);
+        let (first, mut last) = piece.split_at(piece.len().min(self.cap - self.bytes.len()));
+        self.bytes.extend_from_slice(first);
+        let ring = self.cap / 2;
+        last = &last[last.len().saturating_sub(ring)..];
+        while !last.is_empty() {
+            let (now, rest) = last.split_at(last.len().min(self.cap - self.next));
+            self.bytes[self.next..][..now.len()].copy_from_slice(now);
+            self.next += now.len();
+            if self.next == self.cap {
+                self.next = self.cap - ring;
+            }
+            last = rest;
+        }
+    }
+
+    fn finish(mut self) -> Captured {
+        let cut = self.total > self.cap as u64;
+        let tail = if cut { self.cap / 2 } else { 0 };
+        if cut {
+            let start = self.cap - tail;
+            self.bytes[start..].rotate_left(self.next - start);
+        }
+        Captured {
+            bytes: self.bytes,
+            total: self.total,
+            tail,
+        }
+    }
+}
+
+/// What a stream is read from.
+pub(super) enum OutputSource {
+    /// A pipe, or our side of a terminal. Poll says when to read it.
+    Pipe(OwnedFd),
+    /// A file that the process writes. It is read from time to time.
+    File(File),
+    /// Nothing, or nothing more.
+    Ended,
+}
+
+/// An output that is read without ever blocking.
+pub(super) struct Stream<'a> {
+    source: OutputSource,
+    kept: KeptOutput,
+    long: LongReader<'a>,
+    /// Where others can look at the output, and the name of this stream there.
+    live: Option<(&'a LiveOutput, PrintedTo)>,
+    non_blocking: bool,
+}
+
+impl<'a> Stream<'a> {
+    /// Creates a stream that keeps at most `cap` bytes.
+    pub(super) fn new(source: OutputSource, cap: usize, long: LongReader<'a>) -> Self {
+        Self {
+            source,
+            kept: KeptOutput::new(cap),
+            long,
+            live: None,
+            non_blocking: false,
+        }
+    }
+
+    /// Lets others look at the output.
+    pub(super) fn live(self, output: &'a LiveOutput, to: PrintedTo) -> Self {
+        Self {
+            live: Some((output, to)),
+            ..self
+        }
+    }
+
+    /// Returns the pipe, until its end has been reached.
+    pub(super) fn pipe(&self) -> Option<BorrowedFd<'_>> {
+        match &self.source {
+            OutputSource::Pipe(pipe) => Some(pipe.as_fd()),
+            OutputSource::File(_) | OutputSource::Ended => None,
+        }
+    }
+
+    /// Whether it must be read by [`Self::read_file`].
+    pub(super) fn is_file(&self) -> bool {
+        matches!(self.source, OutputSource::File(_))
+    }
+
+    /// Returns all that was read, unless it is more than the cap.
+    pub(super) fn whole(&self) -> Option<&[u8]> {
+        (self.kept.total <= self.kept.cap as u64).then_some(&self.kept.bytes)
+    }
+
+    /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that
+    /// their pipes are never made non-blocking.
+    pub(super) fn read(&mut self, buffer: &mut [u8]) -> PipeRead {
+        let OutputSource::Pipe(pipe) = &self.source else {
+            return PipeRead::End;
+        };
+        // This affects only our end: the process has its own open file description.
+        if !self.non_blocking && ioctl_fionbio(pipe, true).is_ok() {
+            self.non_blocking = true;
+        }
+        match read(pipe, &mut *buffer) {
+            Err(Errno::INTR) => PipeRead::Some,
+            Err(Errno::AGAIN) => PipeRead::Nothing,
+            Ok(0) | Err(_) => {
+                self.source = OutputSource::Ended;
+                PipeRead::End
+            }
+            Ok(count) => {
+                self.add(&buffer[..count]);
+                PipeRead::Some
+            }
+        }
+    }
+
+    /// Reads what a file has gained. Does nothing for a pipe.
+    ///
+    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
+    /// bytes in between are counted but not read, so that reading never delays the deadline for long.
+    pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
+        let OutputSource::File(file) = &self.source else {
+            return;
+        };
+        let size = file.metadata().map_or(0, |metadata| metadata.len());
+        if size <= self.kept.total {
+            return;
+        }
+        let cap = self.kept.cap as u64;
+        self.read_file_until(size.min(cap.saturating_add(1)), buffer);
+        if self.kept.total > cap {
+            self.kept.total = self
+                .kept
+                .total
+                .max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
+            self.read_file_until(size, buffer);
+        }
+        if let OutputSource::File(file) = &self.source
+            && self.kept.total > buffer.len() as u64
+        {
+            free_space(file, self.kept.total);
+        }
+    }
+
+    fn read_file_until(&mut self, end: u64, buffer: &mut [u8]) {
+        while let OutputSource::File(file) = &self.source
+            && self.kept.total < end
+            && let Ok(count @ 1..) = file.read_at(buffer, self.kept.total)
+        {
+            self.add(&buffer[..count]);
+        }
+    }
+
+    fn add(&mut self, bytes: &[u8]) {
+        if let Some((output, to)) = self.live {
+            output.add(to, bytes);
+        }
+        self.kept.add(bytes, self.long);
+    }
+
+    /// Closes the source and returns what was captured.
+    pub(super) fn finish(self) -> Captured {
+        self.kept.finish()
+    }
+}
+
+/// Frees the first bytes of a file where that is possible, so that a test that never stops printing does not fill the disk.
+fn free_space(file: &File, bytes: u64) {
+    {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let _ = fallocate(
+            file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            0,
+            bytes,
+        );
+    }
+}
+
+/// How much of a process's latest output can be looked at while it runs, in bytes.
+const KEPT: usize = 4 << 10;
+
+/// The latest output of one worker's process, which other threads can look at.
+#[derive(Default)]
+pub struct LiveOutput {
+    latest: Mutex<LatestOutput>,
+    viewer: Option<Arc<dyn OutputViewer>>,
+}
+
+#[derive(Default)]
+struct LatestOutput {
+    test: Option<CaseId>,
+    /// Both streams, in the order in which they were read. At most twice as long as `KEPT`.
+    bytes: Vec<u8>,
+}
+
+impl LiveOutput {
+    /// Creates the output of a worker whose processes `viewer` shows.
+    pub(super) fn viewed_by(viewer: Option<Arc<dyn OutputViewer>>) -> Self {
+        Self {
+            latest: Mutex::default(),
+            viewer,
+        }
+    }
+
+    /// Begins the output of this test's process.
+    pub fn begin(&self, test: CaseId) {
+        let mut latest = self.latest();
+        latest.test = Some(test);
+        latest.bytes.clear();
+    }
+
+    /// Tells the viewer that the process of this test is about to be started.
+    pub fn starts(&self, test: &TestName) {
+        if let Some(viewer) = &self.viewer {
+            viewer.starts(test);
+        }
+    }
+
+    /// Tells the viewer that the process has ended.
+    pub fn ends(&self) {
+        if let Some(viewer) = &self.viewer {
+            viewer.ends();
+        }
+    }
+
+    /// Adds what the process has printed.
+    pub(super) fn add(&self, to: PrintedTo, bytes: &[u8]) {
+        if let Some(viewer) = &self.viewer {
+            viewer.prints(to, bytes);
+        }
+        let mut latest = self.latest();
+        latest
+            .bytes
+            .extend_from_slice(&bytes[bytes.len().saturating_sub(KEPT)..]);
+        if latest.bytes.len() > 2 * KEPT {
+            let before = latest.bytes.len() - KEPT;
+            latest.bytes.drain(..before);
+        }
+    }
+
+    /// Returns the test and the last part of its output so far. The test may have ended meanwhile. `None` if there was
+    /// none yet.
+    pub fn look(&self) -> Option<(CaseId, Vec<u8>)> {
+        let latest = self.latest();
+        let from = latest.bytes.len().saturating_sub(KEPT);
+        Some((latest.test?, latest.bytes[from..].to_vec()))
+    }
+
+    fn latest(&self) -> MutexGuard<'_, LatestOutput> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{self, Write};
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn the_cap_keeps_both_ends_and_counts_all() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        writer.write_all(b"abcdefgh").unwrap();
+        let mut long = Vec::new();
+        let mut read = |bytes: &[u8]| long.extend_from_slice(bytes);
+        let mut stream = Stream::new(OutputSource::Pipe(reader.into()), 5, &mut read);
+        let mut buffer = [0; 3];
+        assert_eq!(
+            [(); 4].map(|()| stream.read(&mut buffer)),
+            [
+                PipeRead::Some,
+                PipeRead::Some,
+                PipeRead::Some,
+                PipeRead::Nothing
+            ]
+        );
+        drop(writer);
+        assert_eq!(stream.read(&mut buffer), PipeRead::End);
+        assert!(stream.pipe().is_none());
+        assert_eq!(
+            stream.finish(),
+            Captured {
+                bytes: b"abcgh".to_vec(),
+                total: 8,
+                tail: 2
+            }
+        );
+        assert_eq!(long, b"abcdefgh");
+    }
+
+    /// Regression: a test that printed fast, or made its file huge, escaped its time limit.
+    #[test]
+    fn a_file_that_is_far_ahead_is_not_read_whole() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(b"ab", 0).unwrap();
+        file.write_all_at(b"yz", 1 << 30).unwrap();
+        let mut count = 0;
+        let mut read = |bytes: &[u8]| count += bytes.len() as u64;
+        let mut stream = Stream::new(OutputSource::File(file), 4, &mut read);
+        stream.read_file(&mut [0; 4096]);
+        assert_eq!(
+            stream.finish(),
+            Captured {
+                bytes: b"abyz".to_vec(),
+                total: (1 << 30) + 2,
+                tail: 2
+            }
+        );
+        assert!(count < 2 * MAX_BEHIND, "{count}");
+    }
+
+    proptest! {
+        #[test]
+        fn a_long_stream_is_read_whole_and_its_ends_are_kept(
+            pieces in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..9), 0..9),
+            cap in 0..20_usize,
+        ) {
+            let whole = pieces.concat();
+            let mut kept = KeptOutput::new(cap);
+            let mut long = Vec::new();
+            pieces.iter().for_each(|piece| kept.add(piece, &mut |bytes| long.extend_from_slice(bytes)));
+            let captured = kept.finish();
+            if whole.len() <= cap {
+                prop_assert_eq!((captured, long), (Captured::whole(whole), Vec::new()));
+            } else {
+                prop_assert_eq!(captured.parts(), (&whole[..cap - cap / 2], &whole[whole.len() - cap / 2..]));
+                prop_assert_eq!((captured.total, long), (whole.len() as u64, whole));
+            }
+        }
+    }
+
+    #[test]
+    fn the_end_of_the_output_can_be_looked_at() {
+        let output = LiveOutput::default();
+        assert_eq!(output.look(), None);
+        output.begin(CaseId(1));
+        output.add(PrintedTo::Stdout, b"one ");
+        output.add(PrintedTo::Stderr, b"two");
+        assert_eq!(output.look(), Some((CaseId(1), b"one two".to_vec())));
+        let many: Vec<u8> = (0..100_000_u32).map(|n| n as u8).collect();
+        for piece in many.chunks(999) {
+            output.add(PrintedTo::Stdout, piece);
+        }
+        assert_eq!(output.look().unwrap().1, many[many.len() - KEPT..]);
+        output.begin(CaseId(2));
+        assert_eq!(output.look(), Some((CaseId(2), Vec::new())));
+    }
+}

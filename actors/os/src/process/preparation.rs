@@ -1,0 +1,191 @@
+//! What a process must do to itself before it becomes a test: set limits, enter a namespace, take its terminal.
+//!
+//! `posix_spawn` can do none of that. So such a test starts as this program, which prepares itself and then executes the
+//! test's command. Tests that need nothing start directly.
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+
+use flotilla_messages::{Exit, Output};
+use rustix::fs::Mode;
+use rustix::process::{
+    Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid,
+    umask,
+};
+
+use crate::linux::namespaces::isolate_network;
+
+/// The first argument that makes a program call [`main`].
+pub const OPTION: &str = "--prepare-test";
+/// The exit code if the test's command was not executed.
+const FAILED: u8 = 125;
+/// The text before the reason for that.
+const REPORT: &str = "flotilla: cannot prepare the test: ";
+
+/// One step of a preparation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PrepareStep {
+    /// Enters a new network namespace that has only a loopback interface.
+    OwnNetwork,
+    /// Makes standard input the controlling terminal of a new session. The process must not lead a group.
+    Terminal,
+    /// For a command that serves the run: starts a session without a terminal, and gets SIGTERM when the thread that
+    /// started it ends.
+    Attendant,
+    /// Forbids core files.
+    NoCore,
+    /// Limits the address space, in bytes.
+    AddressSpace(u64),
+    /// Sets the umask.
+    Umask(u32),
+}
+
+impl PrepareStep {
+    fn word(self) -> String {
+        match self {
+            Self::OwnNetwork => "network".into(),
+            Self::Terminal => "terminal".into(),
+            Self::Attendant => "attendant".into(),
+            Self::NoCore => "no-core".into(),
+            Self::AddressSpace(bytes) => format!("address-space={bytes}"),
+            Self::Umask(mask) => format!("umask={mask}"),
+        }
+    }
+
+    fn parse(word: &str) -> Option<Self> {
+        match word.split_once('=') {
+            Some(("address-space", bytes)) => bytes.parse().ok().map(Self::AddressSpace),
+            Some(("umask", mask)) => mask.parse().ok().map(Self::Umask),
+            _ => [
+                Self::OwnNetwork,
+                Self::Terminal,
+                Self::Attendant,
+                Self::NoCore,
+            ]
+            .into_iter()
+            .find(|step| step.word() == word),
+        }
+    }
+
+    fn take(self) -> Result<(), String> {
+        let limit = |resource, soft, hard| {
+            setrlimit(
+                resource,
+                Rlimit {
+                    current: Some(soft),
+                    maximum: Some(hard),
+                },
+            )
+        };
+        let (what, done) = match self {
+            Self::OwnNetwork => return isolate_network().map_err(|error| error.to_string()),
+            Self::Terminal => (
+                "take its terminal",
+                setsid().and_then(|_| ioctl_tiocsctty(io::stdin())),
+            ),
+            Self::Attendant => (
+                "start a session",
+                setsid().and_then(|_| set_parent_process_death_signal(Some(Signal::TERM))),
+            ),
+            Self::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
+            // The hard limit is that of Node's tools/test.py.
+            Self::AddressSpace(bytes) => (
+                "limit its address space",
+                limit(Resource::As, bytes, bytes.saturating_add(1)),
+            ),
+            Self::Umask(mask) => {
+                umask(Mode::from_raw_mode(mask & 0o777));
+                return Ok(());
+            }
+        };
+        done.map_err(|errno| format!("cannot {what}: {}", io::Error::from(errno)))
+    }
+}
+
+/// Returns the command that takes these steps and then executes `argv`. `program` is this program.
+pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> Vec<OsString> {
+    let steps = steps.iter().map(|step| step.word().into());
+    [program.into(), OPTION.into()]
+        .into_iter()
+        .chain(steps)
+        .chain(["--".into()])
+        .chain(argv)
+        .collect()
+}
+
+/// Returns why a [`command`] did not get as far as the test, if it did not.
+pub fn failure(output: &Output) -> Option<String> {
+    let reason = |text: &str| Some(text.split_once(REPORT)?.1.trim_end().to_owned());
+    let streams = [&output.stderr, &output.stdout];
+    streams
+        .iter()
+        .filter(|_| output.exit == Exit::Code(FAILED.into()))
+        .find_map(|it| reason(&it.text()))
+}
+
+/// Finds out whether `program`, which is this program, can give tests a network namespace.
+///
+/// # Errors
+/// Why it cannot.
+pub fn check_isolation(program: &OsStr) -> Result<(), String> {
+    let mut check = Command::new(program);
+    let output = check
+        .args([OPTION, &PrepareStep::OwnNetwork.word()])
+        .stdin(Stdio::null())
+        .output();
+    match output.map_err(|error| error.to_string())? {
+        output if output.status.success() => Ok(()),
+        output => Err(String::from_utf8_lossy(&output.stderr)
+            .trim()
+            .trim_start_matches(REPORT)
+            .to_owned()),
+    }
+}
+
+/// Prepares this process and executes the test, for the binary's hidden subcommand; `words` follow [`OPTION`]. Without a
+/// command, it only takes the steps. The process must have one thread.
+pub fn main(words: &[OsString]) -> ExitCode {
+    let mut parts = words.splitn(2, |word| word == "--");
+    let take = |word: &OsString| {
+        word.to_str()
+            .and_then(PrepareStep::parse)
+            .ok_or("unknown step")?
+            .take()
+    };
+    let taken = parts.next().unwrap_or_default().iter().try_for_each(take);
+    let reason = match (taken, parts.next().and_then(<[OsString]>::split_first)) {
+        (Err(reason), _) => reason,
+        (Ok(()), None) => return ExitCode::SUCCESS,
+        (Ok(()), Some((program, args))) => {
+            format!(
+                "cannot start {}: {}",
+                program.display(),
+                Command::new(program).args(args).exec()
+            )
+        }
+    };
+    let _ = writeln!(io::stderr(), "{REPORT}{reason}");
+    ExitCode::from(FAILED)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_step_is_read_as_it_was_written() {
+        for step in [
+            PrepareStep::OwnNetwork,
+            PrepareStep::Terminal,
+            PrepareStep::Attendant,
+            PrepareStep::NoCore,
+            PrepareStep::AddressSpace(5 << 30),
+            PrepareStep::Umask(0o22),
+        ] {
+            assert_eq!(PrepareStep::parse(&step.word()), Some(step));
+        }
+        assert_eq!(PrepareStep::parse("umask=x"), None);
+    }
+}

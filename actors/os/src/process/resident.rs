@@ -1,0 +1,193 @@
+//! A process that serves a slot for many tests: a [fork server](super::ForkServer), or a
+//! [warm engine](flotilla_messages::warm).
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::io::{ErrorKind, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::process::Child;
+use std::time::{Duration, SystemTime};
+
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::warm::answer;
+use flotilla_messages::{Captured, Exit, Memory, Output, Warmth};
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use super::launch::{Launch, Launcher};
+use super::output::{OutputSource, Stream};
+use super::switch::{StopStage, StopSwitch};
+use super::worker::{Limits, Worker};
+use super::worker::{drain, read_ready, wait};
+
+/// The maximum time for a read or write on its socket.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The process. It has the run's marker, so the reaper finds it, and it is killed when this is dropped.
+pub struct Resident {
+    child: Child,
+    /// Its standard input.
+    pub(super) socket: UnixStream,
+    /// Its standard output and standard error.
+    pipes: [OwnedFd; 2],
+    command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
+    /// The number of tests that it was given.
+    pub(super) tests: u32,
+    /// Added to the numbers of its tests, so that a test cannot guess its own.
+    pub(super) offset: u32,
+}
+
+impl Resident {
+    /// Returns `kept` if it runs this command and was given fewer than `most` tests, or else a new process.
+    ///
+    /// # Errors
+    /// The command cannot be started.
+    pub fn reuse(
+        kept: Option<Self>,
+        launcher: &Launcher,
+        launch: Launch<'_>,
+        most: u32,
+    ) -> io::Result<Self> {
+        let fits = |kept: &Self| {
+            let (argv, env, unset) = &kept.command;
+            kept.tests < most && argv == launch.argv && env == launch.env && unset == launch.unset
+        };
+        if let Some(kept) = kept.filter(fits) {
+            return Ok(kept);
+        }
+        let (socket, theirs) = UnixStream::pair()?;
+        socket.set_read_timeout(Some(PATIENCE))?;
+        socket.set_write_timeout(Some(PATIENCE))?;
+        let (out, out_end) = io::pipe()?;
+        let (err, err_end) = io::pipe()?;
+        let mut command = launcher.command(launch).map_err(io::Error::other)?;
+        let child = command
+            .stdin(OwnedFd::from(theirs))
+            .stdout(out_end)
+            .stderr(err_end)
+            .spawn()?;
+        let command = (
+            launch.argv.to_vec(),
+            launch.env.clone(),
+            launch.unset.to_vec(),
+        );
+        Ok(Self {
+            child,
+            socket,
+            pipes: [out.into(), err.into()],
+            command,
+            tests: 0,
+            offset: RandomState::new().hash_one(0) as u32,
+        })
+    }
+
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.child)
+    }
+
+    pub(super) fn sources(&self) -> io::Result<[OutputSource; 2]> {
+        let [out, err] = &self.pipes;
+        Ok([out.try_clone()?, err.try_clone()?].map(OutputSource::Pipe))
+    }
+}
+
+impl Drop for Resident {
+    fn drop(&mut self) {
+        let _ = kill_process_group(self.pid(), Signal::KILL);
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+impl Worker {
+    /// Has an engine run a file. Returns `None` if it ends, exceeds a limit, or is stopped; it must not be used again
+    /// then.
+    pub fn run_warm(
+        &mut self,
+        engine: &mut Resident,
+        file: &Path,
+        limits: Limits,
+        switch: &StopSwitch,
+    ) -> Option<Output> {
+        engine.tests += 1;
+        let output = self.answer(engine, file, limits, switch);
+        switch.clock.forget();
+        output
+    }
+
+    fn answer(
+        &mut self,
+        engine: &Resident,
+        file: &Path,
+        limits: Limits,
+        switch: &StopSwitch,
+    ) -> Option<Output> {
+        let clock = &switch.clock;
+        let started = SystemTime::now();
+        let [out, err] = engine.sources().ok()?;
+        let number = engine.tests.wrapping_add(engine.offset);
+        let line = format!(
+            "{} {}\n",
+            number,
+            file.to_str().filter(|path| !path.contains('\n'))?
+        );
+        let ask = || match (&engine.socket).write_all(line.as_bytes()) {
+            // It has ended already, which the loop below reports.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(engine.pid()),
+            written => written.map(|()| engine.pid()),
+        };
+        let (_, begun) = clock.start(ask).ok()?;
+        let mut long_out = |_: &[u8]| {};
+        let mut long_err = |_: &[u8]| {};
+        let mut streams = [
+            Stream::new(out, limits.cap, &mut long_out),
+            Stream::new(err, limits.cap, &mut long_err),
+        ];
+        let age = || clock.now().saturating_duration_since(begun);
+        while answer(streams[0].whole()?, number).is_none() {
+            let rest = limits.timeout.checked_sub(age())?;
+            let ready = wait(engine.socket.as_fd(), switch, &streams, Some(rest)).ok()?;
+            if ready.switch && switch.stage() > StopStage::Run {
+                return None;
+            }
+            if ready.ended {
+                drain(
+                    engine.socket.as_fd(),
+                    switch,
+                    &mut streams,
+                    &mut self.buffer,
+                );
+                let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
+                let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
+                log::info!(
+                    "a warm engine ended during its test number {}: {printed}",
+                    engine.tests
+                );
+                return None;
+            }
+            read_ready(&mut streams, ready.streams, &mut self.buffer);
+        }
+        let duration = age();
+        drain(
+            engine.socket.as_fd(),
+            switch,
+            &mut streams,
+            &mut self.buffer,
+        );
+        let (stdout, code) = answer(streams[0].whole()?, number)?;
+        Some(Output {
+            exit: Exit::Code(code),
+            timed_out: false,
+            stdout: Captured::whole(stdout),
+            stderr: Captured::whole(streams[1].whole()?),
+            duration,
+            memory: Memory::default(),
+            left_behind: Vec::new(),
+            started: Some(started),
+            cached: false,
+            warmth: Some(Warmth::Warm),
+        })
+    }
+}

@@ -1,0 +1,96 @@
+//! The directory in which a run on this machine keeps generated files of tests. It is in the system's
+//! temporary directory and is removed at the end of the run.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use rustix::process::geteuid;
+
+use crate::linux::trash::remove_tree;
+use crate::process::marker::RunId;
+
+/// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
+pub fn path(run: &RunId, parent: Option<&Path>) -> PathBuf {
+    // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+    parent
+        .map_or_else(std::env::temp_dir, Path::to_owned)
+        .join(format!("flo-{:.8}", run.to_string()))
+}
+
+/// Creates a directory that only this user can enter, unless it exists.
+///
+/// # Errors
+/// It cannot be created, or something exists there that is not a directory of this user: anybody may write to the
+/// system's temporary directory.
+pub fn make(dir: &Path) -> io::Result<()> {
+    match DirBuilder::new().mode(0o700).create(dir) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            let found = fs::symlink_metadata(dir)?;
+            let own = found.is_dir() && found.uid() == geteuid().as_raw();
+            if own {
+                Ok(())
+            } else {
+                Err(io::Error::other(format!(
+                    "{} belongs to another user or is not a directory",
+                    dir.display()
+                )))
+            }
+        }
+        made => made,
+    }
+}
+
+/// Removes a run's directory with everything in it, however deep that is and whatever permissions
+/// tests have taken away. What remains is reported as a warning.
+pub fn remove(dir: &Path) {
+    let removed = match fs::symlink_metadata(dir) {
+        Ok(found) if found.is_dir() => remove_tree(dir),
+        // A test has put something else in its place.
+        Ok(_) => fs::remove_file(dir),
+        Err(error) => Err(error),
+    };
+    if let Err(error) = removed
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        log::warn!("cannot remove {}: {error}", dir.display());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_directory_is_created_once_and_only_for_this_user() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("flotilla-x");
+        make(&dir).unwrap();
+        make(&dir).unwrap();
+        assert_eq!(
+            fs::metadata(&dir).unwrap().permissions().mode() & 0o777,
+            0o700
+        );
+        fs::create_dir_all(dir.join("locked/below")).unwrap();
+        fs::set_permissions(dir.join("locked"), fs::Permissions::from_mode(0o000)).unwrap();
+        remove(&dir);
+        remove(&dir);
+        assert!(!dir.exists());
+    }
+
+    #[test]
+    fn another_file_in_its_place_is_not_used() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("flotilla-x");
+        symlink(parent.path(), &dir).unwrap();
+        assert!(
+            make(&dir)
+                .unwrap_err()
+                .to_string()
+                .contains("belongs to another user")
+        );
+    }
+}

@@ -1,0 +1,149 @@
+//! The standard streams of this process, pipes, and what children inherit.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, RawFd};
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FileType, Mode, OFlags, fstat};
+use rustix::io::Errno;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
+
+use crate::files::is_same_file;
+
+/// The first descriptor after the standard streams.
+const FIRST: RawFd = 3;
+
+/// Makes sure that processes get no descriptors but their standard streams, whatever this process has inherited from
+/// its parent. What it opens itself is never passed on. Call it when the program starts.
+///
+/// Before Linux 5.11, and on other systems, this needs `/dev/fd`.
+pub fn keep_descriptors() {
+    #[cfg(target_os = "linux")]
+    {
+        // SAFETY: The call takes no pointer. With this flag it closes nothing, so all descriptors stay valid.
+        let result = unsafe {
+            libc::syscall(
+                libc::SYS_close_range,
+                FIRST,
+                u32::MAX,
+                libc::CLOSE_RANGE_CLOEXEC,
+            )
+        };
+        if result == 0 {
+            return;
+        }
+    }
+    keep_one_by_one();
+}
+
+fn keep_one_by_one() {
+    let Ok(entries) = fs::read_dir("/dev/fd") else {
+        return;
+    };
+    for entry in entries.flatten() {
+        if let Ok(descriptor) = entry.file_name().to_string_lossy().parse::<RawFd>()
+            && descriptor >= FIRST
+        {
+            // SAFETY: The call takes no pointer and closes nothing. If the descriptor is gone by now, it only fails.
+            unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::{FdFlags, dup, fcntl_getfd};
+
+    use super::*;
+
+    #[test]
+    fn either_way_keeps_all_descriptors_but_the_standard_streams() {
+        for keep in [keep_descriptors, keep_one_by_one] {
+            let inherited = dup(std::io::stderr()).unwrap();
+            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::empty()));
+            keep();
+            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::CLOEXEC));
+            assert_eq!(fcntl_getfd(std::io::stderr()), Ok(FdFlags::empty()));
+        }
+    }
+}
+
+/// Returns standard output or standard error, if the path leads to the same file (`/dev/stdout`). Opened once more, a
+/// file would be written from its beginning.
+///
+/// # Errors
+/// No file can be opened.
+pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
+    let Ok(wanted) = fs::metadata(path) else {
+        return Ok(None);
+    };
+    let output = io::stdout();
+    let errors = io::stderr();
+    for stream in [output.as_fd(), errors.as_fd()] {
+        let file = File::from(BorrowedFd::try_clone_to_owned(&stream)?);
+        let own = file.metadata()?;
+        if is_same_file(&own, &wanted) {
+            return Ok(Some(file));
+        }
+    }
+    Ok(None)
+}
+
+/// Takes standard output for one writer. Whatever else is printed there goes to standard error.
+///
+/// # Errors
+/// No file can be opened.
+pub fn take_stdout() -> io::Result<File> {
+    let stdout = io::stdout().as_fd().try_clone_to_owned()?;
+    rustix::stdio::dup2_stdout(io::stderr())?;
+    Ok(stdout.into())
+}
+
+/// Whether a path is the system's name for an open stream, which may lead to any file.
+pub fn names_stream(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+        .iter()
+        .any(|name| path.starts_with(name))
+}
+
+/// Opens a named pipe for writes that never wait; `None` if it has no reader yet.
+///
+/// # Errors
+/// An error of the system.
+pub fn open_pipe_if_read(path: &Path) -> io::Result<Option<File>> {
+    let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    match rustix::fs::open(path, flags, Mode::empty()) {
+        Ok(pipe) => Ok(Some(pipe.into())),
+        Err(Errno::NXIO) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Waits until a pipe has room, at most for `patience`. Returns whether it has.
+///
+/// # Errors
+/// An error of the system.
+pub fn wait_for_room(pipe: &File, patience: Duration) -> io::Result<bool> {
+    let patience = Timespec::try_from(patience).ok();
+    Ok(poll(&mut [PollFd::new(pipe, PollFlags::OUT)], patience.as_ref())? > 0)
+}
+
+/// Waits until nothing reads standard output anymore, and returns true. Returns false at once if it is not a pipe.
+///
+/// # Errors
+/// Standard output cannot be watched.
+pub async fn reader_left() -> io::Result<bool> {
+    let output = io::stdout();
+    if FileType::from_raw_mode(fstat(&output)?.st_mode) != FileType::Fifo {
+        return Ok(false);
+    }
+    // Only watched, never written to, so that it need not be non-blocking: all who print here share that mode.
+    let pipe = pipe::Sender::from_owned_fd_unchecked(output.as_fd().try_clone_to_owned()?)?;
+    // The state of a pipe without a reader.
+    while !pipe.ready(Interest::ERROR).await?.is_error() {}
+    Ok(true)
+}
