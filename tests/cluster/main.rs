@@ -11,7 +11,6 @@ mod confined;
 mod crowd;
 mod defects;
 mod disks;
-mod early;
 mod equality;
 mod harness;
 mod hostile;

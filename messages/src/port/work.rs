@@ -14,19 +14,6 @@
 //!
 //! A peer with an empty store sends `WantAll` instead, and gets the tree without a round trip for each level.
 //!
-//! **Early packs.** The packet names the tree's digest, which a client knows only after its scan. So that the link is not
-//! idle meanwhile, the client may send the files that it has read so far:
-//!
-//! ```text
-//!    |-------------- OfferEarly ------------->|   at its turn
-//!    |  <------------- WantEarly -------------|   only if the store is empty
-//!    |-------------- Pack, Pack ... --------->|   as many as fit in an EarlyRoom; WantEarly answers each
-//!    |-------------- Packet (signed) -------->|
-//! ```
-//!
-//! The peer keeps these packs in memory, unopened. If it answers the packet with `WantAll`, it treats them as if they came
-//! after the last directory. Otherwise it drops them. So it stores nothing that no signed packet names.
-//!
 //! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
 //! `Elsewhere`, once for each blob. It names a key, never an address. If the peer has a link to that holder, it connects
 //! to the holder's Work port and sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
@@ -93,7 +80,7 @@ pub enum WorkMessage {
     Want(Vec<Digest>),
     /// Peer to client, at most once and before any `Want`, if the packet [offers](crate::packet::WorkPacket::offers_all)
     /// it: the store is empty. The client sends the directories level by level, and then all files below [`LARGE_BLOB`],
-    /// each blob once, and none of those in early packs. Each level, and the files, begin a new pack. `Want` for the large
+    /// each blob once. Each level, and the files, begin a new pack. `Want` for the large
     /// files may follow at any time.
     WantAll,
     /// Client to peer: some of the wanted blobs.
@@ -142,32 +129,6 @@ pub enum WorkMessage {
     Draining,
     /// Peer to client, after `Ready` and whenever it changes: who uses the peer. Until then, the client has it alone.
     Share(Share),
-    /// Client to peer, at most once and before the packet: the scan is still going on, and has read files already. Needs
-    /// [`EARLY_PACKS_VERSION`](crate::wire::EARLY_PACKS_VERSION).
-    OfferEarly,
-    /// Peer to client: send packs until the packet. Their blobs must be files of the tree below [`LARGE_BLOB`], and not
-    /// directories as well. It also confirms each of these packs, which shows how slow the link is, and may cross the packet.
-    WantEarly,
-}
-
-/// The memory that a peer has left for the early packs of a client: 4 MiB at first, for at most 64 packs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EarlyRoom(usize);
-
-impl Default for EarlyRoom {
-    fn default() -> Self {
-        Self(4 << 20)
-    }
-}
-
-impl EarlyRoom {
-    /// Takes the room for a pack. Returns false if there is too little.
-    pub fn take(&mut self, pack: &Pack) -> bool {
-        self.0
-            .checked_sub(pack.data.len().max(64 << 10))
-            .map(|left| self.0 = left)
-            .is_some()
-    }
 }
 
 /// Who uses the job slots of a peer.
@@ -261,8 +222,6 @@ impl WorkMessage {
             Self::Queue { .. }
             | Self::Packet(_)
             | Self::WantAll
-            | Self::OfferEarly
-            | Self::WantEarly
             | Self::Pack(_)
             | Self::Ready { .. }
             | Self::Done

@@ -130,8 +130,6 @@ fn messages() -> Vec<WorkMessage> {
             slots: 3,
             local_run: true,
         }),
-        WorkMessage::OfferEarly,
-        WorkMessage::WantEarly,
     ]
 }
 

@@ -18,7 +18,7 @@ const MAGIC: &str = "flotilla";
 /// and later and would ignore them, one of version 2 judges only the first part of a long output: their verdicts could
 /// be wrong. One of version 3 gives blobs away without a ticket, and goes on trusting keys that were replaced.
 /// Version 5 only adds the messages about [activity](crate::port::activity), version 6 what Node's tests need,
-/// version 7 smaller packs, version 8 early packs.
+/// version 7 smaller packs.
 pub const SUPPORTED_VERSIONS: Versions = Versions {
     oldest: 4,
     newest: 8,
@@ -29,9 +29,6 @@ pub const NODE_VERSION: u16 = 6;
 
 /// The first version whose peers read packs that [omit digests](crate::inputs::Packer::omit_digests).
 pub const OMITTED_DIGESTS_VERSION: u16 = 7;
-
-/// The first version whose peers understand [`OfferEarly`](crate::port::work::WorkMessage::OfferEarly).
-pub const EARLY_PACKS_VERSION: u16 = 8;
 
 /// A range of protocol versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

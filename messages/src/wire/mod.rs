@@ -7,6 +7,6 @@ mod hello;
 
 pub use codec::{Codec, DecodeError, EncodeError, Limits};
 pub use hello::{
-    EARLY_PACKS_VERSION, Greeting, Hello, Magic, NODE_VERSION, OMITTED_DIGESTS_VERSION, Packet,
-    Refused, SUPPORTED_VERSIONS, Versions,
+    Greeting, Hello, Magic, NODE_VERSION, OMITTED_DIGESTS_VERSION, Packet, Refused,
+    SUPPORTED_VERSIONS, Versions,
 };

@@ -1,6 +1,5 @@
 //! The actor that starts and ends the proxies of peers.
 
-mod early_links;
 mod rescan;
 
 use std::cell::RefCell;
@@ -25,17 +24,16 @@ use flotilla_runtime::shell::run_later;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::{InputWatch, SentChanges};
 use flotilla_scheduler::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
-use flotilla_store::inputs::{StatCache, Tree, scan_in_batches};
+use flotilla_store::inputs::{StatCache, Tree, scan};
 
-use self::early_links::EarlyLinks;
 use super::core::{Effect, Input, PeersCore};
 use super::options::PeersOptions;
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::Launchers;
 use crate::proxy::{
-    CaseMaker, Distrust, FilesRead, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent,
-    StopProxy, Target,
+    CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent, StopProxy,
+    Target,
 };
 
 /// Maximum time to tell peers that the run is over.
@@ -72,7 +70,6 @@ pub struct Peers {
     /// The number of the last executor; 0 is this machine.
     last_executor: u32,
     dialler: PortDialler,
-    early_links: EarlyLinks,
     launchers: Rc<Launchers>,
     over: bool,
     /// Emptied after each input; kept for its allocation.
@@ -155,7 +152,6 @@ impl Peers {
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
-            early_links: EarlyLinks::default(),
             over: false,
             effects: Vec::new(),
         }
@@ -244,9 +240,7 @@ impl Peers {
                     .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
             }
             let mut cache = StatCache::load(cache);
-            let offer = |batch| own.do_send(FilesRead(batch));
-            let scanned = match starting_threads(|| scan_in_batches(&selection, &mut cache, &offer))
-            {
+            let scanned = match starting_threads(|| scan(&selection, &mut cache)) {
                 Ok(scanned) => scanned.map_err(|error| error.to_string()),
                 Err(error) => Err(format!("cannot start a thread for the inputs: {error}")),
             };
@@ -325,7 +319,6 @@ impl Peers {
         self.all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
-        self.early_links.close();
         self.follow_demand(context);
     }
 
@@ -349,10 +342,7 @@ impl Peers {
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match &input {
-            Input::Unusable(why) => {
-                self.early_links.close();
-                self.all_idle(why);
-            }
+            Input::Unusable(why) => self.all_idle(why),
             Input::Usable(target) if !self.core.knows(target.key) => {
                 self.idle(&target.name, UNNEEDED)
             }
@@ -409,12 +399,9 @@ impl Peers {
         };
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
-        let early_link = self.early_links.take(&target);
         self.proxies.insert(
             number,
-            PeerProxy::new(executor, target, Rc::clone(job))
-                .taking_over(early_link)
-                .start(),
+            PeerProxy::new(executor, target, Rc::clone(job)).start(),
         );
         self.executors.insert(executor, number);
     }
@@ -464,15 +451,6 @@ impl Actor for Peers {
                 self.estimate(reactor_now(), None, context);
             }
         }
-    }
-}
-
-impl Handler<FilesRead> for Peers {
-    type Result = ();
-
-    fn handle(&mut self, files: FilesRead, _: &mut Self::Context) {
-        self.early_links
-            .offer(&files, &self.options.peers, &self.dialler);
     }
 }
 
@@ -598,7 +576,6 @@ impl Handler<PeerChange> for Peers {
         // A peer that is known by its address alone may show this key later.
         if let PeerChange::Distrusted { key, .. } = &change {
             self.dialler.trusted.remove(*key);
-            self.early_links.close();
         }
         match change {
             PeerChange::Distrusted { key, reason } if self.job.is_some() => {
@@ -636,7 +613,6 @@ impl Handler<StopPeers> for Peers {
 
     fn handle(&mut self, _: StopPeers, context: &mut Self::Context) -> Self::Result {
         self.over = true;
-        self.early_links.close();
         self.handle(Input::End, context);
         let keys: BTreeMap<ExecutorId, Option<Fingerprint>> = self
             .executors

@@ -5,7 +5,7 @@ mod opening;
 mod sending;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,7 +32,6 @@ use tokio::sync::mpsc;
 use super::cases::{CaseMaker, MadeCases, Make};
 use super::core::{Effect, Input, PeerLimits, ProxyCore};
 use super::dialling::PortDialler;
-use super::early_link::EarlyLink;
 use super::event::ProxyEvent;
 use super::exchange::{Exchange, Grant, Holder};
 use super::gateway::Gateway;
@@ -103,10 +102,6 @@ pub struct PeerProxy {
     job: Rc<JobTerms>,
     core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
-    /// The link to take over at the start.
-    early_link: Option<Addr<EarlyLink>>,
-    /// The blobs that were sent on it.
-    sent_early: HashSet<Digest>,
     /// In place of a link, for a gateway.
     orders: Option<mpsc::UnboundedSender<WorkMessage>>,
     /// The task that starts a worker.
@@ -135,8 +130,6 @@ impl PeerProxy {
             job,
             core,
             link: None,
-            early_link: None,
-            sent_early: HashSet::new(),
             orders: None,
             launch: None,
             peer: None,
@@ -147,12 +140,6 @@ impl PeerProxy {
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
         }
-    }
-
-    /// Makes it take over this link instead of dialling. The link must have got only files of the job's tree.
-    #[must_use]
-    pub fn taking_over(self, early_link: Option<Addr<EarlyLink>>) -> Self {
-        Self { early_link, ..self }
     }
 
     /// Lets the core count time until the proxy is over.
@@ -285,9 +272,7 @@ impl CoreActor for PeerProxy {
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
-                let sent = std::mem::take(&mut self.sent_early);
-                for mut batch in self.job.tree.all_small() {
-                    batch.retain(|digest| !sent.contains(digest));
+                for batch in self.job.tree.all_small() {
                     self.send_own(batch, context);
                 }
             }

@@ -652,8 +652,7 @@ fn kind(message: &WorkMessage) -> &'static str {
     match message {
         WorkMessage::Queue { .. } => "Queue",
         WorkMessage::Packet(_) => "Packet",
-        WorkMessage::Want(_) | WorkMessage::WantAll | WorkMessage::WantEarly => "Want",
-        WorkMessage::OfferEarly => "OfferEarly",
+        WorkMessage::Want(_) | WorkMessage::WantAll => "Want",
         WorkMessage::Pack(_) => "Pack",
         WorkMessage::Ready { .. } => "Ready",
         WorkMessage::Assign(_) => "Assign",

@@ -31,7 +31,6 @@
 //! | `actor` | [`PeerProxy`], the actor around the core |
 //! | `check` | [`check_port`]: whether a peer answers, for `runner peers` |
 //! | `dialling` | [`PortDialler`]: dials daemons |
-//! | `early_link` | [`EarlyLink`]: sends files while the scan goes on, until a proxy takes over |
 //! | `event` | [`ProxyEvent`]: what a proxy reports |
 //! | `gateway` | [`Gateway`]: a peer within this process, in front of a service such as Remote Execution |
 //! | `exchange` | [`Exchange`]: where each peer gets a large blob from |
@@ -51,7 +50,6 @@ mod core;
 #[cfg(test)]
 mod core_tests;
 mod dialling;
-mod early_link;
 mod event;
 mod exchange;
 mod gateway;
@@ -69,7 +67,6 @@ pub use cases::{MadeCases, Make};
 pub use check::check_port;
 pub use core::{Effect, Input, Made, PeerLimits, ProxyCore};
 pub use dialling::PortDialler;
-pub use early_link::{CloseEarlyLink, EarlyLink, FilesRead};
 pub use event::ProxyEvent;
 pub use exchange::Exchange;
 pub use gateway::{Gateway, GatewayEvent, GatewayJob};

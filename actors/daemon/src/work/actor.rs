@@ -34,7 +34,7 @@ use super::mishaps::Mishaps;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
 use super::store_requests::{
-    CleanUp, IsStoreEmpty, Lack, Laid, LayOut, SaveWorkspace, StoreError, SurveyInputs,
+    CleanUp, Lack, Laid, LayOut, SaveWorkspace, StoreError, StoredPack, SurveyInputs,
 };
 use super::upkeep::SuspectWorkspace;
 
@@ -87,8 +87,6 @@ pub struct WorkSession {
     deps: SessionDeps,
     handler: Recipient<SessionEvent>,
     packet: Option<Box<WorkPacket>>,
-    /// The packs that came before the packet, until the first survey.
-    early: Vec<Pack>,
     /// A pack that has arrived and is not yet on its way to the disk.
     arriving: Option<Pack>,
     /// The queue of packs for the store, and the task that empties it; from the first pack on.
@@ -122,7 +120,6 @@ impl WorkSession {
             deps,
             handler,
             packet: None,
-            early: Vec::new(),
             arriving: None,
             intake: None,
             job: None,
@@ -148,15 +145,6 @@ impl WorkSession {
         );
     }
 
-    fn check_store(&self, context: &mut Context<Self>) {
-        let asked = wrap_future::<_, Self>(self.deps.inputs.send(IsStoreEmpty));
-        context.spawn(asked.map(|answer, this, context| {
-            if matches!(answer, Ok(true)) && this.deps.confinement.is_ok() {
-                this.input(Input::StoreIsEmpty, context);
-            }
-        }));
-    }
-
     fn survey(&mut self, context: &mut Context<Self>) {
         let Some(packet) = &self.packet else { return };
         if let Err(reason) = &self.deps.confinement {
@@ -168,7 +156,6 @@ impl WorkSession {
             client: self.client.key,
             root: packet.root,
             offers_all: packet.offers_all,
-            early: std::mem::take(&mut self.early),
         };
         let asked = wrap_future::<_, Self>(self.deps.inputs.send(survey));
         context.spawn(asked.map(|answer, this, context| {
@@ -190,13 +177,16 @@ impl WorkSession {
         let (intake, _) = self.intake.get_or_insert_with(|| {
             let (intake, waiting) = Intake::new();
             let session = context.address();
-            let request = move |large| session.do_send(SessionInput(Input::AlsoLacks(large)));
-            let session = context.address();
             let tell = move |stored| match stored {
-                Ok(left) => session.do_send(SessionInput(Input::Stored { left })),
+                Ok(StoredPack { left, large }) => {
+                    if !large.is_empty() {
+                        session.do_send(SessionInput(Input::AlsoLacks(large)));
+                    }
+                    session.do_send(SessionInput(Input::Stored { left }));
+                }
                 Err(error) => session.do_send(SessionInput(broken(&error))),
             };
-            let storing = waiting.store(self.client.id, self.deps.inputs.clone(), request, tell);
+            let storing = waiting.store(self.client.id, self.deps.inputs.clone(), tell);
             (intake, context.spawn(wrap_future(storing)))
         });
         Box::pin(wrap_future(intake.clone().add(pack)))
@@ -347,8 +337,6 @@ impl CoreActor for WorkSession {
         match effect {
             // The credit limits how much may wait to be sent; a link that exceeds its own limit ends.
             Effect::Send(message) => self.client.link.do_send(SendMessage(message)),
-            Effect::CheckStore => self.check_store(context),
-            Effect::Early(packs) => self.early = packs,
             Effect::Admitted(packet) => {
                 self.audit(&packet);
                 self.packet = Some(packet);

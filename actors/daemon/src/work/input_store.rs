@@ -21,8 +21,8 @@ use flotilla_store::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
 use walkdir::WalkDir;
 
 use super::store_requests::{
-    CleanUp, Cut, CutOut, Fetched, GiveUp, IsStoreEmpty, Lack, Laid, LayOut, Put, PutEarly,
-    PutFetched, SaveWorkspace, StopInputStore, StoreError, StoredPack, SurveyInputs,
+    CleanUp, Cut, CutOut, Fetched, GiveUp, Lack, Laid, LayOut, Put, PutFetched, SaveWorkspace,
+    StopInputStore, StoreError, StoredPack, SurveyInputs,
 };
 
 /// Where inputs are stored, and the limits of the store.
@@ -61,8 +61,6 @@ struct StoreJob {
     wanted: HashMap<Digest, Option<u64>>,
     /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
     pushed: Option<HashSet<Digest>>,
-    /// The packs that came before the packet, until all directories are known.
-    early: Vec<Pack>,
     root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
@@ -163,7 +161,6 @@ impl InputStore {
                     files,
                     wanted,
                     pushed: None,
-                    early: Vec::new(),
                     root,
                     workspace,
                     laying,
@@ -273,26 +270,7 @@ impl InputStore {
         Ok(StoredPack {
             left: job.wanted.len(),
             large: if has_tree { missing } else { Vec::new() },
-            has_early: has_tree && !job.early.is_empty(),
         })
-    }
-
-    fn put_early(&mut self, id: LinkId) -> Result<usize, StoreError> {
-        let packs = std::mem::take(&mut self.job(id)?.early);
-        let mut current = packs.first().map(Pack::unpack);
-        let mut spare = None;
-        for (at, pack) in packs.iter().enumerate() {
-            let Some(unpacked) = current.transpose()? else {
-                break;
-            };
-            let unpack_next = || packs.get(at + 1).map(|next| next.unpack_over(spare));
-            let (stored, next) =
-                rayon::join(|| self.store_and_lay_out(id, pack, &unpacked), unpack_next);
-            stored?;
-            current = next;
-            spare = Some(unpacked);
-        }
-        Ok(self.job(id)?.wanted.len())
     }
 
     fn job(&mut self, id: LinkId) -> Result<&mut StoreJob, StoreError> {
@@ -570,17 +548,7 @@ impl Handler<SurveyInputs> for InputStore {
             return Ok(Lack::Blobs(missing));
         };
         job.pushed = Some(HashSet::new());
-        job.early = asked.early;
         Ok(Lack::All)
-    }
-}
-
-impl Handler<IsStoreEmpty> for InputStore {
-    type Result = bool;
-
-    /// If the store cannot be opened, the survey reports that.
-    fn handle(&mut self, _: IsStoreEmpty, _: &mut Self::Context) -> bool {
-        self.is_empty().unwrap_or(false)
     }
 }
 
@@ -597,15 +565,6 @@ impl Handler<Put> for InputStore {
         _: &mut Self::Context,
     ) -> Self::Result {
         self.put(job, &pack, &unpacked)
-    }
-}
-
-impl Handler<PutEarly> for InputStore {
-    type Result = Result<usize, StoreError>;
-
-    fn handle(&mut self, PutEarly(job): PutEarly, _: &mut Self::Context) -> Self::Result {
-        // On a thread of the pool, which saves waking one for each pack.
-        rayon::scope(|_| self.put_early(job))
     }
 }
 

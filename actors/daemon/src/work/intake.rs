@@ -7,12 +7,12 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use actix::Addr;
-use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::inputs::Pack;
 use flotilla_net::link::LinkId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::input_store::InputStore;
-use super::store_requests::{Put, PutEarly, StoreError, StoredPack};
+use super::store_requests::{Put, StoreError, StoredPack};
 
 /// The compressed bytes that may wait, for each client.
 const ROOM: usize = 6 << 20;
@@ -56,14 +56,12 @@ impl Intake {
 }
 
 impl WaitingPacks {
-    /// Stores the packs for this job, and tells after each how many blobs are still to come. Calls `request` with
-    /// [`StoredPack::large`]. Ends when the intake is gone.
+    /// Stores the packs for this job, and tells the result of each. Ends when the intake is gone.
     pub async fn store(
         mut self,
         job: LinkId,
         inputs: Addr<InputStore>,
-        request: impl Fn(Vec<Digest>),
-        tell: impl Fn(Result<usize, StoreError>),
+        tell: impl Fn(Result<StoredPack, StoreError>),
     ) {
         let (unpacked, mut ready) = mpsc::channel(UNPACKED_AHEAD);
         // The parts of stored packs, whose memory is reused.
@@ -87,27 +85,12 @@ impl WaitingPacks {
         };
         let store = async |put: Put| {
             let parts = Arc::clone(&put.unpacked);
-            let StoredPack {
-                left,
-                large,
-                has_early,
-            } = inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
-            match left {
+            let stored = inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
+            match stored.left {
                 0 => spare.borrow_mut().clear(),
                 _ => spare.borrow_mut().extend(Arc::into_inner(parts)),
             }
-            // First, so that the link is not idle while the early packs are laid out.
-            if !large.is_empty() {
-                request(large);
-            }
-            if has_early {
-                inputs
-                    .send(PutEarly(job))
-                    .await
-                    .map_err(|_| StoreError::Stopped)?
-            } else {
-                Ok(left)
-            }
+            Ok(stored)
         };
         let storing = async {
             while let Some(put) = ready.recv().await {

@@ -10,7 +10,6 @@
 //! ends.
 
 mod drain;
-mod early;
 mod effect;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,7 +25,6 @@ use flotilla_messages::port::work::{
 };
 use flotilla_messages::{Outcome, TestName};
 
-use self::early::{EarlyPacks, UNREQUESTED};
 pub use self::effect::{Effect, Input};
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::messages::NO_TICKET;
@@ -80,7 +78,6 @@ pub struct Session {
     policy: AdmissionPolicy,
     patience: Patience,
     state: SessionState,
-    early: EarlyPacks,
     rounds: u32,
     /// Number of packs that are being stored.
     storing: u32,
@@ -124,7 +121,6 @@ impl Session {
             policy,
             patience,
             state: SessionState::Asked,
-            early: EarlyPacks::default(),
             rounds: 0,
             storing: 0,
             referrals: Referrals::default(),
@@ -197,9 +193,6 @@ impl Session {
         }
         match (input, self.state) {
             (Input::Said(message), _) => self.message(now, message, effects),
-            (Input::StoreIsEmpty, SessionState::Asked) if self.early.want() => {
-                effects.push(Effect::Send(WorkMessage::WantEarly));
-            }
             (Input::Surveyed(missing), SessionState::Surveying) => {
                 self.surveyed(now, missing, effects)
             }
@@ -271,25 +264,12 @@ impl Session {
             return self.refuse("a message with too many entries".into(), effects);
         }
         match (message, self.state) {
-            (WorkMessage::OfferEarly, SessionState::Asked) if self.early.offer() => {
-                effects.push(Effect::CheckStore);
-            }
-            (WorkMessage::OfferEarly, _) => self.refuse("a late offer of blobs".into(), effects),
-            (WorkMessage::Pack(pack), SessionState::Asked) => match self.early.keep(pack) {
-                Ok(()) => {
-                    // The packet waits behind the packs.
-                    self.until = self.until.max(Some(now + self.patience.pack));
-                    effects.push(Effect::Send(WorkMessage::WantEarly));
-                }
-                Err(reason) => self.refuse(reason.into(), effects),
-            },
             (WorkMessage::Packet(bytes), SessionState::Asked) => {
                 match admit(&bytes, &self.policy) {
                     Ok(packet) => {
                         self.tests = packet.tests;
                         self.max_heavy = packet.exec.max_heavy;
                         effects.push(Effect::Admitted(Box::new(packet)));
-                        effects.extend(self.early.take().map(Effect::Early));
                         self.survey(effects);
                     }
                     Err(reason) => self.refuse(reason, effects),
@@ -325,7 +305,9 @@ impl Session {
             }
             // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
-            (WorkMessage::Pack(_), _) => self.refuse(UNREQUESTED.into(), effects),
+            (WorkMessage::Pack(_), _) => {
+                self.refuse("blobs that were not requested".into(), effects)
+            }
             (WorkMessage::Assign(leases), SessionState::Working) => {
                 self.assign(now, leases, effects)
             }
@@ -340,7 +322,6 @@ impl Session {
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
                 | WorkMessage::WantAll
-                | WorkMessage::WantEarly
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
                 | WorkMessage::JobDied { .. }

@@ -226,60 +226,6 @@ fn blobs_are_wanted_until_none_is_missing() {
 }
 
 #[test]
-fn early_packs_need_an_empty_store_and_room_and_are_passed_on_only_with_an_admitted_packet() {
-    let early = |packs| {
-        let mut bench = Bench::new();
-        assert_eq!(bench.said(WorkMessage::OfferEarly), [Effect::CheckStore]);
-        assert_eq!(
-            bench.input(Input::StoreIsEmpty),
-            [Effect::Send(WorkMessage::WantEarly)]
-        );
-        for _ in 0..packs {
-            assert_eq!(
-                bench.said(WorkMessage::Pack(pack())),
-                [Effect::Send(WorkMessage::WantEarly)]
-            );
-        }
-        bench
-    };
-    assert_eq!(
-        early(2).said(signed())[1..],
-        [Effect::Early(vec![pack(); 2]), Effect::Survey]
-    );
-    assert_eq!(
-        early(2).said(WorkMessage::Packet(vec![1].into())).len(),
-        3,
-        "only the refusal"
-    );
-    assert_eq!(
-        refused(&early(64).said(WorkMessage::Pack(pack()))),
-        "too many blobs before the work packet"
-    );
-    assert_eq!(
-        refused(&early(64).said(WorkMessage::OfferEarly)),
-        "a late offer of blobs"
-    );
-    assert_eq!(
-        refused(&early(2).pass(Patience::default().packet)),
-        "no work packet was received in time"
-    );
-
-    // Regression: behind a slow link, the time for the packet ran out while the packs before it arrived.
-    let mut slow = early(0);
-    for _ in 0..3 {
-        assert_eq!(slow.pass(Patience::default().pack / 2), []);
-        slow.said(WorkMessage::Pack(pack()));
-    }
-
-    let mut bench = Bench::new();
-    bench.said(WorkMessage::OfferEarly);
-    assert_eq!(
-        refused(&bench.said(WorkMessage::Pack(pack()))),
-        "blobs that were not requested"
-    );
-}
-
-#[test]
 fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     let mut bench = Bench::new();
     bench.said(signed());

@@ -76,14 +76,7 @@ pub struct SurveyInputs {
     pub root: Digest,
     /// Whether the answer may be [`Lack::All`].
     pub offers_all: bool,
-    /// The packs that came before the packet. They are dropped unless the answer is [`Lack::All`].
-    pub early: Vec<Pack>,
 }
-
-/// Returns whether a client that began now would be asked for all of its tree.
-#[derive(Message)]
-#[rtype(result = "bool")]
-pub struct IsStoreEmpty;
 
 /// What a job lacks.
 #[derive(Debug)]
@@ -113,14 +106,7 @@ pub struct StoredPack {
     pub left: usize,
     /// After the last directory of a client that sends all: the large files, which must be requested.
     pub large: Vec<Digest>,
-    /// Whether [`PutEarly`] must follow: all directories are known now, and there are early packs.
-    pub has_early: bool,
 }
-
-/// Stores the packs that came before the packet of the job on this link. Returns the number of blobs still to come.
-#[derive(Message)]
-#[rtype(result = "Result<usize, StoreError>")]
-pub struct PutEarly(pub LinkId);
 
 /// Stores a pack from another peer, provided that it contains only these blobs.
 #[derive(Message)]

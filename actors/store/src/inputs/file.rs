@@ -119,24 +119,6 @@ pub(super) fn digest(location: Location<'_>, buffer: &mut [u8]) -> Result<Conten
     digest_watched(location, buffer, || {})
 }
 
-/// Like [`digest`], with one system call less. Returns `None` unless the file fits in the buffer and its metadata are
-/// `settled`, which shows that it did not change while it was read.
-pub(super) fn digest_at_once(
-    location: Location<'_>,
-    buffer: &mut [u8],
-    settled: impl Fn(&Stat) -> bool,
-) -> Option<Content> {
-    let mut file = location.open().ok()?;
-    let count = file.read(buffer).ok()?;
-    let stat = Stat::of_regular(&rustix::fs::fstat(&file).ok()?)?;
-    let is_whole = stat.size == count as u64 && count < buffer.len();
-    (is_whole && settled(&stat)).then(|| Content {
-        digest: Digest::of(&buffer[..count]),
-        stat,
-        is_in_buffer: stat.size <= SMALL,
-    })
-}
-
 /// Reads a file and computes its digest; calls `watch` after every read.
 fn digest_watched(
     location: Location<'_>,
@@ -231,27 +213,6 @@ mod tests {
                     assert!(changes >= 3);
                 }
             }
-        }
-    }
-
-    #[test]
-    fn one_read_is_enough_only_for_a_settled_file_that_fits() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("file");
-        for (size, settled, is_kept) in [
-            (0, true, Some(true)),
-            (BUFFER - 1, true, Some(false)),
-            (BUFFER + 1, true, None),
-            (1, false, None),
-        ] {
-            fs::write(&path, vec![b'x'; size]).unwrap();
-            let read = digest_at_once(Location::of(&path), &mut vec![0; BUFFER], |_| settled);
-            let expected = is_kept.map(|is_kept| (Digest::of(&vec![b'x'; size]), is_kept));
-            assert_eq!(
-                read.map(|read| (read.digest, read.is_in_buffer)),
-                expected,
-                "{size}"
-            );
         }
     }
 

@@ -6,7 +6,6 @@
 //! |---|---|
 //! | `scan` | [`scan()`]: the files of a [`Selection`] as a [`Tree`] |
 //! | `walk` | lists directories and reads their files, on all cores |
-//! | `batches` | [`FileBatch`]: files that can be sent while the scan goes on |
 //! | `file` | the digest of one file, and whether the file changed meanwhile |
 //! | `link` | the target that a symbolic link has in the tree |
 //! | `tree` | [`Tree`], and how its directories are made from places |
@@ -16,7 +15,6 @@
 //! | `watched` | [`WatchedFile`]: whether a file still has the content that a run began with |
 //! | `error` | [`ScanError`], [`SendError`] |
 
-mod batches;
 mod error;
 mod file;
 mod link;
@@ -30,10 +28,9 @@ mod unsent;
 mod walk;
 mod watched;
 
-pub use batches::FileBatch;
 pub use error::{ScanError, SendError};
 pub use packs::Packs;
-pub use scan::{Placed, Selection, scan, scan_in_batches};
+pub use scan::{Placed, Selection, scan};
 pub use stat_cache::{SaveError, StatCache};
 pub use tree::{Counts, Source, Tree};
 pub use unsent::UnsentInputs;

@@ -7,7 +7,6 @@ use std::path::{Component, Path, PathBuf};
 use flotilla_messages::inputs::Digest;
 use flotilla_os::ReadRoot;
 
-use super::batches::{Batcher, FileBatch};
 use super::error::ScanError;
 use super::file::Stat;
 use super::stat_cache::{StatCache, StatRecord, today};
@@ -49,18 +48,6 @@ pub struct Placed {
 /// # Errors
 /// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
-    scan_in_batches(selection, cache, &drop)
-}
-
-/// Like [`scan`], and calls `take` meanwhile with small files that had to be read. All of them are in the tree.
-///
-/// # Errors
-/// As [`scan`].
-pub fn scan_in_batches(
-    selection: &Selection,
-    cache: &mut StatCache,
-    take: &(dyn Fn(FileBatch) + Sync),
-) -> Result<Tree, ScanError> {
     let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&*selection.root))?;
     let base = Base {
         root: root.clone(),
@@ -100,13 +87,7 @@ pub fn scan_in_batches(
     let mut leaves = Vec::new();
     let mut found = Vec::new();
     let mut links = Vec::new();
-    for directory in walk(
-        &selection.root,
-        &starts,
-        cache,
-        withheld,
-        &Batcher::new(take),
-    )? {
+    for directory in walk(&selection.root, &starts, cache, withheld)? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);

@@ -16,7 +16,6 @@ use flotilla_messages::inputs::{EntryKind, FileMode, Name};
 use flotilla_os::{ReadRoot, unix_nanos};
 use rayon::Scope;
 
-use super::batches::Batcher;
 use super::error::ScanError;
 use super::file::{self, BUFFER, Content, Location, Stat};
 use super::link;
@@ -77,7 +76,7 @@ pub(super) struct FoundFile {
 }
 
 /// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
-/// What has the inode of one of `withheld` is left out. Other files go to `batcher` too, if their content is kept.
+/// What has the inode of one of `withheld` is left out.
 ///
 /// # Errors
 /// The first [`ScanError`] in that order.
@@ -86,13 +85,11 @@ pub(super) fn walk(
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<Stat>,
-    batcher: &Batcher<'_>,
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
         root,
         cache,
         withheld,
-        batcher,
         room: AtomicU64::new(MAX_KEPT_BYTES),
         blocks: Mutex::default(),
         found: Mutex::default(),
@@ -119,7 +116,6 @@ struct Walk<'a> {
     root: &'a ReadRoot,
     cache: &'a StatCache,
     withheld: Vec<Stat>,
-    batcher: &'a Batcher<'a>,
     /// The bytes of content that may still be kept.
     room: AtomicU64,
     /// The unused rest of blocks that no thread is reading into.
@@ -220,11 +216,6 @@ impl Walk<'_> {
             };
             self.add(&mut to, name, location, *kind, base)?;
         }
-        self.batcher.add(
-            to.files
-                .iter()
-                .filter_map(|found| Some((found.file.digest, found.content.as_ref()?))),
-        );
         Ok(to)
     }
 
@@ -330,20 +321,16 @@ impl Walk<'_> {
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
         let buffer = &mut block[..BUFFER];
 
-        let quick = file::digest_at_once(location, buffer, |stat| is_settled(stat.ctime, began));
-        let known = if quick.is_none() {
-            self.known(location, began)
-        } else {
-            None
-        };
+        let known = self.known(location, began);
         let read = known.is_none();
         let Content {
             digest,
             stat,
             is_in_buffer,
-        } = quick
-            .or(known)
-            .map_or_else(|| file::digest(location, buffer), Ok)?;
+        } = match known {
+            Some(content) => content,
+            None => file::digest(location, buffer)?,
+        };
 
         let take = |left: u64| left.checked_sub(stat.size);
         let is_kept = is_in_buffer && self.room.fetch_update(Relaxed, Relaxed, take).is_ok();

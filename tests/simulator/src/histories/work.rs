@@ -337,7 +337,6 @@ impl Job {
                 answer(room, Input::Stored { left: 0 });
             }
             Effect::Fetch { .. } => unreachable!("no blob is large"),
-            Effect::CheckStore | Effect::Early(_) => unreachable!("no client sends early packs"),
             Effect::Prepare if std::mem::take(&mut room.machine().damaged) => {
                 room.machine().inputs.remove(&client);
                 answer(room, Input::Lacking);

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix::{ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, WrapFuture};
+use actix::{ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_net::link::Link;
@@ -14,7 +14,6 @@ use tokio::sync::mpsc::unbounded_channel;
 use super::{PeerProxy, Troubled};
 use crate::launch::{LaunchError, WorkerStart};
 use crate::proxy::core::Input;
-use crate::proxy::early_link::{EarlyLink, EarlyProgress, TakeOver};
 use crate::proxy::event::ProxyEvent;
 use crate::proxy::gateway::{GatewayEvent, GatewayJob};
 use crate::proxy::target::Reach;
@@ -27,10 +26,7 @@ struct FromGateway(GatewayEvent);
 impl PeerProxy {
     pub(super) fn open(&mut self, context: &mut Context<Self>) {
         match self.target.reach.clone() {
-            Reach::Port(address) => match self.early_link.take() {
-                Some(early) => self.take_over(&early, address, context),
-                None => self.dial(address, context),
-            },
+            Reach::Port(address) => self.dial(address, context),
             Reach::Worker(start) => self.start_worker(start, context),
             Reach::Gateway => self.start_gateway(context),
         }
@@ -57,43 +53,6 @@ impl PeerProxy {
             Ok(link) => self.link = Some(link),
             Err(error) => context.notify(Troubled(error.to_string())),
         }
-    }
-
-    /// Goes on where an early link is, or dials if that has ended. Other messages wait meanwhile.
-    fn take_over(
-        &mut self,
-        early: &Addr<EarlyLink>,
-        address: SocketAddr,
-        context: &mut Context<Self>,
-    ) {
-        let taken = early
-            .send(TakeOver(context.address().recipient()))
-            .into_actor(self);
-        context.wait(taken.map(move |taken, this, context| {
-            let Ok(Some(progress)) = taken else {
-                return this.dial(address, context);
-            };
-            let EarlyProgress {
-                link,
-                begun,
-                news,
-                packing,
-                blobs,
-                bytes,
-            } = *progress;
-            this.link = Some(link);
-            this.begun = begun;
-            this.sent_early = blobs;
-            this.transfer(
-                transfer::Input::PackSent {
-                    packed: bytes,
-                    unpacked: 0,
-                },
-                context,
-            );
-            news.into_iter().for_each(|news| this.handle(news, context));
-            this.packing = packing;
-        }));
     }
 
     fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {

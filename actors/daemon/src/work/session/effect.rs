@@ -14,8 +14,6 @@ use crate::work::sharing::{Allotment, Demand};
 pub enum Input {
     /// The client sent a message, and is still trusted.
     Said(WorkMessage),
-    /// The store is empty, so early packs are of use.
-    StoreIsEmpty,
     /// The blobs that the survey found missing; empty: all are present.
     Surveyed(Vec<Digest>),
     /// The survey has found an empty store.
@@ -84,10 +82,6 @@ pub enum Input {
 pub enum Effect {
     /// Send a message to the client.
     Send(WorkMessage),
-    /// Answer with [`Input::StoreIsEmpty`] if it is.
-    CheckStore,
-    /// The client has sent these packs before its packet. They belong to the next survey.
-    Early(Vec<Pack>),
     /// The packet is accepted: it describes the job. A survey of the inputs follows.
     Admitted(Box<WorkPacket>),
     /// Find out which inputs are missing.
