@@ -477,8 +477,6 @@ pub struct ChangedInputs {
     /// The test's source, if a peer ran its scanned content after it had changed. Cases are made on the client, from
     /// the source as it is then.
     pub source: Option<String>,
-    /// The changed files with which the test had failed, if this attempt with the scanned content replaces that failure.
-    pub failed_with: Vec<String>,
 }
 
 impl ChangedInputs {
@@ -487,7 +485,7 @@ impl ChangedInputs {
 
     /// Whether no changed file concerns the attempt.
     pub fn is_empty(&self) -> bool {
-        self.files.is_empty() && self.source.is_none() && self.failed_with.is_empty()
+        self.files.is_empty() && self.source.is_none()
     }
 
     /// Formats `ran with a changed t/a.js`; `None` if nothing had changed.
@@ -495,17 +493,9 @@ impl ChangedInputs {
         if !self.files.is_empty() {
             return Some(format!("ran with a changed {}", Self::list(&self.files)));
         }
-        let scanned = self
-            .source
-            .as_ref()
-            .map(|source| format!("{source}, and any flags of the changed one"));
-        if self.failed_with.is_empty() {
-            return Some(format!("ran with the scanned {}", scanned?));
-        }
-        let changed = Self::list(&self.failed_with);
-        let scanned = scanned.as_deref().unwrap_or("content");
+        let source = self.source.as_ref()?;
         Some(format!(
-            "failed with a changed {changed}, then ran with the scanned {scanned}"
+            "ran with the scanned {source}, and any flags of the changed one"
         ))
     }
 

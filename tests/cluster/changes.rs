@@ -224,7 +224,7 @@ async fn with_changed_helper(
 }
 
 #[actix_rt::test]
-async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() {
+async fn a_failure_with_a_changed_input_counts_and_names_the_file() {
     let joined = |event: &EventKind| {
         matches!(
             event,
@@ -235,13 +235,12 @@ async fn failures_with_a_changed_input_run_once_more_with_the_scanned_content() 
         )
     };
     let ran = with_changed_helper(1, ["exit 0", "exit 1"], joined).await;
-    assert_eq!((ran.summary().counts.passed(), ran.exit_code()), (1, 0));
-    let note = "failed with a changed test/mjsunit/helper.sh, then ran with the scanned content";
+    assert_eq!((ran.summary().counts.passed(), ran.exit_code()), (0, 1));
+    let note = "ran with a changed test/mjsunit/helper.sh";
     assert_eq!(
         ran.reports().next().unwrap().changed_note().as_deref(),
         Some(note)
     );
-    assert!(ran.events().any(|event| matches!(event, EventKind::Rerun(report) if report.changed.files == ["test/mjsunit/helper.sh"])));
 }
 
 #[actix_rt::test]

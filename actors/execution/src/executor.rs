@@ -74,8 +74,6 @@ pub enum ExecutorEventKind {
     Slots(usize),
     /// The executor gives each serial test a network namespace of its own, so that it can run many at a time.
     IsolatesSerial,
-    /// The peer has got files that changed under the run. Comes before it joins.
-    HasChanges,
     /// A test's process is about to be started.
     Started {
         /// The lease that it runs under.

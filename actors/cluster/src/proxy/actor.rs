@@ -302,9 +302,6 @@ impl CoreActor for PeerProxy {
                     self.grant(grants);
                 }
                 self.transfer(transfer::Input::Complete, context);
-                if !self.job.changed.is_empty() {
-                    self.perform(Effect::News(ExecutorEventKind::HasChanges), context);
-                }
                 self.job.joins.do_send(Join {
                     executor: self.executor,
                     place: Place::Peer(self.target.name.clone()),

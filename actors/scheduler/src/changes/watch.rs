@@ -50,13 +50,6 @@ pub struct WatchOptions {
 #[derive(Clone, Debug, Default)]
 pub struct SentChanges(Arc<HashSet<PathBuf>>);
 
-impl SentChanges {
-    /// Whether the scan found all files as the run began with them.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-}
-
 /// Watches the files of one run. Its methods wait for the disk.
 pub struct InputWatch {
     root: PathBuf,
@@ -185,7 +178,7 @@ impl InputWatch {
                     .map(Path::new)
                     .chain(source.as_deref())
             };
-            // A test that writes its log would otherwise have its failure overturned by a peer.
+            // Otherwise, a test that writes its log could never refute the failure of a peer.
             let may_be_output = |file: &WatchedFile| {
                 !is_script(file.path())
                     && named()
@@ -238,11 +231,7 @@ impl InputWatch {
             .map(|file| self.name(file))
             .collect();
         files.sort();
-        ChangedInputs {
-            files,
-            source,
-            ..ChangedInputs::default()
-        }
+        ChangedInputs { files, source }
     }
 
     /// Finds the changes that no test on this machine comes across.

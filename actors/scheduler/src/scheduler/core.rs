@@ -13,7 +13,6 @@
 
 mod alone;
 mod assign;
-mod changed;
 mod confirm;
 mod demand;
 mod explain;
@@ -24,7 +23,6 @@ mod rerun;
 mod unable;
 mod unrun;
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{
@@ -62,8 +60,6 @@ pub struct SchedulerCore {
     leases: Leases,
     confirmations: Confirmations,
     reruns: RerunQueue,
-    /// The executors of peers that lack some of the scanned content.
-    with_changes: BTreeSet<ExecutorId>,
     refusals: Refusals,
     absences: Absences,
     strikes: Strikes,
@@ -96,7 +92,6 @@ impl SchedulerCore {
             leases: Leases::default(),
             confirmations: Confirmations::new(confirm_failures),
             reruns: RerunQueue::default(),
-            with_changes: BTreeSet::new(),
             refusals: Refusals::default(),
             absences: Absences::default(),
             strikes: Strikes::default(),
@@ -224,7 +219,6 @@ impl SchedulerCore {
         if look_for_late {
             self.give_up_holders(now, effects);
         }
-        self.give_up_scanned(effects);
         self.give_up_refused(now, effects);
     }
 
@@ -300,7 +294,6 @@ impl SchedulerCore {
                 }
                 self.release_unconfirmable(effects);
             }
-            ExecutorEventKind::HasChanges => drop(self.with_changes.insert(executor)),
             ExecutorEventKind::IsolatesSerial => {
                 if let Some(entry) = self.executors.get_mut(executor) {
                     entry.isolates_serial = true;

@@ -17,8 +17,6 @@ pub(super) struct RerunQueue {
     tests: BTreeMap<Index, Failing>,
     /// The tests in `tests` that wait for a lease.
     to_run: Vec<Index>,
-    /// The tests in `tests` that need the scanned content, which only peers have.
-    scanned: BTreeSet<Index>,
     /// The tests in `tests` that must run [alone](super::core).
     solitary: BTreeSet<Index>,
     /// The serial tests whose last attempt had other tests beside it.
@@ -104,16 +102,6 @@ impl RerunQueue {
         self.to_run.push(index);
     }
 
-    /// Records that the next attempt at a queued test needs the scanned content.
-    pub(super) fn want_scanned(&mut self, index: Index) {
-        self.scanned.insert(index);
-    }
-
-    /// Whether the next attempt at this test needs the scanned content.
-    pub(super) fn wants_scanned(&self, index: Index) -> bool {
-        self.scanned.contains(&index)
-    }
-
     /// Records whether the last attempt at a serial test had other tests beside it.
     pub(super) fn set_disturbed(&mut self, index: Index, disturbed: bool) {
         if disturbed && !self.policy.never_alone {
@@ -144,15 +132,6 @@ impl RerunQueue {
     /// Whether any such test waits for a lease.
     pub(super) fn waits_for_solitude(&self) -> bool {
         self.solitary.iter().any(|index| {
-            self.tests
-                .get(index)
-                .is_some_and(|test| test.lease.is_none())
-        })
-    }
-
-    /// Returns the tests that need the scanned content and wait for a lease.
-    pub(super) fn waiting_for_scanned(&self) -> impl Iterator<Item = Index> {
-        self.scanned.iter().copied().filter(|index| {
             self.tests
                 .get(index)
                 .is_some_and(|test| test.lease.is_none())
@@ -206,7 +185,6 @@ impl RerunQueue {
     /// Takes out a test that gets no further attempt.
     pub(super) fn take(&mut self, index: Index) -> Option<Failing> {
         let failing = self.tests.remove(&index)?;
-        self.scanned.remove(&index);
         self.solitary.remove(&index);
         if failing.lease.is_none() {
             self.stop_waiting(index);

@@ -269,7 +269,7 @@ prop_compose! {
 prop_compose! {
     fn attempt()(
         [suite, name, variant, id] in [(); 4].map(|()| text()),
-        [detail, why, difference, failed_with, file, source] in [(); 6].map(|()| maybe(text())),
+        [detail, why, difference, file, source] in [(); 5].map(|()| maybe(text())),
         (test, as_expected, attempt) in (100..u64::MAX, any::<bool>(), 1..4_u32),
         outcome in select(&Outcome::ALL), place in place(), queued in duration(), transfer in duration(),
         case in weighted(0.9, case().boxed()), output in weighted(0.9, output().boxed()),
@@ -279,7 +279,7 @@ prop_compose! {
 test: CaseId(test),
 case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),
 times: Times { queued, transfer },
-changed: ChangedInputs { files: Vec::from_iter(file), failed_with: Vec::from_iter(failed_with), source },
+changed: ChangedInputs { files: Vec::from_iter(file), source },
 name,
 id,
 outcome,

@@ -133,9 +133,7 @@ impl SchedulerCore {
             if !within || self.is_being_emptied(id) {
                 return;
             }
-            // Later, no peer may be left that has the scanned content.
-            let repeats = !is_local && self.reruns.waiting_for_scanned().next().is_some();
-            if (repeats || self.reruns_are_urgent()) && self.run_again(now, id) {
+            if self.reruns_are_urgent() && self.run_again(now, id) {
                 continue;
             }
             let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {

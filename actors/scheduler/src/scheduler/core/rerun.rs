@@ -7,7 +7,6 @@
 //!
 //! If this machine runs tests, all reruns happen here, as [confirmations](super::confirm) do: a peer that passes
 //! everything must not turn its failures into flaky tests. Otherwise, another peer runs them if there is one.
-//! Failures with [changed inputs](super::changed) are the exception.
 //!
 //! A peer's unexpected result that is being confirmed is not yet an attempt that counts. If the confirmation is as
 //! expected, the peer is in doubt and not the test. If the confirmation is unexpected, it is the first attempt.
@@ -28,7 +27,7 @@ impl SchedulerCore {
     pub(super) fn count_attempt(
         &mut self,
         index: Index,
-        mut attempt: Attempt,
+        attempt: Attempt,
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
@@ -38,16 +37,11 @@ impl SchedulerCore {
             // It tested nothing this time, or other content, and so does not disprove the failure.
             return self.end_reruns_of(index, effects);
         }
-        if self.reruns.wants_scanned(index) {
-            self.replace_failure(index, &mut attempt);
-        }
         if self.reruns.end_solitude(index) {
             effects.extend(alone::notice(&attempt));
         }
-        let needs_scanned = self.needs_scanned(index, &attempt);
-        let needs_solitude = !needs_scanned && self.needs_solitude(index, &attempt);
-        if needs_scanned
-            || needs_solitude
+        let needs_solitude = self.needs_solitude(index, &attempt);
+        if needs_solitude
             || (!attempt.as_expected() && self.is_run_again(index, attempt.retries(), effects))
         {
             self.withdraw_copies(index);
@@ -58,9 +52,7 @@ impl SchedulerCore {
                 attempt: attempt.clone(),
             }));
             self.reruns.push(index, attempt);
-            if needs_scanned {
-                self.reruns.want_scanned(index);
-            } else if needs_solitude {
+            if needs_solitude {
                 self.reruns.want_solitude(index);
             }
             return;
@@ -71,6 +63,12 @@ impl SchedulerCore {
             .map(|failing| failing.attempts)
             .unwrap_or_default();
         self.verdict(index, attempt, earlier, refuted, effects);
+    }
+
+    /// Whether this rerun says nothing about the failure before it, because files have changed since.
+    fn ran_something_else(&self, index: Index, attempt: &Attempt) -> bool {
+        let last = self.reruns.last_attempt(index);
+        attempt.ran_with_changes() && last.is_some_and(|last| !last.ran_with_changes())
     }
 
     /// Decides whether this test, which was unexpected, gets another attempt. `own`: its own number of reruns. Ends all
@@ -151,9 +149,6 @@ impl SchedulerCore {
         };
         if self.reruns.wants_solitude(index) && executor.leased > 0 {
             return false;
-        }
-        if self.reruns.wants_scanned(index) {
-            return self.has_scanned(id) && !self.strikes.is_suspect(index);
         }
         if self.executors.has_local() {
             return executor.is_local();

@@ -319,8 +319,6 @@ forms! {
         changed_files: Vec<String>,
         /// Its source, if a peer ran the content from before a change.
         changed_source: Option<String>,
-        /// The changed files with which it had failed, if this result replaces that failure.
-        failed_with_changed_files: Vec<String>,
         /// Its labels, in a checkout of test262.
         labels: Option<LabelsForm>,
         /// The earlier attempts that count. If there are any and this one is as expected, the test is flaky.
@@ -417,7 +415,6 @@ impl From<TestReport> for ResultForm {
         let ChangedInputs {
             files: changed_files,
             source: changed_source,
-            failed_with,
         } = changed;
         Self {
             key: test.into(),
@@ -437,7 +434,6 @@ impl From<TestReport> for ResultForm {
             refuted: refuted.map(|attempt| Box::new((*attempt).into())),
             changed_files,
             changed_source,
-            failed_with_changed_files: failed_with,
             labels: None,
             earlier: each(earlier),
         }
@@ -467,7 +463,6 @@ impl From<ResultForm> for TestReport {
             changed: ChangedInputs {
                 files: form.changed_files,
                 source: form.changed_source,
-                failed_with: form.failed_with_changed_files,
             },
             earlier: each(form.earlier),
         }
