@@ -30,7 +30,7 @@ options! {
 }
 
 /// Returns the version with the commit (of release builds from a checkout) and the supported protocol versions:
-/// `0.1.0 (38a59bf12, protocol 4 to 5)`.
+/// `0.1.0 (38a59bf12, protocol 1)`.
 pub fn version() -> String {
     let protocol = SUPPORTED_VERSIONS;
     match option_env!("FLOTILLA_COMMIT") {

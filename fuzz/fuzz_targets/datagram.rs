@@ -9,9 +9,8 @@ use flotilla_fuzz::{altered, signed_again};
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
 use libfuzzer_sys::fuzz_target;
 
-/// The domains of both versions, and the version's place in a datagram.
-const DOMAINS: [&[u8]; 2] = [b"flotilla datagram v1\0", b"flotilla datagram v2\0"];
-const VERSION_AT: usize = 4;
+/// What precedes the body of a datagram in the message that is signed.
+const DOMAIN: &[u8] = b"flotilla datagram v1\0";
 
 fuzz_target!(|input: &[u8]| {
     let Some((choice, rest)) = input.split_first() else { return };
@@ -21,28 +20,26 @@ fuzz_target!(|input: &[u8]| {
         1 => DatagramKind::Goodbye,
         _ => DatagramKind::Announce,
     };
-    let label = (choice & 8 == 0).then(|| Label { name: MachineName::new("beta"), pairing: true });
+    let label = Label { name: MachineName::new("beta"), pairing: choice & 8 == 0 };
     let valid = Presence { label, ..presence() }.sign(kind, &key);
-    let domain = DOMAINS[usize::from(label.is_some())];
     let bytes = match choice % 4 {
         0 => rest.to_vec(),
         1 => altered(&valid, rest),
-        2 => signed_again(altered(&valid, rest), domain, &key),
+        2 => signed_again(altered(&valid, rest), DOMAIN, &key),
         // The fields are chosen by the fuzzer, after a valid head.
         _ => {
             let mut bytes = valid;
             for (byte, wanted) in bytes.iter_mut().skip(4 + 1 + 1 + 32).zip(rest) {
                 *byte = *wanted;
             }
-            signed_again(bytes, domain, &key)
+            signed_again(bytes, DOMAIN, &key)
         }
     };
     let Ok(datagram) = Datagram::open(&bytes) else { return };
     let issuer = VerifyingKey::from_bytes(&datagram.issuer).expect("a key was read");
     let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
     let signature = Signature::from_bytes(signature);
-    let domain = DOMAINS[usize::from(body[VERSION_AT]) - 1];
-    issuer.verify_strict(&[domain, body].concat(), &signature).expect("opened, and not signed");
+    issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
     assert_eq!(datagram.fingerprint, Fingerprint::of(&issuer));
     assert!(Datagram::names(&bytes, &issuer, datagram.presence.boot));
     let Presence { interval, protocol, work_port, status_port, unicast_port, .. } = datagram.presence;
@@ -64,6 +61,6 @@ fn presence() -> Presence {
         unicast_port: 40_000,
         jobs: 8,
         serial: 3,
-        label: None,
+        label: Default::default(),
     }
 }

@@ -124,7 +124,6 @@ pub struct TestCase {
     pub timeout: Duration,
     /// The time between SIGTERM and SIGKILL for a process that exceeds [`timeout`](Self::timeout); `None`: SIGKILL at
     /// once. Output that its process group prints in between is kept.
-    #[serde(default)]
     pub term_grace: Option<Duration>,
     /// How the output is judged.
     pub judge: Judge,
@@ -135,7 +134,6 @@ pub struct TestCase {
     /// Marked SLOW by a status file.
     pub slow: bool,
     /// Marked HEAVY by a status file.
-    #[serde(default)]
     pub heavy: bool,
     /// The group of tests that never run at the same time, on all machines of a run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -429,7 +427,6 @@ impl Arg {
 
 /// How the process of a test differs from a plain one. The default differs in nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ProcessSetup {
     /// What its standard streams are connected to.
     pub streams: Streams,

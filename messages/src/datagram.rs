@@ -3,12 +3,12 @@
 //! ```text
 //! magic "FLTD" | version 1 | kind 1 | issuer's public key 32 | boot 8 | sequence 8 | interval 2
 //!   | oldest protocol 2 | newest protocol 2 | Work port 2 | Status port 2 | own unicast port 2 | jobs 2
-//!   | statement serial 8 | in version 2: pairing 1, name 63 | Ed25519 signature 64
+//!   | statement serial 8 | pairing 1, name 63 | Ed25519 signature 64
 //! ```
 //!
 //! All numbers are big-endian. The signature covers a prefix used for datagrams of this version only, followed by all
-//! bytes before the signature. A peer that was heard in version 1 only cannot read version 2, so it is sent version 1.
-//! All datagrams of a version have the same size, so a Reply is never larger than the datagram that triggered it. A
+//! bytes before the signature.
+//! All datagrams have the same size, so a Reply is never larger than the datagram that triggered it. A
 //! datagram may cause a dial, but never grants anything.
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -16,8 +16,8 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::pairing::{Label, MachineName, NAME_SIZE};
 
-/// The size of a datagram of version 2 in bytes; with headers still far below any MTU.
-pub const DATAGRAM_SIZE: usize = LABELLED.body + SIGNATURE_SIZE;
+/// The size of a datagram in bytes; with headers still far below any MTU.
+pub const DATAGRAM_SIZE: usize = BODY_SIZE + SIGNATURE_SIZE;
 /// The upper limit in bytes for every version of a datagram: it must pass every network unfragmented.
 pub const LARGEST_DATAGRAM: usize = 1200;
 
@@ -28,30 +28,11 @@ const MAGIC: [u8; 4] = *b"FLTD";
 const KEY_AT: usize = 6;
 const KEY_SIZE: usize = 32;
 const SIGNATURE_SIZE: usize = 64;
-/// The length of a version's domain, in bytes.
-const DOMAIN_SIZE: usize = 21;
-
-/// The form of a datagram.
-struct Form {
-    version: u8,
-    /// The size of everything before the signature, in bytes.
-    body: usize,
-    /// Domain separation: prevents a datagram's signature from being valid for anything else signed by the same key.
-    domain: &'static [u8; DOMAIN_SIZE],
-}
-
-/// Without a [`Label`].
-const PLAIN: Form = Form {
-    version: 1,
-    body: KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8,
-    domain: b"flotilla datagram v1\0",
-};
-/// With a [`Label`].
-const LABELLED: Form = Form {
-    version: 2,
-    body: PLAIN.body + 1 + NAME_SIZE,
-    domain: b"flotilla datagram v2\0",
-};
+const VERSION: u8 = 1;
+/// The size of everything before the signature, in bytes.
+const BODY_SIZE: usize = KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8 + 1 + NAME_SIZE;
+/// Domain separation: prevents a datagram's signature from being valid for anything else signed by the same key.
+const DOMAIN: &[u8] = b"flotilla datagram v1\0";
 
 /// The purpose of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -87,8 +68,8 @@ pub struct Presence {
     pub jobs: u16,
     /// The serial of the sender's newest trust statement; 0 if it has never issued one.
     pub serial: u64,
-    /// The sender's label. `None` in a datagram of version 1.
-    pub label: Option<Label>,
+    /// The sender's label.
+    pub label: Label,
 }
 
 /// A datagram whose signature has been verified.
@@ -111,7 +92,7 @@ pub enum DatagramError {
     #[error("not a datagram of this program")]
     Foreign,
     /// Of another version.
-    #[error("a datagram of version {0}; this program reads versions 1 and 2")]
+    #[error("a datagram of version {0}; this program reads version {VERSION}")]
     Version(u8),
     /// Truncated, or with trailing bytes.
     #[error("a datagram of {0} bytes, which is not the size of its version")]
@@ -128,16 +109,11 @@ pub enum DatagramError {
 }
 
 impl Presence {
-    /// The signed datagram with this content: of version 1 if it has no label, otherwise of version 2.
+    /// The signed datagram with this content.
     pub fn sign(&self, kind: DatagramKind, key: &SigningKey) -> Vec<u8> {
-        let form = if self.label.is_some() {
-            LABELLED
-        } else {
-            PLAIN
-        };
         let mut bytes = Vec::with_capacity(DATAGRAM_SIZE);
         bytes.extend(MAGIC);
-        bytes.extend([form.version, code_of(kind)]);
+        bytes.extend([VERSION, code_of(kind)]);
         bytes.extend(key.verifying_key().to_bytes());
         bytes.extend(self.boot.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
@@ -154,11 +130,9 @@ impl Presence {
             bytes.extend(number.to_be_bytes());
         }
         bytes.extend(self.serial.to_be_bytes());
-        if let Some(Label { name, pairing }) = self.label {
-            bytes.push(pairing.into());
-            bytes.extend(name.to_bytes());
-        }
-        let signature = form.signed(&bytes, |message| key.sign(message));
+        bytes.push(self.label.pairing.into());
+        bytes.extend(self.label.name.to_bytes());
+        let signature = key.sign(&signed_message(&bytes));
         bytes.extend(signature.to_bytes());
         bytes
     }
@@ -170,21 +144,18 @@ impl Datagram {
     /// # Errors
     /// [`DatagramError`] for anything but the exact bytes signed by the key it names.
     pub fn open(bytes: &[u8]) -> Result<Self, DatagramError> {
-        let form = match bytes.strip_prefix(&MAGIC) {
+        match bytes.strip_prefix(&MAGIC) {
             Some([_, ..]) if bytes.len() > LARGEST_DATAGRAM => return Err(DatagramError::Foreign),
-            Some([1, ..]) => PLAIN,
-            Some([2, ..]) => LABELLED,
+            Some([VERSION, ..]) => {}
             Some([version, ..]) => return Err(DatagramError::Version(*version)),
             _ => return Err(DatagramError::Foreign),
-        };
-        if bytes.len() != form.body + SIGNATURE_SIZE {
-            return Err(DatagramError::Size(bytes.len()));
         }
         let mut reader = FieldReader {
-            bytes: [0; DATAGRAM_SIZE],
+            bytes: bytes
+                .try_into()
+                .map_err(|_| DatagramError::Size(bytes.len()))?,
             at: MAGIC.len() + 1,
         };
-        reader.bytes[..bytes.len()].copy_from_slice(bytes);
         let [code] = reader.take();
         let kind = kind_of(code).ok_or(DatagramError::Field("kind"))?;
         let issuer = reader.take();
@@ -198,19 +169,13 @@ impl Datagram {
             unicast_port: reader.number(),
             jobs: reader.number(),
             serial: u64::from_be_bytes(reader.take()),
-            label: if form.version == LABELLED.version {
-                Some(reader.label()?)
-            } else {
-                None
-            },
+            label: reader.label()?,
         };
         check(&presence)?;
         let signature = Signature::from_bytes(&reader.take());
         let key = key_from_bytes(&issuer)?;
-        form.signed(&bytes[..form.body], |message| {
-            key.verify_strict(message, &signature)
-        })
-        .map_err(|_| DatagramError::Signature)?;
+        key.verify_strict(&signed_message(&bytes[..BODY_SIZE]), &signature)
+            .map_err(|_| DatagramError::Signature)?;
         Ok(Self {
             issuer,
             fingerprint: Fingerprint::of(&key),
@@ -265,15 +230,13 @@ fn kind_of(code: u8) -> Option<DatagramKind> {
     }
 }
 
-impl Form {
-    /// Passes the message that is signed for this body to `use_message`.
-    fn signed<R>(&self, body: &[u8], use_message: impl FnOnce(&[u8]) -> R) -> R {
-        let mut message = [0; DOMAIN_SIZE + LABELLED.body];
-        let (domain, rest) = message.split_at_mut(DOMAIN_SIZE);
-        domain.copy_from_slice(self.domain);
-        rest[..body.len()].copy_from_slice(body);
-        use_message(&message[..DOMAIN_SIZE + body.len()])
-    }
+/// Returns the message that is signed for a body of [`BODY_SIZE`] bytes.
+fn signed_message(body: &[u8]) -> [u8; DOMAIN.len() + BODY_SIZE] {
+    let mut message = [0; DOMAIN.len() + BODY_SIZE];
+    let (domain, rest) = message.split_at_mut(DOMAIN.len());
+    domain.copy_from_slice(DOMAIN);
+    rest.copy_from_slice(body);
+    message
 }
 
 /// Reads fixed-size fields from fixed-size bytes, so the layout never reaches past the end.
@@ -328,18 +291,16 @@ mod tests {
             unicast_port: 40_000,
             jobs: 8,
             serial: 3,
-            label: Some(Label {
+            label: Label {
                 name: MachineName::new("beta"),
                 pairing: true,
-            }),
+            },
         }
     }
 
     fn resigned(mut bytes: Vec<u8>, key: &SigningKey) -> Vec<u8> {
-        let signature = LABELLED
-            .signed(&bytes[..LABELLED.body], |message| key.sign(message))
-            .to_bytes();
-        bytes[LABELLED.body..].copy_from_slice(&signature);
+        let signature = key.sign(&signed_message(&bytes[..BODY_SIZE])).to_bytes();
+        bytes[BODY_SIZE..].copy_from_slice(&signature);
         bytes
     }
 
@@ -350,32 +311,17 @@ mod tests {
             DATAGRAM_SIZE,
             presence().sign(DatagramKind::Goodbye, &key(1)).len()
         );
-        let plain = Presence {
-            label: None,
-            ..presence()
-        };
-        assert_eq!(
-            plain.sign(DatagramKind::Goodbye, &key(1)).len(),
-            140,
-            "as the first version has it"
-        );
     }
 
     #[test]
     fn what_was_signed_is_what_is_read() {
-        let plain = Presence {
-            label: None,
-            ..presence()
-        };
         let kinds = [
             DatagramKind::Announce,
             DatagramKind::Reply,
             DatagramKind::Goodbye,
         ];
-        for (kind, presence) in kinds
-            .into_iter()
-            .flat_map(|kind| [(kind, presence()), (kind, plain)])
-        {
+        let presence = presence();
+        for kind in kinds {
             let bytes = presence.sign(kind, &key(1));
             let datagram = Datagram::open(&bytes).unwrap();
             assert_eq!((datagram.kind, datagram.presence), (kind, presence));
@@ -434,17 +380,16 @@ mod tests {
         forged = resigned(forged, &key(2));
         assert_eq!(Datagram::open(&forged), Err(DatagramError::Signature));
         let mut bare = presence().sign(DatagramKind::Announce, &key(1));
-        let signature = key(1).sign(&bare[..LABELLED.body]).to_bytes();
-        bare[LABELLED.body..].copy_from_slice(&signature);
+        let signature = key(1).sign(&bare[..BODY_SIZE]).to_bytes();
+        bare[BODY_SIZE..].copy_from_slice(&signature);
         assert_eq!(Datagram::open(&bare), Err(DatagramError::Signature));
         let mut other_version = presence().sign(DatagramKind::Announce, &key(1));
-        let signature = PLAIN
-            .domain
+        let signature = b"flotilla datagram v2\0"
             .iter()
-            .chain(&other_version[..LABELLED.body])
+            .chain(&other_version[..BODY_SIZE])
             .copied()
             .collect::<Vec<_>>();
-        other_version[LABELLED.body..].copy_from_slice(&key(1).sign(&signature).to_bytes());
+        other_version[BODY_SIZE..].copy_from_slice(&key(1).sign(&signature).to_bytes());
         assert_eq!(
             Datagram::open(&other_version),
             Err(DatagramError::Signature)
@@ -457,8 +402,8 @@ mod tests {
         // The neutral element: the signature R = itself, s = 0 verifies for any message.
         weak[KEY_AT..KEY_AT + KEY_SIZE].copy_from_slice(&[0; KEY_SIZE]);
         weak[KEY_AT] = 1;
-        weak[LABELLED.body..].copy_from_slice(&[0; SIGNATURE_SIZE]);
-        weak[LABELLED.body] = 1;
+        weak[BODY_SIZE..].copy_from_slice(&[0; SIGNATURE_SIZE]);
+        weak[BODY_SIZE] = 1;
         assert_eq!(
             Datagram::open(&weak),
             Err(DatagramError::Key(KeyError::Weak))
@@ -503,13 +448,13 @@ mod tests {
             Err(DatagramError::Field("kind"))
         );
         let mut version = presence().sign(DatagramKind::Announce, &key(1));
-        version[4] = 3;
+        version[4] = 2;
         assert_eq!(
             Datagram::open(&resigned(version, &key(1))),
-            Err(DatagramError::Version(3))
+            Err(DatagramError::Version(2))
         );
         let mut flag = presence().sign(DatagramKind::Announce, &key(1));
-        flag[PLAIN.body] = 2;
+        flag[BODY_SIZE - NAME_SIZE - 1] = 2;
         assert_eq!(
             Datagram::open(&resigned(flag, &key(1))),
             Err(DatagramError::Field("pairing flag"))
@@ -524,7 +469,7 @@ mod tests {
         fn no_bytes_make_it_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), ours in any::<bool>()) {
             let mut bytes = bytes;
             if ours {
-                let head = [b'F', b'L', b'T', b'D', LABELLED.version];
+                let head = [b'F', b'L', b'T', b'D', VERSION];
                 bytes.resize(DATAGRAM_SIZE, 0);
                 bytes[..head.len()].copy_from_slice(&head);
             }
@@ -539,11 +484,11 @@ mod tests {
             more in 0_u16..10,
             ports in proptest::array::uniform3(1_u16..),
             jobs in any::<u16>(),
-            label in proptest::option::of(("\\PC{0,70}", any::<bool>())),
+            (name, pairing) in ("\\PC{0,70}", any::<bool>()),
         ) {
             let [work_port, status_port, unicast_port] = ports;
             let protocol = (oldest, oldest.saturating_add(more));
-            let label = label.map(|(name, pairing)| Label { name: MachineName::new(&name), pairing });
+            let label = Label { name: MachineName::new(&name), pairing };
             let presence = Presence {
                 boot, sequence, interval, protocol, work_port, status_port, unicast_port, jobs, serial, label,
             };

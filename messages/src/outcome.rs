@@ -269,7 +269,6 @@ pub struct Output {
     /// From just before the spawn to the leader's end.
     pub duration: Duration,
     /// The leader's peak memory use.
-    #[serde(default)]
     pub memory: Memory,
     /// Processes of the test that were still running when the leader had ended, except after a timeout. They were
     /// killed. At most [`MAX_LEFT_BEHIND`] are listed.

@@ -48,8 +48,7 @@ pub struct WorkPacket {
     /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS, *_SYMBOLIZER_PATH, and
     /// those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
-    /// Whether the client understands [`WantAll`](crate::port::work::WorkMessage::WantAll). Older ones do not.
-    #[serde(default)]
+    /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
     /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
     pub tests: u64,

@@ -146,16 +146,12 @@ pub struct Counts {
     /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
     pub failed_as_expected: u64,
     /// Those of `expected` that skipped themselves ([`Outcome::Skip`](crate::Outcome::Skip)).
-    #[serde(default)]
     pub skipped: u64,
     /// Tests, with any outcome, that left processes behind.
-    #[serde(default)]
     pub leaked: u64,
     /// Those of `expected` that did not run, because they passed in an earlier run with the same inputs.
-    #[serde(default)]
     pub cached: u64,
     /// Those of `expected` that passed in a warm engine, and did not run in a process of their own.
-    #[serde(default)]
     pub warm: u64,
     /// Tests with an unexpected outcome of any kind.
     pub unexpected: u64,

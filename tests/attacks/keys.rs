@@ -95,7 +95,7 @@ fn announce(of: &Machine, service: &TcpListener, to: &Machine) {
         unicast_port: 9,
         jobs: 1,
         serial: 0,
-        label: None,
+        label: Default::default(),
     };
     let datagram = presence.sign(
         DatagramKind::Reply,

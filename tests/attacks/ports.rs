@@ -385,7 +385,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         unicast_port: socket.local_addr().unwrap().port(),
         jobs: 1,
         serial: 0,
-        label: None,
+        label: Default::default(),
     };
     let keys: Vec<_> = (0..60)
         .map(|seed| SigningKey::from_bytes(&[seed; 32]))

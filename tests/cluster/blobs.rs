@@ -288,8 +288,7 @@ async fn a_peer_with_an_empty_store_requests_large_files_before_the_small_ones_h
     });
     assert_eq!(client.message().await, WorkMessage::WantAll);
     let send = |client: &Client, blobs| {
-        let mut packs = Packs::new(&tree, blobs).unwrap();
-        packs.packer().omit_digests();
+        let packs = Packs::new(&tree, blobs).unwrap();
         packs.for_each(|pack| client.say(WorkMessage::Pack(pack.unwrap())));
     };
     let mut directories = tree.all_small();
@@ -319,7 +318,6 @@ async fn other_bytes_without_a_digest_are_not_taken_for_a_blob() {
     client.say_packet(&client.packet(&files, tree.root));
     assert_eq!(client.message().await, WorkMessage::Want(vec![tree.root]));
     let mut packer = Packer::new().unwrap();
-    packer.omit_digests();
     packer
         .add(PackPart {
             digest: tree.root,

@@ -32,7 +32,7 @@ async fn connect(cluster: &Cluster) -> Client {
     client
 }
 
-fn pack(digest: Digest, bytes: &[u8]) -> WorkMessage {
+pub fn pack(digest: Digest, bytes: &[u8]) -> WorkMessage {
     let mut packer = Packer::new().unwrap();
     packer
         .add(PackPart {
@@ -43,6 +43,25 @@ fn pack(digest: Digest, bytes: &[u8]) -> WorkMessage {
         })
         .unwrap();
     WorkMessage::Pack(packer.finish().unwrap())
+}
+
+/// Returns packs that claim this digest for the bytes. Only chunks can: the digest of a whole blob is computed.
+pub fn in_two_chunks(digest: Digest, blob: &[u8]) -> Vec<WorkMessage> {
+    let (front, back) = blob.split_at(1);
+    let total = blob.len() as u64;
+    let pack = |(offset, bytes)| {
+        let mut packer = Packer::new().unwrap();
+        packer
+            .add(PackPart {
+                digest,
+                total,
+                offset,
+                bytes,
+            })
+            .unwrap();
+        WorkMessage::Pack(packer.finish().unwrap())
+    };
+    [(0, front), (1, back)].map(pack).into()
 }
 
 /// Returns the peer's answer to a packet for this engine, before it requests any blob.
@@ -163,14 +182,17 @@ async fn a_manifest_that_changes_after_the_signature_is_refused() {
     let other = others.tree();
     let changed = &other.directories[&other.root];
     // Another directory under the signed digest, and under its own digest.
-    for (digest, words) in [
-        (signed.root, "arrived with the content of"),
-        (other.root, "not requested"),
+    for (packs, words) in [
+        (
+            in_two_chunks(signed.root, changed),
+            "arrived with the content of",
+        ),
+        (vec![pack(other.root, changed)], "not requested"),
     ] {
         let mut client = connect(&cluster).await;
         client.say_packet(&client.packet(&files, signed.root));
         assert_eq!(client.message().await, WorkMessage::Want(vec![signed.root]));
-        client.say(pack(digest, changed));
+        packs.into_iter().for_each(|pack| client.say(pack));
         let said = client.refusal().await;
         assert!(said.contains(words), "{said}");
     }

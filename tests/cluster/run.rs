@@ -111,7 +111,6 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         ],
         timeout: Duration::from_secs(120),
         infra_retries: 3,
-        oldest_version: 0,
         infra_wait: Duration::from_secs(60),
         timing: Timing::default(),
         daemon: None,

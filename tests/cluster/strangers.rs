@@ -202,7 +202,7 @@ async fn replayed_and_forged_datagrams_change_nothing() {
         unicast_port: 1,
         jobs: 99,
         serial: 1,
-        label: None,
+        label: Default::default(),
     };
     let key = cluster.peers[1].identity();
     let socket = UdpSocket::bind(("127.0.0.1", 0)).unwrap();

@@ -1,8 +1,5 @@
 //! Peers that speak other versions of the protocol.
 
-use flotilla_cluster::daemon_client::AskError;
-use flotilla_messages::port::activity::RunProgress;
-use flotilla_messages::port::local::Question;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS, Versions};
 
@@ -99,44 +96,5 @@ async fn a_link_of_another_version_is_refused_at_both_ends_and_shown_among_the_r
         }
         assert!(polls.next().await, "the refusal is not shown");
     }
-    cluster.end().await;
-}
-
-/// Regression: daemons of version 4 were sent messages that they cannot decode, and closed their links.
-#[actix_rt::test]
-async fn a_daemon_of_version_4_gets_no_messages_about_activity() {
-    let ranges = [
-        SUPPORTED_VERSIONS,
-        Versions {
-            oldest: 4,
-            newest: 4,
-        },
-        SUPPORTED_VERSIONS,
-    ];
-    let cluster =
-        Cluster::start_with(3, |number, settings| settings.versions = ranges[number]).await;
-    let mut new = cluster.client(0).await;
-    // The old one really is this build, so it would report if it were asked, and before the other one.
-    for peer in [1, 2] {
-        cluster.befriend(0, peer).await;
-        cluster.until_friends(0, peer).await;
-        new.activities().await.unwrap();
-    }
-    let mut polls = Polls::new();
-    while new.activities().await.unwrap().neighbours.is_empty() {
-        assert!(polls.next().await, "no neighbour reports");
-    }
-    let reporting = new.activities().await.unwrap().neighbours;
-    assert!(
-        reporting
-            .iter()
-            .all(|(key, _)| *key == cluster.peers[2].fingerprint)
-    );
-
-    let mut old = cluster.client(1).await;
-    assert!(matches!(old.activities().await, Err(AskError::Outdated)));
-    let progress = Question::InformProgress(RunProgress::default());
-    assert!(matches!(old.ask(progress).await, Err(AskError::Outdated)));
-    old.overview().await.unwrap();
     cluster.end().await;
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flotilla_cluster::daemon_client;
 use flotilla_daemon::Settings;
 use flotilla_messages::for_tests::processes_in;
-use flotilla_messages::inputs::{Digest, PackPart, Packer};
+use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
@@ -14,6 +14,7 @@ use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
 
 use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, serial};
+use crate::hostile::{in_two_chunks, pack};
 use support::client::{Client, Files, lease};
 
 /// The number of the peer that runs tests.
@@ -376,27 +377,18 @@ async fn blobs_that_were_not_requested_are_refused() {
     let cluster = peer_of(1).await;
     let files = Files::new(&[("good", "exit 0")]);
     let tree = files.tree();
-    let pack = |digest: Digest, bytes: &[u8]| {
-        let mut packer = Packer::new().unwrap();
-        packer
-            .add(PackPart {
-                digest,
-                total: bytes.len() as u64,
-                offset: 0,
-                bytes,
-            })
-            .unwrap();
-        WorkMessage::Pack(packer.finish().unwrap())
-    };
-    for (digest, words) in [
-        (tree.root, "arrived with the content of"),
-        (Digest::of(b"text"), "not requested"),
+    for (packs, words) in [
+        (
+            in_two_chunks(tree.root, b"text"),
+            "arrived with the content of",
+        ),
+        (vec![pack(Digest::of(b"text"), b"text")], "not requested"),
     ] {
         let mut client = connect(&cluster, 1).await;
         client.turn().await;
         client.say_packet(&client.packet(&files, tree.root));
         assert_eq!(client.message().await, WorkMessage::Want(vec![tree.root]));
-        client.say(pack(digest, b"text"));
+        packs.into_iter().for_each(|pack| client.say(pack));
         let refusal = client.refusal().await;
         assert!(refusal.contains(words), "{refusal}");
     }

@@ -12,7 +12,6 @@ use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
-use flotilla_messages::wire::NODE_VERSION;
 use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
 use flotilla_net::Endpoint;
 use flotilla_net::link::Timing;
@@ -23,7 +22,7 @@ use flotilla_scheduler::history::DurationEstimates;
 use flotilla_scheduler::scheduler::INFRA_RETRIES;
 use flotilla_store::engine::survey;
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, Outside, Products, RESERVED, TreeFeatures};
+use flotilla_suites::{Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
 use crate::host;
@@ -361,11 +360,6 @@ impl Network {
             infra_wait: Duration::from_secs(
                 settings.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into(),
             ),
-            oldest_version: if TreeFeatures::at(request.root).takes_node_options {
-                NODE_VERSION
-            } else {
-                0
-            },
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })

@@ -8,7 +8,7 @@
 //! One message per blob would make small files three times as large, since compression could not exploit what they
 //! have in common. Only this file uses `zstd`. Numbers are big-endian.
 //!
-//! A whole blob may have zeros instead of its digest. The receiver hashes it anyway, and digests do not compress: they
+//! A whole blob has zeros instead of its digest. The receiver has to hash it anyway, and digests do not compress: they
 //! are a tenth of a pack of tests.
 
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ pub const MAX_PACK_SIZE: usize = 1 << 20;
 
 /// The bytes that a part takes in an unpacked pack besides its own.
 pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
-/// Stands for the digest of a whole blob that the receiver computes.
+/// Stands for the digest of a whole blob, which the receiver computes.
 const OMITTED: Digest = Digest([0; Digest::SIZE]);
 
 /// How hard a pack is compressed. The value is the level of zstd; the figures are those of V8's tests.
@@ -113,7 +113,7 @@ impl From<Truncated> for PackError {
 }
 
 impl Pack {
-    /// The parts of the pack. Omitted digests are computed; [stated](Unpacked::states_digests) ones are not verified.
+    /// The parts of the pack. The digests of whole blobs are computed here; those of chunks are the sender's claims.
     ///
     /// # Errors
     /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`MAX_PACK_SIZE`] is
@@ -151,7 +151,6 @@ impl Pack {
         let mut parts = Vec::new();
         let mut seen = BTreeSet::new();
         let mut reader = Reader::new(&body);
-        let mut states_digests = false;
         while reader.left() > 0 {
             let mut digest = Digest(reader.array()?);
             let total = reader.u64()?;
@@ -167,10 +166,8 @@ impl Pack {
             part.check()?;
             // A digest that is computed here is right by construction. Any other is the sender's claim, which the
             // receiver must verify once it has the whole blob.
-            if digest == OMITTED && part.is_whole() {
+            if part.is_whole() {
                 digest = Digest::of(part.bytes);
-            } else {
-                states_digests = true;
             }
             if !seen.insert(digest) {
                 return Err(PackError::Twice(digest));
@@ -182,11 +179,7 @@ impl Pack {
                 range: start..start + length,
             });
         }
-        Ok(Unpacked {
-            body,
-            parts,
-            states_digests,
-        })
+        Ok(Unpacked { body, parts })
     }
 }
 
@@ -239,7 +232,6 @@ impl fmt::Debug for PackPart<'_> {
 pub struct Unpacked {
     body: Vec<u8>,
     parts: Vec<PartRange>,
-    states_digests: bool,
 }
 
 /// A part, with the range of its bytes in the body.
@@ -252,11 +244,6 @@ struct PartRange {
 }
 
 impl Unpacked {
-    /// Whether the digest of any part is the sender's claim. If not, all parts are whole and match their digests.
-    pub fn states_digests(&self) -> bool {
-        self.states_digests
-    }
-
     /// The part with this index.
     pub fn part(&self, index: usize) -> Option<PackPart<'_>> {
         Some(self.resolve(self.parts.get(index)?))
@@ -290,11 +277,10 @@ pub struct Packer {
     seen: BTreeSet<Digest>,
     compressor: zstd::bulk::Compressor<'static>,
     effort: Effort,
-    omits_digests: bool,
 }
 
 impl Packer {
-    /// A packer with an empty pack, of [`Effort::Medium`], that states all digests.
+    /// A packer with an empty pack, of [`Effort::Medium`].
     ///
     /// # Errors
     /// [`PackError::Zstd`] when there is not enough memory for the compressor.
@@ -306,15 +292,7 @@ impl Packer {
             seen: BTreeSet::new(),
             compressor,
             effort,
-            omits_digests: false,
         })
-    }
-
-    /// Omits the digests of whole blobs from now on. The receiver must have [`OMITTED_DIGESTS_VERSION`].
-    ///
-    /// [`OMITTED_DIGESTS_VERSION`]: crate::wire::OMITTED_DIGESTS_VERSION
-    pub fn omit_digests(&mut self) {
-        self.omits_digests = true;
     }
 
     /// Sets the effort for this pack and later ones.
@@ -349,7 +327,7 @@ impl Packer {
         if !self.seen.insert(part.digest) {
             return Err(PackError::Twice(part.digest));
         }
-        let stated = if self.omits_digests && part.is_whole() {
+        let stated = if part.is_whole() {
             OMITTED
         } else {
             part.digest
@@ -427,30 +405,29 @@ mod tests {
     }
 
     #[test]
-    fn digests_of_whole_blobs_can_be_left_to_the_receiver() {
-        let texts: Vec<String> = (0..100).map(|number| format!("print({number});")).collect();
-        let mut parts: Vec<_> = texts.iter().map(|text| whole(text.as_bytes())).collect();
-        let omitting = |parts: &[PackPart<'_>]| {
-            let mut packer = Packer::new().unwrap();
-            packer.omit_digests();
-            parts.iter().for_each(|part| packer.add(*part).unwrap());
-            packer.finish().unwrap()
+    fn the_digests_of_whole_blobs_are_computed_and_never_believed() {
+        let lie = Digest([1; 32]);
+        let piece = PackPart {
+            total: 9,
+            ..whole(b"piece")
         };
-        assert!(omitting(&parts).data.len() + 90 * Digest::SIZE < pack(&parts).data.len());
-        assert!(pack(&parts).unpack().unwrap().states_digests());
-        for has_piece in [false, true] {
-            parts.extend(has_piece.then_some(PackPart {
-                total: 9,
-                ..whole(b"piece")
-            }));
-            let unpacked = omitting(&parts).unpack().unwrap();
-            assert_eq!(
-                (unpacked.parts().collect(), unpacked.states_digests()),
-                (parts.clone(), has_piece)
-            );
-        }
-        let twice = [&header(OMITTED, 1, 0, 1)[..], b"x"].concat().repeat(2);
-        assert!(matches!(raw(&twice).unpack(), Err(PackError::Twice(_))));
+        let sent = pack(&[
+            PackPart {
+                digest: lie,
+                ..whole(b"x")
+            },
+            piece,
+        ]);
+        let unpacked = sent.unpack().unwrap();
+        assert_eq!(unpacked.parts().collect::<Vec<_>>(), [whole(b"x"), piece]);
+        assert!(unpacked.body.starts_with(&OMITTED.0));
+
+        let stated = [&header(lie, 1, 0, 1)[..], b"x"].concat();
+        assert_eq!(raw(&stated).unpack().unwrap().part(0), Some(whole(b"x")));
+        assert!(matches!(
+            raw(&stated.repeat(2)).unpack(),
+            Err(PackError::Twice(_))
+        ));
     }
 
     #[test]

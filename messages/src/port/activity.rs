@@ -7,8 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::Fingerprint;
 use crate::untrusted::untrusted_text;
 
-/// The first protocol version with messages about activity. An older peer closes the link if it receives one.
-pub const ACTIVITY_VERSION: u16 = 5;
 /// The maximum number of jobs in an [`Activity`], and of runs.
 pub const MAX_LISTED: usize = 16;
 /// The maximum length of each name in a [`Subject`], in characters.

@@ -138,7 +138,6 @@ pub struct Exclusion {
     /// The test's group.
     pub group: Option<String>,
     /// Whether the test is [serial](TestCase::serial), and runs in the machine's own network namespace.
-    #[serde(default)]
     pub serial: bool,
 }
 
@@ -284,7 +283,6 @@ pub struct Consequence {
     /// `None`: the key is now trusted. Otherwise the reason why it no longer is.
     pub lost: Option<String>,
     /// Whether it was revoked elsewhere or is a successor of a revoked key, and so may be a thief's.
-    #[serde(default)]
     pub suspect: bool,
 }
 
@@ -318,7 +316,6 @@ pub struct Overview {
     /// How well it confines the tests of clients; `None` if it refuses to run any.
     pub confinement: Option<crate::Extent>,
     /// The name under which other machines see it.
-    #[serde(default)]
     pub name: Option<String>,
 }
 
@@ -356,7 +353,6 @@ pub struct HeardView {
     /// The UDP port that this daemon shares with no other.
     pub port: u16,
     /// The UDP port on which all peers of the network send and receive.
-    #[serde(default)]
     pub shared_port: u16,
     /// Number of datagrams with a valid signature.
     pub good: u64,
@@ -389,7 +385,6 @@ pub enum LinkView {
         /// Why it failed or ended.
         reason: String,
         /// What that means for the user.
-        #[serde(default)]
         cause: LinkFailure,
     },
 }
@@ -441,19 +436,14 @@ pub struct PeerView {
     /// Its speed as reported by runners, see [`Question::UpdatePerformance`].
     pub performance: Option<u32>,
     /// What it calls itself.
-    #[serde(default)]
     pub name: Option<String>,
     /// What the user can do about the obstacle, such as a command.
-    #[serde(default)]
     pub remedy: Option<String>,
     /// Whether the key has handed over, so that it no longer stands for a machine.
-    #[serde(default)]
     pub replaced: bool,
     /// The key approved on this machine that it has replaced, if it is trusted only for that.
-    #[serde(default)]
     pub inherits: Option<Fingerprint>,
     /// The last time that it refused a run of this machine. That is no obstacle: the next run may be another kind.
-    #[serde(default)]
     pub refusal: Option<RunRefusal>,
 }
 

@@ -91,7 +91,6 @@ pub struct Load {
     /// The one-minute load average in hundredths; `None` where the system does not provide it.
     pub average: Option<u32>,
     /// Whether it starts no more tests of clients.
-    #[serde(default)]
     pub draining: bool,
 }
 

@@ -183,7 +183,6 @@ pub struct JudgedRun {
     pub judgement: Judgement,
     /// How the output differs from the expected file, if it was compared with one and the outcome is unexpected; of at
     /// most [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes and a few lines.
-    #[serde(default)]
     pub difference: Option<String>,
 }
 

@@ -133,13 +133,13 @@ fn messages() -> Vec<WorkMessage> {
     ]
 }
 
-/// Their CBOR, a line each, written by the program before its types were regrouped.
-const RELEASED: &str = include_str!("work_messages.hex");
+/// The CBOR of these messages, a line each. To change a line takes a new protocol version.
+const VERSION_1: &str = include_str!("work_messages.hex");
 
 #[test]
-fn each_message_has_the_bytes_that_released_peers_send_and_expect() {
+fn each_message_has_the_bytes_of_protocol_version_1() {
     let messages = messages();
-    let lines: Vec<_> = RELEASED.lines().collect();
+    let lines: Vec<_> = VERSION_1.lines().collect();
     assert_eq!(lines.len(), messages.len());
     for (message, line) in messages.iter().zip(lines) {
         let bytes = body::write(message).unwrap();

@@ -14,21 +14,11 @@ use crate::Extent;
 /// The first field of Hello, which distinguishes an old peer from another program on the port.
 const MAGIC: &str = "flotilla";
 
-/// The protocol versions this build supports. A peer of version 1 does not know the judges and templates of V8 9.3
-/// and later and would ignore them, one of version 2 judges only the first part of a long output: their verdicts could
-/// be wrong. One of version 3 gives blobs away without a ticket, and goes on trusting keys that were replaced.
-/// Version 5 only adds the messages about [activity](crate::port::activity), version 6 what Node's tests need,
-/// version 7 smaller packs.
+/// The protocol versions that this build supports.
 pub const SUPPORTED_VERSIONS: Versions = Versions {
-    oldest: 4,
-    newest: 8,
+    oldest: 1,
+    newest: 1,
 };
-
-/// The first version whose peers can run Node's tests.
-pub const NODE_VERSION: u16 = 6;
-
-/// The first version whose peers read packs that [omit digests](crate::inputs::Packer::omit_digests).
-pub const OMITTED_DIGESTS_VERSION: u16 = 7;
 
 /// A range of protocol versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,4 @@ mod codec;
 mod hello;
 
 pub use codec::{Codec, DecodeError, EncodeError, Limits};
-pub use hello::{
-    Greeting, Hello, Magic, NODE_VERSION, OMITTED_DIGESTS_VERSION, Packet, Refused,
-    SUPPORTED_VERSIONS, Versions,
-};
+pub use hello::{Greeting, Hello, Magic, Packet, Refused, SUPPORTED_VERSIONS, Versions};

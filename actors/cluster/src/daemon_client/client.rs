@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities};
+use flotilla_messages::port::activity::Activities;
 use flotilla_messages::port::local::{
     Answer, LocalMessage, Overview, PeerView, Question, TestDuration,
 };
@@ -68,11 +68,6 @@ pub enum AskError {
     /// The daemon refuses; its reason.
     #[error("{0}")]
     Refused(String),
-    /// The daemon's protocol version does not have the question, so it was not sent.
-    #[error(
-        "the running peerd is too old for this command; run `peerd restart`, or restart its service"
-    )]
-    Outdated,
     /// The daemon sent something other than the answer to the question.
     #[error("unexpected answer from peerd")]
     Other,
@@ -81,8 +76,6 @@ pub enum AskError {
 /// A link to this host's own daemon. Dropping it ends the link and releases the slots that were claimed over it.
 pub struct Client {
     link: Addr<Link<LocalMessage>>,
-    /// The protocol version of the link.
-    version: u16,
     open: Open,
     news: Receiver<LinkEvent<LocalMessage>>,
 }
@@ -154,13 +147,8 @@ impl Client {
         );
         loop {
             match news.recv().await {
-                Some(LinkEvent::Up(up)) => {
-                    return Ok(Self {
-                        link,
-                        version: up.version,
-                        open,
-                        news,
-                    });
+                Some(LinkEvent::Up(_)) => {
+                    return Ok(Self { link, open, news });
                 }
                 Some(LinkEvent::Ended(end)) => return Err(failed(address, end)),
                 Some(_) => {}
@@ -172,13 +160,8 @@ impl Client {
     /// Asks one question and waits for its answer.
     ///
     /// # Errors
-    /// [`AskError`]. After any error except [`AskError::Refused`] and [`AskError::Outdated`] the link is unusable.
+    /// [`AskError`]. After any error except [`AskError::Refused`]  the link is unusable.
     pub async fn ask(&mut self, question: Question) -> Result<Answer, AskError> {
-        if self.version < ACTIVITY_VERSION
-            && matches!(question, Question::Activities | Question::InformProgress(_))
-        {
-            return Err(AskError::Outdated);
-        }
         let sent = self
             .link
             .send(SendMessage(LocalMessage::Ask(question)))

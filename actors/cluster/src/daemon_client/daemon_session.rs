@@ -315,7 +315,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
             tests = source.permits.due() => source.ask(&mut client, tests).await,
         };
         match asked {
-            Ok(()) | Err(AskError::Outdated) => {}
+            Ok(()) => {}
             Err(AskError::Refused(reason)) => log::info!("the local peerd refused: {reason}"),
             // Trust stays as it was when the daemon was last asked, as in a run without a daemon.
             Err(error) => return log::info!("lost the local peerd: {error}"),

@@ -417,12 +417,10 @@ impl Peers {
 }
 
 fn dialler(options: &PeersOptions) -> PortDialler {
-    let mut hello = Hello::of_this_build(0);
-    hello.versions.oldest = hello.versions.oldest.max(options.oldest_version);
     let settings = link::Settings {
         timing: options.timing,
         level: log::Level::Debug,
-        ..link::Settings::new(hello)
+        ..link::Settings::new(Hello::of_this_build(0))
     };
     PortDialler {
         identity: Arc::clone(&options.identity),

@@ -45,8 +45,6 @@ pub struct PeersOptions {
     pub infra_retries: u32,
     /// How long a run without local jobs waits for a peer to come back.
     pub infra_wait: Duration,
-    /// The oldest protocol version whose peers can run these tests.
-    pub oldest_version: u16,
     /// The timeouts of links.
     pub timing: Timing,
     /// A session with this host's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to

@@ -414,7 +414,6 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                     matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
                 self.name_node(&up.hello.name);
                 self.slots = up.hello.jobs as usize;
-                self.packing = Packing::of_version(up.version);
                 if let Some(caveat) = up
                     .hello
                     .confinement

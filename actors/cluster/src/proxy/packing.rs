@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use flotilla_messages::inputs::{Digest, Effort, MAX_PACK_SIZE, Pack, PackError, Packer};
-use flotilla_messages::wire::OMITTED_DIGESTS_VERSION;
+use flotilla_messages::inputs::{Digest, Effort, MAX_PACK_SIZE, Pack};
 use flotilla_store::inputs::{Packs, SendError, Tree};
 
 /// With this many bytes in its queue, a link is slower than compression: the kernel has as much as it takes.
@@ -26,26 +25,19 @@ const FIRST_STEP: usize = 5;
 /// How packs are made for one peer. Clones share their content.
 #[derive(Clone, Debug)]
 pub(super) struct Packing {
-    omits_digests: bool,
     /// An index of [`STEPS`].
     step: Arc<AtomicUsize>,
 }
 
 impl Default for Packing {
     fn default() -> Self {
-        Self::of_version(0)
+        Self {
+            step: Arc::new(FIRST_STEP.into()),
+        }
     }
 }
 
 impl Packing {
-    /// The packing for a link of this protocol version.
-    pub(super) fn of_version(version: u16) -> Self {
-        Self {
-            omits_digests: version >= OMITTED_DIGESTS_VERSION,
-            step: Arc::new(FIRST_STEP.into()),
-        }
-    }
-
     /// Records that a pack found this many bytes waiting before it. A small pack says nothing: it took no time to make.
     pub(super) fn found_queue(&self, pack: &Pack, bytes: usize) {
         if pack.unpacked as usize >= MAX_PACK_SIZE / 4 {
@@ -64,15 +56,6 @@ impl Packing {
         STEPS[self.step.load(Relaxed)]
     }
 
-    /// Returns a packer whose packs the peer can read.
-    pub(super) fn packer(&self) -> Result<Packer, PackError> {
-        let mut packer = Packer::new()?;
-        if self.omits_digests {
-            packer.omit_digests();
-        }
-        Ok(packer)
-    }
-
     /// Packs the requested blobs, until `take` returns false. Blocks.
     pub(super) fn pack(
         &self,
@@ -81,7 +64,6 @@ impl Packing {
         mut take: impl FnMut(Pack) -> bool,
     ) -> Result<(), SendError> {
         let mut packs = Packs::new(tree, asked)?;
-        *packs.packer() = self.packer()?;
         loop {
             packs.packer().set_effort(self.effort());
             if !packs.next().transpose()?.is_some_and(&mut take) {
@@ -112,17 +94,6 @@ mod tests {
             })
             .unwrap();
         first.unwrap()
-    }
-
-    #[test]
-    fn older_peers_get_all_digests() {
-        let states = |version| {
-            only_pack(&Packing::of_version(version))
-                .unpack()
-                .unwrap()
-                .states_digests()
-        };
-        assert_eq!([6, 7].map(states), [true, false]);
     }
 
     #[test]

@@ -134,7 +134,7 @@ impl Pairing {
 fn candidate(peer: &Peer) -> Candidate {
     Candidate {
         key: peer.fingerprint,
-        name: peer.presence.label.and_then(|label| label.name.shown()),
+        name: peer.presence.label.name.shown(),
         addresses: peer.status_addresses().collect(),
     }
 }

@@ -430,7 +430,7 @@ impl Handler<GetPairingPeers> for PeerRegistry {
         let pairing = |peer: &&Peer| match only {
             Some(only) => peer.fingerprint == only,
             None => {
-                let says_so = peer.presence.label.is_some_and(|label| label.pairing);
+                let says_so = peer.presence.label.pairing;
                 says_so && !self.trusted.contains(peer.fingerprint)
             }
         };

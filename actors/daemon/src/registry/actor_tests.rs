@@ -166,7 +166,7 @@ impl Host {
             unicast_port: 7,
             jobs: 4,
             serial: 0,
-            label: None,
+            label: Default::default(),
         };
         let addresses = vec![
             "127.0.0.2:0".parse().unwrap(),

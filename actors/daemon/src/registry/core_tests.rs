@@ -39,7 +39,7 @@ fn bob(boot: u64, serial: u64) -> Peer {
         unicast_port: 7,
         jobs: 4,
         serial,
-        label: None,
+        label: Default::default(),
     };
     let addresses = vec!["10.0.0.2:0".parse().unwrap()];
     let now = Instant::now();

@@ -64,7 +64,7 @@ impl PeerRecord {
         let announced = self
             .peer
             .as_ref()
-            .and_then(|peer| peer.presence.label?.name.shown());
+            .and_then(|peer| peer.presence.label.name.shown());
         let greeted = self
             .hello
             .as_ref()

@@ -296,10 +296,10 @@ mod tests {
             unicast_port: 7,
             jobs: 4,
             serial: 1,
-            label: Some(Label {
+            label: Label {
                 name: MachineName::new("beta"),
                 pairing: false,
-            }),
+            },
         };
         let addresses = vec!["[::ffff:10.0.0.1]:0".parse().unwrap()];
         let last_heard = Instant::now();

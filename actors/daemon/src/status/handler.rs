@@ -1,6 +1,6 @@
 //! The actor of the Status port.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -10,7 +10,7 @@ use actix::{
     MessageResult, Recipient, ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::activity::{ACTIVITY_VERSION, Activities, Activity};
+use flotilla_messages::port::activity::{Activities, Activity};
 use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
@@ -32,8 +32,6 @@ use crate::{DaemonEvent, Route};
 pub struct StatusHandler {
     core: StatusCore,
     watching: Watching,
-    /// The links whose protocol version has [`WatchMessage`].
-    watchable: BTreeSet<LinkId>,
     dialler: StatusDialler,
     trust: Addr<TrustStore>,
     reports: Recipient<LinkReport>,
@@ -182,7 +180,6 @@ impl StatusHandler {
         Self {
             core,
             watching: Watching::default(),
-            watchable: BTreeSet::new(),
             dialler,
             trust,
             reports,
@@ -303,10 +300,7 @@ impl StatusHandler {
     }
 
     fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
-        for (link, message) in outbox
-            .into_iter()
-            .filter(|(link, _)| self.watchable.contains(link))
-        {
+        for (link, message) in outbox {
             self.send(link, StatusMessage::Watch(message));
         }
     }
@@ -357,9 +351,6 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
         let input = match news.what {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
-                if up.version >= ACTIVITY_VERSION {
-                    self.watchable.insert(link);
-                }
                 Input::Up {
                     link,
                     key: up.peer,
@@ -379,7 +370,6 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
             },
             LinkEvent::Ended(end) => {
                 self.links.remove(&link);
-                self.watchable.remove(&link);
                 self.watching.forget(link);
                 Input::Ended { link, end }
             }

@@ -288,7 +288,7 @@ impl InputStore {
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
         asked_for(unpacked, &job.wanted)?;
         let owner = job.owner;
-        let mut keep = || {
+        let keep = || {
             store
                 .put(owner, pack, unpacked)
                 .map_err(|error| match error {
@@ -298,20 +298,14 @@ impl InputStore {
                     error => error.into(),
                 })
         };
-        let mut lay = || {
+        let lay = || {
             job.laying
                 .iter_mut()
                 .try_for_each(|laying| laying.take(unpacked))
         };
-        if unpacked.states_digests() {
-            // Only the store verifies them.
-            keep()?;
-            lay()?;
-        } else {
-            let (kept, laid) = rayon::join(keep, lay);
-            kept?;
-            laid?;
-        }
+        let (kept, laid) = rayon::join(keep, lay);
+        kept?;
+        laid?;
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
             job.pushed

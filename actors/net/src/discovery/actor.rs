@@ -13,7 +13,7 @@ use flotilla_runtime::shell::{Timed, Timer};
 use super::sockets::Network;
 use super::udp_thread::{DatagramCounters, Received, UdpThread};
 use crate::membership::{
-    Counters, Destination, Effect, Forms, Input, MembershipCore, Peer, Settings, Why,
+    Counters, Destination, Effect, Input, MembershipCore, Peer, Settings, Why,
 };
 
 /// Maximum number of good datagrams that may wait for the actor; further ones are dropped and counted.
@@ -250,13 +250,8 @@ impl Discovery {
             self.core.handle(now, input, &mut effects);
             for effect in effects.drain(..) {
                 let refused = match effect {
-                    Effect::Send {
-                        to,
-                        kind,
-                        interval,
-                        forms,
-                    } => {
-                        self.send(to, kind, interval, forms, context);
+                    Effect::Send { to, kind, interval } => {
+                        self.send(to, kind, interval, context);
                         continue;
                     }
                     Effect::Dial(peer) => {
@@ -300,7 +295,6 @@ impl Discovery {
         to: Destination,
         kind: DatagramKind,
         interval: u16,
-        forms: Forms,
         context: &mut Context<Self>,
     ) {
         let Some(udp_thread) = &self.udp_thread else {
@@ -317,24 +311,12 @@ impl Discovery {
             unicast_port: udp_thread.unicast_port,
             jobs: self.state.jobs,
             serial: self.state.serial,
-            label: Some(Label {
+            label: Label {
                 name: self.announced.name,
                 pairing: self.state.pairing,
-            }),
+            },
         };
-        let plain = Presence {
-            label: None,
-            ..presence
-        };
-        let forms = match forms {
-            Forms::Labelled => &[presence][..],
-            Forms::Plain => &[plain],
-            Forms::Both => &[presence, plain],
-        };
-        if forms
-            .iter()
-            .any(|form| udp_thread.send(to, form.sign(kind, &self.key)).is_err())
-        {
+        if udp_thread.send(to, presence.sign(kind, &self.key)).is_err() {
             log::error!("the discovery thread has stopped; new peers will not be found");
             self.udp_thread = None;
             self.notify(Notice::Failed, context);

@@ -141,7 +141,7 @@ fn announcement_from(seed: u8, sequence: u64, unicast_port: u16) -> Vec<u8> {
         unicast_port,
         jobs: 4,
         serial: 5,
-        label: Some(Label::default()),
+        label: Label::default(),
     };
     presence.sign(DatagramKind::Announce, &key(seed))
 }
@@ -188,7 +188,7 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
             };
             let presence = &peer.presence;
             let seen = (presence.jobs, presence.serial, presence.label);
-            peer.fingerprint == first.name && seen == (9, 7, Some(label))
+            peer.fingerprint == first.name && seen == (9, 7, label)
         })
     };
     second.until("the change is heard", changed).await;

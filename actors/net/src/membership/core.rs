@@ -110,17 +110,6 @@ pub enum Destination {
     One(SocketAddr),
 }
 
-/// The forms of a datagram: older peers read only the one without a [`Label`](flotilla_messages::Label).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Forms {
-    /// With a label.
-    Labelled,
-    /// Without one.
-    Plain,
-    /// One datagram of each.
-    Both,
-}
-
 /// Why a peer is no longer present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
@@ -143,8 +132,6 @@ pub enum Effect {
         kind: DatagramKind,
         /// Maximum number of seconds until the next announcement.
         interval: u16,
-        /// The forms to send it in, all with one sequence.
-        forms: Forms,
     },
     /// Open a link to this peer, unless one exists, and check that it holds the key.
     Dial(Peer),
@@ -178,8 +165,6 @@ struct PlannedReply {
     to: SocketAddr,
     /// The announcement went to this host alone.
     direct: bool,
-    /// The form of the announcement, so that a reply is never larger.
-    forms: Forms,
 }
 
 /// The state machine of membership, without sockets and clock.
@@ -367,7 +352,7 @@ impl MembershipCore {
         }
     }
 
-    /// Handles another copy of a peer's newest datagram, received another way or in another form.
+    /// Handles another copy of a peer's newest datagram, received another way .
     fn heard_again(
         &mut self,
         now: Instant,
@@ -382,7 +367,7 @@ impl MembershipCore {
             if way == Way::Group {
                 entry.by_group = Some(now);
             }
-            let news = entry.learn_label(&datagram.presence) | entry.heard_also_from(from, now);
+            let news = entry.heard_also_from(from, now);
             news.then(|| entry.peer(fingerprint))
         });
         effects.extend(updated.flatten().map(Effect::Updated));
@@ -398,7 +383,7 @@ impl MembershipCore {
         effects: &mut Vec<Effect>,
     ) {
         let fingerprint = datagram.fingerprint;
-        let mut presence = datagram.presence;
+        let presence = datagram.presence;
         let ticket = self.last_ticket + 1;
         let news = self.table.change(fingerprint, |entry| {
             let before = entry.presence;
@@ -407,8 +392,6 @@ impl MembershipCore {
             if arrived {
                 entry.forget_addresses();
             }
-            // The form with a label may be on its way.
-            presence.label = presence.label.or(before.label.filter(|_| !rebooted));
             entry.presence = presence;
             entry.last_heard = now;
             if way == Way::Group {
@@ -447,13 +430,7 @@ impl MembershipCore {
             // A peer that has this host's address in its configuration may receive nothing else from here.
             if direct || arrived {
                 let to = with_port(from, presence.unicast_port);
-                let labelled = datagram.presence.label.is_some();
-                let forms = if labelled {
-                    Forms::Labelled
-                } else {
-                    Forms::Plain
-                };
-                self.reply(now, fingerprint, PlannedReply { to, direct, forms });
+                self.reply(now, fingerprint, PlannedReply { to, direct });
             }
         }
     }
@@ -560,13 +537,12 @@ impl MembershipCore {
         while let Some(first) = self.replies.first_entry()
             && first.key().0 <= now
         {
-            let PlannedReply { to, direct, forms } = first.remove();
+            let PlannedReply { to, direct } = first.remove();
             if direct || self.table.count_proven() <= MAX_TO_REPLY {
                 effects.push(Effect::Send {
                     to: Destination::One(to),
                     kind: DatagramKind::Reply,
                     interval: self.interval,
-                    forms,
                 });
             }
         }
@@ -604,16 +580,10 @@ impl MembershipCore {
                 .live()
                 .any(|(_, entry)| entry.missed_by_group(now)),
         };
-        let old = self
-            .table
-            .live()
-            .any(|(_, entry)| entry.presence.label.is_none());
-        let forms = if old { Forms::Both } else { Forms::Labelled };
         effects.push(Effect::Send {
             to: everyone,
             kind,
             interval,
-            forms,
         });
         // A configured peer may never have been heard.
         let statics = self
@@ -621,12 +591,7 @@ impl MembershipCore {
             .static_peers
             .iter()
             .map(|address| Destination::One(*address));
-        effects.extend(statics.map(|to| Effect::Send {
-            to,
-            kind,
-            interval,
-            forms: Forms::Both,
-        }));
+        effects.extend(statics.map(|to| Effect::Send { to, kind, interval }));
     }
 
     fn dial(&mut self, effects: &mut Vec<Effect>) {

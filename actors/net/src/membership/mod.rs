@@ -21,6 +21,6 @@ mod table;
 mod tests;
 
 pub use core::{
-    Counters, Destination, Effect, Forms, Input, MembershipCore, Settings, Way, Why, retry_delay,
+    Counters, Destination, Effect, Input, MembershipCore, Settings, Way, Why, retry_delay,
 };
 pub use peer::{Contact, Peer};

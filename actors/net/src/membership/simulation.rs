@@ -46,7 +46,7 @@ fn datagram(n: usize, kind: DatagramKind, sequence: u64, interval: u16) -> Datag
         unicast_port: 9993,
         jobs: 4,
         serial: 0,
-        label: Some(Label::default()),
+        label: Label::default(),
     };
     Datagram {
         issuer: [0; 32],

@@ -144,16 +144,6 @@ impl Entry {
         !self.proven && !matches!(self.contact, Contact::Linked | Contact::Dialling)
     }
 
-    /// Takes over what an older datagram, or the same one in its older form, does not state. Returns whether that is
-    /// news.
-    pub(super) fn learn_label(&mut self, presence: &Presence) -> bool {
-        let news = presence.label.is_some() && presence.label != self.presence.label;
-        if news {
-            self.presence.label = presence.label;
-        }
-        news
-    }
-
     pub(super) fn peer(&self, fingerprint: Fingerprint) -> Peer {
         let mut addresses: Vec<SocketAddr> =
             self.addresses.iter().map(|(address, _)| *address).collect();

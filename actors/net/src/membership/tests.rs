@@ -34,7 +34,7 @@ fn presence(boot: u64, sequence: u64) -> Presence {
         unicast_port: 40_000,
         jobs: 4,
         serial: 0,
-        label: Some(Label::default()),
+        label: Label::default(),
     }
 }
 
@@ -158,15 +158,6 @@ fn replies<'a>(effects: impl IntoIterator<Item = &'a Effect>) -> Vec<SocketAddr>
     effects.into_iter().filter_map(reply).collect()
 }
 
-/// Returns the forms of all datagrams of one kind.
-fn forms<'a>(effects: impl IntoIterator<Item = &'a Effect>, wanted: DatagramKind) -> Vec<Forms> {
-    let forms = |effect: &Effect| match effect {
-        Effect::Send { kind, forms, .. } if *kind == wanted => Some(*forms),
-        _ => None,
-    };
-    effects.into_iter().filter_map(forms).collect()
-}
-
 #[test]
 fn strangers_do_not_displace_a_spare_peer() {
     let mut host = Host::new(1);
@@ -177,62 +168,25 @@ fn strangers_do_not_displace_a_spare_peer() {
 }
 
 #[test]
-fn an_older_peer_is_answered_in_its_own_form_and_announced_to_in_both() {
+fn a_new_label_is_news() {
     let mut host = Host::new(8);
-    assert_eq!(
-        forms(
-            host.pass(seconds(1)).iter().map(|(_, e)| e),
-            DatagramKind::Announce
-        ),
-        [Forms::Labelled]
-    );
-    let old = Presence {
-        label: None,
-        ..presence(1, 1)
-    };
-    host.at(
-        seconds(1),
-        heard_as(1, DatagramKind::Announce, old, address(1), Way::Direct),
-    );
-    let later = host.pass(seconds(10));
-    let later = || later.iter().map(|(_, effect)| effect);
-    assert_eq!(forms(later(), DatagramKind::Reply), [Forms::Plain]);
-    let announced = forms(later(), DatagramKind::Announce);
-    assert!(
-        !announced.is_empty() && announced.iter().all(|forms| *forms == Forms::Both),
-        "{announced:?}"
-    );
-}
-
-#[test]
-fn a_label_is_learnt_from_either_form_and_kept_until_a_restart() {
-    let mut host = Host::new(8);
-    let beta = Some(Label {
+    let unnamed = Label::default();
+    let beta = Label {
         name: MachineName::new("beta"),
         pairing: false,
-    });
-    let mut hear = |boot, sequence, label| {
+    };
+    let mut hear = |sequence, label| {
         let presence = Presence {
             label,
-            ..presence(boot, sequence)
+            ..presence(1, sequence)
         };
         let heard = heard_as(1, DatagramKind::Announce, presence, address(1), Way::Group);
         let news = updates(&host.at(seconds(1), heard));
         (news, host.core.peer(name(1)).unwrap().presence.label)
     };
-    assert_eq!(hear(1, 1, None), (1, None));
-    assert_eq!(
-        hear(1, 1, beta),
-        (1, beta),
-        "the same datagram in its other form"
-    );
-    assert_eq!(hear(1, 1, None), (0, beta));
-    assert_eq!(hear(1, 2, None), (0, beta));
-    assert_eq!(
-        hear(2, 1, None),
-        (1, None),
-        "it may run an older program now"
-    );
+    assert_eq!(hear(1, unnamed), (1, unnamed));
+    assert_eq!(hear(2, beta), (1, beta));
+    assert_eq!(hear(3, beta), (0, beta));
 }
 
 /// Regression: on a network with IPv6 only, peers were known by link-local addresses alone.

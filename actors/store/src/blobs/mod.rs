@@ -10,8 +10,7 @@
 //! The mtime of a blob or pack is the time of its last use.
 //!
 //! Small blobs are not unpacked into files: creating a file costs as much as all other work for a blob, and the
-//! workspace has to create one anyway. A pack is kept or evicted as a whole. (A store of an earlier version, with a
-//! file for each small blob, is used as it is.)
+//! workspace has to create one anyway. A pack is kept or evicted as a whole.
 //!
 //! A file gets its name only after all blobs in it have been verified against their digests. Nothing is synced to disk,
 //! so a power failure may leave a named file empty or torn. Therefore packs and large blobs are verified whenever they

@@ -208,23 +208,10 @@ impl BlobStore {
         let (here, new): (Vec<_>, Vec<_>) = unpacked
             .parts()
             .partition(|part| self.ledger.home(&part.digest).is_some());
-        // Another owner was faster. Whole blobs are verified even so: the caller lays them out.
+        // Another owner was faster.
         here.iter()
             .for_each(|part| self.abandon_one(owner, part.digest));
         let (whole, pieces): (Vec<_>, Vec<_>) = new.into_iter().partition(PackPart::is_whole);
-        if unpacked.states_digests() {
-            let again = here.par_iter().filter(|part| part.is_whole());
-            whole
-                .par_iter()
-                .chain(again)
-                .try_for_each(|part| match Digest::of(part.bytes) {
-                    actual if actual == part.digest => Ok(()),
-                    actual => Err(BlobError::NotItsDigest {
-                        claimed: part.digest,
-                        actual,
-                    }),
-                })?;
-        }
         if whole.is_empty() {
         } else if whole.len() == unpacked.parts().len() {
             self.keep_pack(pack, unpacked)?;

@@ -82,12 +82,15 @@ fn incoming(dir: &Path) -> usize {
 }
 
 #[test]
-fn a_blob_that_another_job_has_just_stored_is_verified_too() {
+fn a_whole_blob_is_stored_under_its_own_digest_whatever_its_sender_claims() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    let digest = put(&mut store, b"good");
-    let taken = take(&mut store, Owner(2), &[claimed(digest, b"evil")]);
-    assert!(matches!(taken, Err(BlobError::NotItsDigest { .. })));
+    let good = put(&mut store, b"good");
+    let engine = Digest::of(b"the engine");
+    let lies = [claimed(good, b"evil"), claimed(engine, b"malware")];
+    take(&mut store, Owner(2), &lies).unwrap();
+    assert_eq!(store.read(&good).unwrap().as_deref(), Some(&b"good"[..]));
+    assert_eq!(store.missing([engine, Digest::of(b"malware")]), [engine]);
 }
 
 #[test]
@@ -114,25 +117,18 @@ fn blobs_survive_a_restart_and_only_missing_ones_are_requested() {
 }
 
 #[test]
-fn a_blob_that_is_not_its_digest_is_refused_and_leaves_nothing() {
+fn a_blob_in_pieces_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     let lie = Digest::of(b"the engine");
-    let error = take(&mut store, ME, &[whole(b"good"), claimed(lie, b"malware")]).unwrap_err();
-    assert!(matches!(error, BlobError::NotItsDigest { claimed, .. } if claimed == lie));
-    assert_eq!(error.fault(), Fault::Sender);
-    assert_eq!(store.missing([lie, Digest::of(b"good")]).len(), 2);
-    assert!(packs(dir.path()).is_empty());
-    // For a blob in pieces, it is detected at the last piece.
     let [front, back] = halves(b"malware in pieces").map(|part| PackPart {
         digest: lie,
         ..part
     });
     take(&mut store, ME, &[front]).unwrap();
-    assert!(matches!(
-        take(&mut store, ME, &[back]),
-        Err(BlobError::NotItsDigest { .. })
-    ));
+    let error = take(&mut store, ME, &[back]).unwrap_err();
+    assert!(matches!(error, BlobError::NotItsDigest { claimed, .. } if claimed == lie));
+    assert_eq!(error.fault(), Fault::Sender);
     assert_eq!(store.missing([lie]), [lie]);
     assert!(!file(dir.path(), &lie).exists());
     assert_eq!(incoming(dir.path()), 0);
@@ -329,7 +325,6 @@ fn small_blobs_beside_a_piece_have_files_of_their_own() {
     assert_eq!(packs(dir.path()).len(), 0);
     let all = [&b"small"[..], b"a large blob", b"another"];
     drop(store);
-    // The same layout as in a store of an earlier version.
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     for bytes in all {
         assert_eq!(

@@ -13,7 +13,7 @@ use std::{fs, io};
 use flotilla_messages::inputs::Digest;
 use flotilla_os::sealed::{self, Magic, array, take};
 
-const MAGIC: Magic = *b"FLWORK\0\x02";
+const MAGIC: Magic = *b"FLLAID\0\x01";
 
 /// The values by which a change of a file is detected. Times are in nanoseconds since the epoch. Nobody can set ctime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -227,7 +227,7 @@ impl Daemon {
             unicast_port: 1,
             jobs,
             serial,
-            label: None,
+            label: Default::default(),
         };
         let issuer = KEYS[room.here].0.verifying_key().to_bytes();
         let datagram = Datagram {

@@ -151,7 +151,7 @@ impl Node {
                     unicast_port: 1,
                     jobs,
                     serial,
-                    label: Some(Label::default()),
+                    label: Label::default(),
                 };
                 self.outputs
                     .push(Output::Datagram(to, presence.sign(kind, &self.key)));
