@@ -44,7 +44,9 @@ fn listed(ran: &Ran) -> BTreeSet<String> {
 fn a_classic_tree_runs_green_on_the_built_in_shell() {
     let tree = classic();
     let ran = tree.run(&["-j1", "-p", "verbose", "--shell", "builtin"]);
-    assert_snapshot!("classic_run", tree.transcript(&ran));
+    // A tree without a build is tested for this machine's architecture.
+    let transcript = tree.transcript(&ran).replace("arm64.", "x64.");
+    assert_snapshot!("classic_run", transcript);
 }
 
 #[test]

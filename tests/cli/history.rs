@@ -27,6 +27,36 @@ fn run(tree: &Fixture, args: &[&str]) -> Ran {
     ran
 }
 
+/// Runs the tree, and returns its tests with their seconds, the longest first. A busy machine adds to every `sleep`, so
+/// the history is compared with these.
+fn measure(tree: &Fixture, args: &[&str]) -> (Ran, Vec<String>, Vec<f64>) {
+    let file = tree.path("r.json");
+    let ran = run(
+        tree,
+        &[args, &["--json-test-results", file.to_str().unwrap()]].concat(),
+    );
+    let results = json(&file);
+    let slowest = results["slowest_tests"].as_array().unwrap().iter();
+    let (names, seconds): (Vec<_>, Vec<_>) = slowest
+        .map(|test| {
+            let name = test["name"].as_str().unwrap().replace("mjsunit/", "");
+            (name, test["duration"].as_f64().unwrap())
+        })
+        .unzip();
+    assert!(seconds[0] >= 0.4 && seconds[1] >= 0.2, "{results:#}");
+    (ran, names, seconds)
+}
+
+/// Asserts that a printed number is these seconds, rounded to a tenth or better.
+#[track_caller]
+fn is_about(printed: &str, seconds: f64) {
+    let number: f64 = printed.trim().parse().unwrap();
+    assert!(
+        (number - seconds).abs() < 0.06,
+        "{printed} is not {seconds}"
+    );
+}
+
 /// Returns the tests in the order in which they were placed.
 fn placed(ran: &Ran) -> Vec<String> {
     let lines = ran.stdout();
@@ -44,24 +74,18 @@ fn placed(ran: &Ran) -> Vec<String> {
 #[test]
 fn the_longest_of_the_last_run_come_first() {
     let tree = tree();
-    let first = run(&tree, &["--explain"]);
+    let (first, longest, seconds) = measure(&tree, &["--explain"]);
     assert_eq!(placed(&first), ["a", "b", "c", "d"], "{}", first.all());
     assert!(!first.stdout().contains("(est. "), "{}", first.all());
     assert_eq!(first.stderr(), "");
     assert!(file(&tree).exists());
     let second = run(&tree, &["--explain"]);
-    assert_eq!(placed(&second)[..2], ["b", "c"], "{}", second.all());
-    let line = "scheduled mjsunit/b (default) locally: ";
-    let said = second
-        .stdout()
-        .lines()
-        .find(|said| said.starts_with(line))
-        .unwrap()
-        .to_owned();
-    assert!(
-        said.contains("(est. 0.4 s)") || said.contains("(est. 0.5 s)"),
-        "{said}"
-    );
+    assert_eq!(placed(&second)[..2], longest[..2], "{}", second.all());
+    let start = format!("scheduled mjsunit/{} (default) locally: ", longest[0]);
+    let out = second.stdout();
+    let said = out.lines().find(|line| line.starts_with(&start)).unwrap();
+    let (_, estimate) = said.split_once("(est. ").unwrap();
+    is_about(estimate.split_once(" s)").unwrap().0, seconds[0]);
     assert_eq!(second.stderr(), "");
     // Another configuration has no durations of these tests.
     let other = run(&tree, &["--explain", "--extra-flags=--jitless"]);
@@ -344,7 +368,7 @@ fn the_slowest_tests_are_listed_in_order() {
     let none = recall(&tree, &["slowest"]);
     assert_eq!(none.code(), Some(2), "{}", none.all());
     assert!(none.stderr().contains("no history: "), "{}", none.all());
-    run(&tree, &[]);
+    let (_, longest, seconds) = measure(&tree, &[]);
     let all = recall(&tree, &["slowest"]);
     assert_eq!(
         (all.code(), told(&all).len()),
@@ -352,17 +376,19 @@ fn the_slowest_tests_are_listed_in_order() {
         "{}",
         all.all()
     );
-    assert_eq!(told(&all)[..2], ["b", "c"]);
+    assert_eq!(told(&all)[..2], longest[..2]);
     assert!(
         all.stdout().starts_with(&format!("{CONFIGURATION}:\n")),
         "{}",
         all.all()
     );
-    assert!(
-        all.stdout().contains("0.4")
-            && all
-                .stdout()
-                .contains(" s  mjsunit/b (default): PASS (1 run)")
+    let end = format!(" s  mjsunit/{} (default): PASS (1 run)", longest[0]);
+    let out = all.stdout();
+    is_about(
+        out.lines()
+            .find_map(|line| line.strip_suffix(&end))
+            .unwrap(),
+        seconds[0],
     );
     let two = recall(&tree, &["slowest", "-n", "2"]);
     assert_eq!(
@@ -374,9 +400,11 @@ fn the_slowest_tests_are_listed_in_order() {
         "{}",
         two.all()
     );
+    let mut chosen = told(&all);
+    chosen.retain(|name| name == "c" || name == "d");
     assert_eq!(
         told(&recall(&tree, &["slowest", "mjsunit/c", "mjsunit/d*"])),
-        ["c", "d"]
+        chosen
     );
     assert_eq!(
         told(&recall(&tree, &["slowest", "webkit"])),

@@ -309,7 +309,7 @@ fn rounds_go_on_until_a_test_fails() {
     let tree = Fixture::with(&[("a", "exit 0")]);
     let script = "n=$(cat \"$0.count\" 2>/dev/null || echo 0); n=$((n + 1)); echo $n >\"$0.count\"; [ $n -lt 3 ]";
     tree.test("b", script);
-    let ran = run(&tree, &["--until-fail"]);
+    let ran = run(&tree, &["--until-fail", "--no-sorting"]);
     assert_eq!(
         (ran.code(), count(&tree, "b")),
         (Some(1), 3),

@@ -225,7 +225,7 @@ impl Fixture {
         shell.args(["-c", command]).output().unwrap()
     }
 
-    /// Replaces what differs from run to run in a text, for a snapshot: paths, times and seeds.
+    /// Replaces what differs between runs and between machines, for a snapshot: paths, times and seeds.
     pub fn redact(&self, text: &str) -> String {
         let mut text = text
             .replace(self.root().to_str().unwrap(), "[root]")
@@ -236,6 +236,9 @@ impl Fixture {
                 r#"\b(time|timestamp|hostname|uuid)="[^"]*""#,
                 r#"$1="[$1]""#,
             ),
+            (r#""queued" value="[^"]*""#, r#""queued" value="[time]""#),
+            (r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", "[date]"),
+            (r"/\S*bin/sh\b", "[sh]"),
             (r"(seed[= ])-?\d+", "$1[seed]"),
         ] {
             text = Regex::new(pattern)
