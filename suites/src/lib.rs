@@ -1,22 +1,31 @@
-//! Finds the tests of a tree on disk and turns them into test cases: which tests run, and how each one is judged.
+//! Finds the tests of a tree on disk and turns them into test cases: which tests run, and how each
+//! one is judged.
 //!
-//! [`Tree::open`] reads the files that select and shape tests. The [`Tree`] is then a lazy source of test cases
-//! ([`flotilla_messages::Cases`]). The steps are split into these wings:
+//! [`Tree::open`] reads the files that select and shape tests. The [`Tree`] is then a lazy source
+//! of test cases ([`flotilla_messages::Cases`]), and [`Products`] combines the trees of several
+//! builds into one such source.
 //!
-//! | wing | holds |
-//! |---|---|
-//! | [`syntax`] | parsers for text: the part of Python that is data, globs, shell words, frontmatter, filters |
-//! | `kit` | options, errors, and small types that all wings share |
-//! | [`expectations`] | status files and other files of expectations |
-//! | `files` | finds the tests on disk |
-//! | `kind` | the traits that a kind of suite implements |
-//! | `v8` | the rules of V8's own runner by version, the contents of a V8 tree and its build, and V8's suites |
-//! | `test262` | test262 without V8: frontmatter, hosts, selection |
-//! | [`custom`] | suites described by their own `suite.toml`, which no version of V8 knows |
-//! | `node` | the tests of a Node.js checkout, on Node or another runtime |
-//! | `plan` | from a tree to test cases |
+//! ```no_run
+//! use flotilla_messages::Cases;
+//! use flotilla_suites::{Options, Tree};
 //!
-//! A wing imports only wings above it in this table; `tests/architecture` checks it.
+//! let tree = Tree::open(Options {
+//!     root: "/src/v8".into(),
+//!     tests: vec!["mjsunit/array-*".into()],
+//!     ..Options::default()
+//! })?;
+//! for entry in tree.entries() {
+//!     let case = tree.case(entry.id)?;
+//!     println!("{}", case.relative_argv().join(" "));
+//! }
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! There are four kinds of suites, side by side: those of V8 (`v8`), a checkout of test262
+//! (`test262`), those of Node.js (`node`), and suites that describe themselves in a `suite.toml`
+//! ([`custom`]). `kind` is the interface that they implement, and `plan` turns any of them into
+//! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
+//! [`syntax`] has the parsers, and `kit` has the options and errors.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -35,12 +44,12 @@ pub use files::select::Unmatched;
 pub use kind::{Bound, Conventions, Labels, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ReadError};
-pub use kit::facts::{ChangedFiles, FilterFacts};
-pub use kit::node_options::{FlakyTests, NodeOptions};
-pub use kit::options::{Filter, Framework, Listings, Options, Shell};
-pub use kit::shard::Shard;
-pub use kit::warming::Warming;
+pub use kit::options::{
+    ChangedFiles, Filter, FilterFacts, FlakyTests, Framework, Listings, NodeOptions, Options,
+    Shard, Shell, Warming,
+};
 pub use node::{NodeStatus, Runtime};
+pub use plan::choose::Wanted;
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instance::Listed;
@@ -53,9 +62,8 @@ pub use plan::provenance::{
 };
 pub use plan::repeats::Repeats;
 pub use plan::tree::{Gaps, Tree};
-pub use plan::wanted::Wanted;
 pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;
-pub use syntax::text::shlex::split as split_words;
+pub use syntax::shlex::split as split_words;
 pub use test262::{Edition, Frontmatter, Hints, Host, SUITE as TEST262, area, proposed};
 pub use v8::host_arch;

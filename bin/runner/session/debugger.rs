@@ -5,7 +5,7 @@ use flotilla_messages::{CaseId, Cases};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
 use flotilla_report::Console;
-use flotilla_suites::syntax::text::shlex::{self, SplitError};
+use flotilla_suites::syntax::shlex::{self, SplitError};
 
 use crate::helper_process;
 use crate::runner::tree::environment;

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use flotilla_messages::{Arg, Checks, ExitRule, Expectation, Judge, Program, TestCase};
 
 use super::config::CustomKind;
-use super::custom_test::{CustomTest, RUN_DISABLED, is_disabled};
-use super::opening::FILE;
-use super::places::{SuitePlaces, no_value_message};
+use super::find::{CustomTest, RUN_DISABLED, is_disabled};
+use super::loader::FILE;
 use super::suite::CustomSuite;
-use super::template::{Hole, Values};
+use super::template::{Hole, SuitePlaces, Values, no_value_message};
 use crate::expectations::Outcomes;
-use crate::kind::FileError;
-use crate::kind::TestError;
-use crate::kind::{CaseContext, OwnFlags, PreparedTest, Source, TestFlags, TestKey};
+use crate::kind::{
+    CaseContext, FileError, OwnFlags, PreparedTest, Source, TestError, TestFlags, TestKey,
+};
 use crate::kit::error::ReadError;
-use crate::syntax::frontmatter::{self, Quirks};
+use crate::syntax::frontmatter;
+use crate::syntax::frontmatter::Quirks;
 
 /// The values of the placeholders in the command of one test.
 struct OfTest<'a> {

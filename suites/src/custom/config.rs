@@ -1,18 +1,19 @@
-//! The contents of a `suite.toml`.
+//! The contents of a `suite.toml`, parsed and checked.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use flotilla_judge::{matches_anything, pattern_problem};
 use flotilla_messages::{Compare, ExitRule, Patterns, SkipRule, Stream};
 use toml::Spanned;
 
 use super::keys::{RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawStream, SuiteToml};
 use super::patterns::FilePatterns;
 use super::template::{Allowed, Hole, Template};
-use super::words;
-use crate::expectations::table::{Expect, OneOrMany, seconds, toml_problem};
+use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
+use crate::syntax::shlex;
 
 /// A parsed and checked `suite.toml`.
 #[derive(Clone, Debug)]
@@ -154,7 +155,7 @@ impl Config {
             .chain(&raw.list)
             .chain(&raw.setup)
             .chain(of_tests);
-        let operators = commands.flat_map(|command| words::operators(text, command));
+        let operators = commands.flat_map(|command| operators(text, command));
         let warnings = operators.map(|problem| {
             let Diagnostic { line, message, .. } = problem.located(path, text);
             format!("{}:{line}: {message}", path.display())
@@ -206,18 +207,18 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
                 .as_ref()
                 .ok_or_else(|| missing("program", "gtest"))?;
             CustomKind::GoogleTest {
-                program: words::path(text, program, PROGRAM_HOLES)?,
+                program: parse_path(text, program, PROGRAM_HOLES)?,
             }
         }
         RawKind::List => {
             let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
             CustomKind::List {
-                list: words::command(text, list, SUITE_HOLES)?,
+                list: parse_command(text, list, SUITE_HOLES)?,
             }
         }
     };
     let command = match (&raw.command, default) {
-        (Some(command), _) => words::command(text, command, allowed)?,
+        (Some(command), _) => parse_command(text, command, allowed)?,
         (None, Some(default)) => {
             let words: Vec<_> = default
                 .split(' ')
@@ -287,7 +288,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         setup: raw
             .setup
             .as_ref()
-            .map(|setup| words::command(text, setup, SUITE_HOLES))
+            .map(|setup| parse_command(text, setup, SUITE_HOLES))
             .transpose()?,
         setup_timeout: raw
             .setup_timeout
@@ -380,7 +381,7 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         None => None,
         // The path need not contain a placeholder: all tests may have the same expected output.
         Some(path) => Some((
-            words::path(text, path, holes)?,
+            parse_path(text, path, holes)?,
             Compare {
                 stream,
                 by_line: raw.compare == RawCompare::Lines,
@@ -397,13 +398,13 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
     Ok(JudgeConfig {
         exit,
         expected,
-        stdout: words::patterns(&raw.stdout, &raw.stdout_not)?,
-        stderr: words::patterns(&raw.stderr, &raw.stderr_not)?,
+        stdout: patterns(&raw.stdout, &raw.stdout_not)?,
+        stderr: patterns(&raw.stderr, &raw.stderr_not)?,
         test262: raw.test262.is_some_and(Spanned::into_inner),
         skip: SkipRule {
             exit_code: skip_exit_code,
-            stdout: words::expressions(&raw.skip_stdout)?,
-            stderr: words::expressions(&raw.skip_stderr)?,
+            stdout: expressions(&raw.skip_stdout)?,
+            stderr: expressions(&raw.skip_stderr)?,
         },
         leaks_fail: raw.leak == RawLeak::Fail,
     })
@@ -420,6 +421,113 @@ fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> 
         }
         _ => Ok(code.into()),
     }
+}
+
+/// Parses a command: a string that is split as by a shell, or a list of words.
+///
+/// # Errors
+/// An unclosed quotation mark, an invalid placeholder, or an empty command.
+pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<Template, Problem> {
+    let mut words: Vec<(usize, String)> = Vec::new();
+    for item in &value.texts {
+        let start = item.span().start;
+        let whole = item.get_ref();
+        if value.is_list {
+            words.push((start, whole.clone()));
+        } else {
+            let split =
+                shlex::split(whole).map_err(|error| Problem::new(start, error.to_string()))?;
+            words.extend(
+                split
+                    .into_iter()
+                    .map(|word| (place_in(text, &item.span(), &word), word)),
+            );
+        }
+    }
+    if words.is_empty() {
+        let at = value.texts.first().map_or(0, |item| item.span().start);
+        return Err(Problem::new(at, "the command is empty"));
+    }
+    Template::read(text, &words, allowed)
+}
+
+/// Words that only a shell would act on.
+const OPERATORS: [&str; 11] = [
+    "|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "|&",
+];
+
+/// Returns a warning for each word of a command that only a shell would act on, with its position.
+pub fn operators(text: &str, value: &OneOrMany) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for item in &value.texts {
+        let whole = item.get_ref();
+        let words = if value.is_list {
+            vec![whole.clone()]
+        } else {
+            shlex::split(whole).unwrap_or_default()
+        };
+        for word in words
+            .iter()
+            .filter(|word| OPERATORS.contains(&word.as_str()))
+        {
+            // In quotes, it is meant as a word.
+            if whole.split_whitespace().any(|bare| bare == word) {
+                let message =
+                    format!("'{word}' is passed as an argument: no shell runs the command");
+                found.push(Problem::new(place_in(text, &item.span(), word), message));
+            }
+        }
+    }
+    found
+}
+
+/// Parses a path with placeholders.
+///
+/// # Errors
+/// An invalid placeholder.
+pub fn parse_path(
+    text: &str,
+    value: &Spanned<String>,
+    allowed: Allowed,
+) -> Result<Template, Problem> {
+    Template::read(
+        text,
+        &[(value.span().start, value.get_ref().clone())],
+        allowed,
+    )
+}
+
+/// Parses regular expressions that must match, and others that must not.
+///
+/// # Errors
+/// An invalid regular expression, with its position.
+pub fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns, Problem> {
+    Ok(Patterns {
+        required: expressions(required)?,
+        forbidden: expressions(forbidden)?,
+    })
+}
+
+/// Parses regular expressions.
+///
+/// # Errors
+/// An invalid regular expression, or one that says nothing as it matches any text, with its position.
+pub fn expressions(value: &OneOrMany) -> Result<Vec<String>, Problem> {
+    let texts = value
+        .texts
+        .iter()
+        .map(|item| match pattern_problem(item.get_ref()) {
+            None if matches_anything(item.get_ref()) => Err(Problem::new(
+                item.span().start,
+                "this pattern matches any text, even none",
+            )),
+            None => Ok(item.get_ref().clone()),
+            Some(why) => Err(Problem::new(
+                item.span().start,
+                format!("invalid regular expression: {why}"),
+            )),
+        });
+    texts.collect()
 }
 
 #[cfg(test)]

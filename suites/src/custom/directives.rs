@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flotilla_messages::with_bytes_shown;
 
-use crate::syntax::text::shlex;
+use crate::syntax::shlex;
 
 /// The names of all directives.
 const KEYS: [&str; 5] = [

@@ -7,12 +7,11 @@ use std::path::Path;
 use flotilla_messages::{Arg, shell_words};
 
 use super::config::{Config, CustomKind};
-use super::custom_test::{CustomTest, is_disabled};
-use super::opening::{CustomOpening, FILE};
-use super::places::{SuitePlaces, no_value_message};
-use super::template::{Hole, Template, Values};
+use super::loader::{CustomOpening, FILE};
+use super::template::{Hole, SuitePlaces, Template, Values, no_value_message};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
-use crate::files::binary::{self, ListedBy};
+use crate::files::binary;
+use crate::files::binary::ListedBy;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::Source;
 use crate::kit::error::{ListError, OpenError};
@@ -244,6 +243,28 @@ pub fn stem(path: &str) -> &str {
         Some(dot) if dot > 0 => &path[..file + dot],
         _ => path,
     }
+}
+
+/// A test of a custom suite.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CustomTest {
+    /// The test's name within the suite.
+    pub name: String,
+    /// The test's file, in suites of files.
+    pub file: Option<Arg>,
+    /// The source that `--cat` shows.
+    pub source: Source,
+}
+
+/// GoogleTest does not run tests and cases whose names begin like this.
+const DISABLED: &str = "DISABLED_";
+/// The option that makes GoogleTest run them.
+pub const RUN_DISABLED: &str = "--gtest_also_run_disabled_tests";
+
+/// True if GoogleTest runs this test only with [`RUN_DISABLED`].
+pub fn is_disabled(name: &str) -> bool {
+    name.split(['.', '/'])
+        .any(|part| part.starts_with(DISABLED))
 }
 
 #[cfg(test)]

@@ -1,19 +1,27 @@
-//! Recognizes and opens custom suites.
+//! Recognizes and opens a custom suite: finds its program and its tests, and reads its
+//! expectations.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
+use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
 use flotilla_os::ReadRoot;
 
-use super::config::CustomKind;
+use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
+use super::find;
 use super::find::stem;
-use super::open::config;
-use super::opening::{CustomOpening, FILE, has_file};
+use super::suite::CustomSuite;
+use super::template::{Hole, SuitePlaces, Template, no_value_message};
+use crate::expectations::table::OneOrMany;
+use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
+use crate::files::read;
 use crate::files::select::Pattern;
-use crate::kind::{Candidate, Loader};
-use crate::kind::{RunFacts, Typed};
-use crate::kit::error::OpenError;
+use crate::kind::{Candidate, Loader, Opened, RunFacts, Typed, VariantChoice};
+use crate::kit::error::{OpenError, ReadError};
+use crate::kit::place::Place;
+use crate::syntax::python::Problem;
 
 /// Opens directories that have a `suite.toml` as suites, in a tree of any kind.
 #[derive(Debug)]
@@ -116,4 +124,275 @@ impl Loader for CustomLoader {
 /// Returns whether a directory has a [`FILE`]. One that cannot be read counts: opening the suite reports the error.
 pub fn is_suite(dir: &Path, _name: &str) -> bool {
     dir.join(FILE).symlink_metadata().is_ok()
+}
+
+/// The file that makes a directory a custom suite.
+pub const FILE: &str = "suite.toml";
+
+/// Returns whether a directory has a [`FILE`]. One that cannot be seen counts too, as does one that is not a readable
+/// file: reading it will report the error.
+pub fn has_file(dir: &Path) -> bool {
+    let absent = [ErrorKind::NotFound, ErrorKind::NotADirectory];
+    dir.join(FILE)
+        .symlink_metadata()
+        .err()
+        .is_none_or(|error| !absent.contains(&error.kind()))
+}
+
+/// Inputs for opening a custom suite.
+pub struct CustomOpening<'a> {
+    /// The facts that all tests of the run share.
+    pub run: &'a RunFacts,
+    /// The suite's name.
+    pub name: &'a str,
+    /// The suite's directory.
+    pub dir: &'a Place,
+    /// The tree's root.
+    pub root: &'a ReadRoot,
+    /// The variables and variants for which expectations are read.
+    pub reading: Reading<'a>,
+    /// True if all tests of the suite were requested.
+    pub is_whole: bool,
+}
+
+impl CustomOpening<'_> {
+    /// Returns the program for the first word of a command: the engine, a path, or a name that is looked up in PATH.
+    ///
+    /// # Errors
+    /// A placeholder without a value.
+    pub(crate) fn program(&self, word: &Template, places: &SuitePlaces) -> Result<Program, Hole> {
+        match (word.only(), word.text()) {
+            (Some(Hole::Shell), _) => return Ok(self.run.engine()),
+            (_, Some(name)) if !name.contains('/') => {
+                return Ok(Program::Shell(Arg::Text(crate::kit::on_path(name))));
+            }
+            (_, Some(path)) => {
+                return Ok(Program::Shell(Arg::below(
+                    self.root,
+                    &normalize(&self.root.join(path)),
+                )));
+            }
+            _ => {}
+        }
+        let filled = word
+            .fill(places)?
+            .into_iter()
+            .next()
+            .unwrap_or(Arg::Text(String::new()));
+        Ok(Program::Shell(match filled {
+            Arg::Embedded { .. } => Arg::below(self.root, Path::new(&filled.resolve(self.root))),
+            other => other,
+        }))
+    }
+}
+
+/// Reads a suite's `suite.toml`. Returns its contents with the text.
+///
+/// # Errors
+/// The file cannot be read, or is invalid.
+pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError> {
+    let path = dir.join(FILE);
+    let text = with_bytes_shown(&read(root, &path)?).into_owned();
+    Ok((Config::read(shown(root, &path), &text)?, text))
+}
+
+fn shown<'a>(root: &Path, path: &'a Path) -> &'a Path {
+    path.strip_prefix(root).unwrap_or(path)
+}
+
+impl CustomOpening<'_> {
+    /// Opens the suite: finds its tests on disk or runs the program that lists them, and reads its expectations.
+    ///
+    /// # Errors
+    /// An invalid file of the suite, a placeholder without a value, or a failure to list the tests.
+    pub fn open(&self, (config, text): (Config, String)) -> Result<Opened, OpenError> {
+        let file = self.dir.path().join(FILE);
+        let refuse = |reason: String| OpenError::Suite {
+            file: shown(self.root, &file).into(),
+            reason,
+        };
+        let no_value = |hole| refuse(no_value_message(hole));
+        let below = |path: &Path| Arg::below(self.root, &normalize(path));
+        let test_dir = Place::new(self.root, &self.dir.path().join(&config.dir));
+        if !test_dir.path().is_dir() {
+            return Err(refuse(format!(
+                "no such directory: {}",
+                test_dir.path().display()
+            )));
+        }
+        let mut places = SuitePlaces {
+            root: self.root.clone(),
+            suite: below(self.dir.path()),
+            dir: below(test_dir.path()),
+            build: self.run.program_dir().as_deref().map(below),
+            shell: match self.run.engine() {
+                Program::Shell(shell) => Some(shell),
+                Program::Builtin => None,
+            },
+            program: None,
+        };
+        if let CustomKind::GoogleTest { program } = &config.kind {
+            let filled = self.program(program, &places).map_err(no_value)?;
+            places.program = match filled {
+                Program::Shell(path) => Some(path),
+                Program::Builtin => None,
+            };
+        }
+        let (first, args) = config.command.clone().split_first();
+        let program = if first.varies_by_test() {
+            None
+        } else {
+            Some(self.program(&first, &places).map_err(no_value)?)
+        };
+        // A placeholder of the suite that has no value here has none for any test.
+        args.fill(&places).map_err(no_value)?;
+
+        let status = self.status()?;
+        let naming = || Naming::Within(self.name.into());
+        let setup = config
+            .setup
+            .clone()
+            .map(|setup| self.setup(setup, &config, &places));
+        let setup = setup.transpose().map_err(no_value)?;
+        let of_tests = |text: &str, command: &OneOrMany| {
+            let at = command.texts.first().map_or(0, |word| word.span().start);
+            let template = parse_command(text, command, SUITE_HOLES)?;
+            let setup = self.setup(template, &config, &places);
+            setup.map_err(|hole| Problem::new(at, no_value_message(hole)))
+        };
+        let tables = table::entries(
+            shown(self.root, &file),
+            &text,
+            naming(),
+            &config.expect,
+            self.reading,
+            &|command| of_tests(&text, command),
+        );
+        let tables = tables.map_err(|problem| problem.located(shown(self.root, &file), &text))?;
+        let expect_file = self.expect_file(naming(), &of_tests)?;
+        let own = [&tables]
+            .into_iter()
+            .chain(&expect_file)
+            .flat_map(|file| &file.entries);
+        let setups = setup
+            .iter()
+            .chain(own.filter_map(|entry| entry.settings.setup.as_ref()))
+            .cloned()
+            .collect();
+        let listing = find::TestListing {
+            opening: self,
+            config: &config,
+            places: &places,
+            test_dir: &test_dir,
+        };
+        let find::FoundTests {
+            listed,
+            disabled,
+            mut warnings,
+        } = listing.find(&refuse)?;
+        warnings.extend_from_slice(&config.warnings);
+        if self.is_whole {
+            let names = listed.iter().map(|test| test.name.as_str());
+            let files = std::iter::once(&tables).chain(&expect_file);
+            warnings.extend(files.flat_map(|file| file.unmatched(self.name, names.clone())));
+        }
+        let more = disabled
+            .into_iter()
+            .chain([tables])
+            .chain(expect_file)
+            .collect();
+        // If the command passes the engine to another program, the engine is needed as well.
+        let engine = args.has(Hole::Shell).then(|| self.run.engine());
+        let suite = CustomSuite {
+            probe: matches!(config.kind, CustomKind::GoogleTest { .. })
+                .then_some("--gtest_list_tests"),
+            variants: VariantChoice {
+                only: if config.variants {
+                    Vec::new()
+                } else {
+                    vec!["default".into()]
+                },
+                ..VariantChoice::default()
+            },
+            program_of_test: program.is_none().then_some(first),
+            program: program.unwrap_or(Program::Builtin),
+            engine,
+            setup,
+            setups,
+            listed,
+            on_predictable_build: self.run.build.is_predictable,
+            dir: self.dir.clone(),
+            test_dir,
+            config,
+            places,
+            args,
+        };
+        Ok(Opened {
+            suite: Some(Box::new(Arc::new(suite))),
+            status,
+            more,
+            warnings,
+            ..Opened::default()
+        })
+    }
+
+    /// Returns a setup command with its placeholders filled.
+    ///
+    /// # Errors
+    /// A placeholder without a value.
+    fn setup(
+        &self,
+        command: Template,
+        config: &Config,
+        places: &SuitePlaces,
+    ) -> Result<SetupCommand, Hole> {
+        let (first, rest) = command.split_first();
+        Ok(SetupCommand {
+            program: self.program(&first, places)?,
+            args: rest.fill(places)?,
+            env: config.env.clone(),
+            unset_env: config.unset_env.clone(),
+            timeout: config.setup_timeout,
+        })
+    }
+
+    /// Reads `NAME.status`, if it exists. It uses the language of newer trees, even in an old tree.
+    fn status(&self) -> Result<StatusFile, OpenError> {
+        let path = self.dir.path().join(format!("{}.status", self.name));
+        let reading = Reading {
+            vocabulary: Vocabulary::Modern,
+            syntax: Syntax::Python,
+            keywords: None,
+            ..self.reading
+        };
+        match text_if_there(self.root, &path)? {
+            Some(text) => Ok(StatusFile::read(shown(self.root, &path), &text, reading)?),
+            None => Ok(StatusFile::default()),
+        }
+    }
+
+    /// Reads `NAME.expect.toml`, if it exists. `setup` reads a setup command in a text.
+    fn expect_file(
+        &self,
+        naming: Naming,
+        setup: &dyn Fn(&str, &OneOrMany) -> Result<SetupCommand, Problem>,
+    ) -> Result<Option<EntryFile>, OpenError> {
+        let path = self.dir.path().join(format!("{}.expect.toml", self.name));
+        let Some(text) = text_if_there(self.root, &path)? else {
+            return Ok(None);
+        };
+        let setup = |command: &OneOrMany| setup(&text, command);
+        Ok(Some(table::read(
+            shown(self.root, &path),
+            &text,
+            naming,
+            self.reading,
+            &setup,
+        )?))
+    }
+}
+
+fn text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, OpenError> {
+    let bytes = root.read_if_there(path).map_err(ReadError::at(path))?;
+    Ok(bytes.map(|bytes| with_bytes_shown(&bytes).into_owned()))
 }

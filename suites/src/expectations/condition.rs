@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_messages::nearest::{hint, nearest};
+
 use crate::syntax::python::expr::Comparison;
 use crate::syntax::python::{Expr, Kind, Problem};
-use flotilla_messages::nearest::{hint, nearest};
 
 /// A variable's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +144,7 @@ impl Variables {
 pub enum Truth {
     /// The condition holds or does not hold, in all variants alike.
     Known(bool),
-    /// It is unknown whether the condition holds, because of this problem.
+    /// This problem leaves open whether the condition holds.
     Unknown(Problem),
     /// Evaluation reached the name `variant`, and no variant was given.
     NeedsVariant,

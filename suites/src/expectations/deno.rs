@@ -93,7 +93,7 @@ fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<
             entry.settings.retries = Some(RETRIES);
         }
         "exitCode" if value.as_number_lit().is_none_or(|code| code.value != "0") => {
-            entry.outcomes = fails
+            entry.outcomes = fails;
         }
         "flaky" | "exitCode" | "output" => {}
         "timeoutMs" => {
@@ -164,9 +164,9 @@ fn string(value: &Value<'_>) -> Result<String, Problem> {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::entries::Layer;
-    use super::super::{Expectations, StatusFile, Subject};
     use super::*;
+    use crate::expectations::entries::Layer;
+    use crate::expectations::{Expectations, StatusFile, Subject};
 
     #[test]
     fn listed_tests_run_as_their_keys_say_and_others_are_skipped() {

@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::nearest::{hint, nearest};
+
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
-use super::test_settings::TestSettings;
-use crate::syntax::text::glob::Glob;
-use flotilla_messages::nearest::{hint, nearest};
+use super::table::TestSettings;
+use crate::syntax::glob::Glob;
 
 /// One of the two modes of a test262 test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,9 +25,9 @@ const EXTENSIONS: [&str; 2] = [".js", ".mjs"];
 /// A test whose expectations are looked up.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a> {
-    /// Its name within its suite.
+    /// The test's name within its suite.
     pub name: &'a str,
-    /// Its file, in a suite where `a.js` and `a.mjs` are two tests of one name.
+    /// The test's file, in a suite where `a.js` and `a.mjs` are two tests of one name.
     pub file: Option<&'a str>,
 }
 
@@ -46,7 +47,7 @@ pub struct Entry {
     pub quoted: bool,
     /// The condition under which the entry holds, as written; empty if it always holds.
     pub condition: String,
-    /// Its line, from 1.
+    /// The entry's line, from 1.
     pub line: usize,
     /// The words that it sets.
     pub outcomes: Outcomes,
@@ -159,7 +160,7 @@ pub struct EntryFile {
     pub plain: bool,
     /// True if a star is special only at a name's end, and no other character is special, as in V8's own files.
     pub literal: bool,
-    /// Its entries, in the file's order.
+    /// The file's entries, in the file's order.
     pub entries: Vec<Entry>,
     /// The entry for tests that no other entry matches.
     pub unlisted: Option<Entry>,

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::entries::{Entry, Layer, Subject};
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
-use super::test_settings::TestSettings;
+use super::table::TestSettings;
 
 /// The expectations for one suite: its own status file, overridden by the layers given on top of it.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct AppliedRule<'a> {
     pub condition: &'a str,
     /// The file that contains it.
     pub file: &'a Path,
-    /// Its line, from 1.
+    /// The rule's line, from 1.
     pub line: usize,
     /// The words that it sets.
     pub outcomes: Outcomes,
@@ -221,9 +221,9 @@ impl std::fmt::Display for AppliedRule<'_> {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::entries::{EntryFile, Half, Naming};
-    use super::super::{Reading, Syntax, Variables, Vocabulary};
     use super::*;
+    use crate::expectations::entries::{EntryFile, Half, Naming};
+    use crate::expectations::{Reading, Syntax, Variables, Vocabulary};
 
     fn expectations(status: &str, layers: &[Vec<Entry>]) -> Expectations {
         let mut variables = Variables::default();

@@ -14,13 +14,13 @@
 //! - The outcomes that several sections set under one name are joined by the plain union.
 //! - `||` means the same as a comma among outcomes. `&&` binds no tighter than `||`, and `if` binds tighter than both.
 
-use super::condition::{Variable, Variables};
-use super::file::StatusFile;
-use super::outcomes::{Outcomes, Vocabulary};
-use super::reading::Reading;
-use super::rules::{Rule, SourceRule};
-use crate::syntax::python::Problem;
 use flotilla_messages::nearest::{hint, nearest};
+
+use super::condition::{Variable, Variables};
+use super::file::{Rule, SourceRule, StatusFile};
+use super::outcomes::{Outcomes, Vocabulary};
+use super::reader::Reading;
+use crate::syntax::python::Problem;
 
 /// The maximum number of operators and parentheses in one expression.
 const MAX_OPERATORS: usize = 64;
@@ -391,8 +391,8 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::super::reading::Syntax;
     use super::*;
+    use crate::expectations::reader::Syntax;
     use crate::syntax::python::Diagnostic;
 
     fn try_read(text: &str) -> Result<StatusFile, Diagnostic> {

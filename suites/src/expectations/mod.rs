@@ -1,37 +1,191 @@
-//! Status files: what a tree expects of its tests (V8 9.2 `tools/testrunner/local/statusfile.py`).
+//! What a tree and its users expect of tests (V8 9.2 `tools/testrunner/local/statusfile.py`).
 //!
-//! A status file is one Python literal: a list of `[condition, {rule: outcomes}]`. [`condition`] evaluates the
-//! conditions over the [`Variables`] of a run, [`file`](mod@file) has the joined rules, and [`outcomes`] has the words
-//! of a rule. Until 2012, status files had a line-based syntax of their own ([`lines`]).
+//! A status file is one Python literal: a list of `[condition, {rule: outcomes}]`. [`condition`]
+//! evaluates the conditions over the [`Variables`] of a run, [`file`](mod@file) has the joined
+//! rules, and [`outcomes`] has the words of a rule. Until 2012, status files had a line-based
+//! syntax of their own ([`lines`]).
 //!
-//! Other expectations ([`table`], [`plain`], [`jsc`], [`deno`]) are [`entries`], which may also have [`TestSettings`]; [`layers`] puts them on top of a suite's own
-//! status file.
+//! Files given with `--expectations` may have other formats too ([`table`], [`plain`], [`jsc`],
+//! [`deno`]). All of them become [`entries`], which may also have [`TestSettings`]; [`layers`] puts
+//! them on top of a suite's own status file.
+
+use std::path::Path;
+
+use crate::syntax::python::Diagnostic;
 
 pub mod condition;
 pub mod deno;
 pub mod entries;
 pub mod file;
-mod given;
 pub mod jsc;
 pub mod layers;
 pub mod lines;
-pub mod list_lines;
 pub mod outcomes;
 pub mod plain;
-mod read;
 mod reader;
-mod reading;
-mod rules;
 pub mod table;
-mod test_settings;
 
 pub use condition::{Variable, Variables};
 pub use entries::{Entry, EntryFile, Naming, Subject};
-pub use file::StatusFile;
-pub(crate) use given::given;
-pub use given::may_be_plain_list;
+pub use file::{Rule, SourceRule, StatusFile};
 pub use layers::{AppliedRule, Expectations};
 pub use outcomes::{Outcomes, Vocabulary};
-pub use reading::{Reading, Syntax};
-pub use rules::{Rule, SourceRule};
-pub use test_settings::TestSettings;
+pub use reader::{Reading, Syntax};
+pub use table::TestSettings;
+
+/// The format of an expectations file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    /// A V8 status file.
+    Status,
+    /// `[[expect]]` tables.
+    Table,
+    /// A plain list.
+    Plain,
+    /// The format of JavaScriptCore's test262 runner.
+    Jsc,
+    /// Deno's list of Node's tests.
+    Deno,
+}
+
+/// Returns a file's format, by its extension or otherwise by its first significant line.
+fn form(path: &Path, text: &str) -> Form {
+    match path.extension().and_then(|extension| extension.to_str()) {
+        Some("status") => return Form::Status,
+        Some("toml") => return Form::Table,
+        Some("txt" | "list") => return Form::Plain,
+        Some("yaml" | "yml") => return Form::Jsc,
+        Some("jsonc") => return Form::Deno,
+        _ => {}
+    }
+    let mut lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !(line.is_empty() || line.starts_with('#')));
+    match lines.next() {
+        Some(line) if line == "{" || line.starts_with("{\"") => Form::Deno,
+        Some("---") => Form::Jsc,
+        Some(line) if line.starts_with("[[expect") => Form::Table,
+        Some(line) if line == "[" || line.starts_with("[[") || line.starts_with("[ALWAYS") => {
+            Form::Status
+        }
+        _ => Form::Plain,
+    }
+}
+
+/// Returns whether a plain list with this name would be read as one.
+pub fn may_be_plain_list(path: &Path) -> bool {
+    form(path, "") == Form::Plain
+}
+
+/// Reads an expectations file. If the file is named after a suite, as in `SUITE.status` or `SUITE.expect.toml`, it
+/// contains names within that suite, like the suites' own files. In any other file, names begin with the suite.
+///
+/// # Errors
+/// A syntax error or invalid content, with its position.
+pub(crate) fn read_given(
+    path: &Path,
+    text: &str,
+    suites: &[&str],
+    reading: Reading<'_>,
+) -> Result<EntryFile, Diagnostic> {
+    // Some editors begin a file with a mark of its encoding.
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let name = path
+        .file_name()
+        .and_then(|name| name.to_str())
+        .unwrap_or_default();
+    let of_suite = [".status", ".expect.toml"]
+        .iter()
+        .find_map(|end| name.strip_suffix(end));
+    let naming = match of_suite.filter(|suite| suites.contains(suite)) {
+        Some(suite) => Naming::Within(suite.into()),
+        None => Naming::Across,
+    };
+    match form(path, text) {
+        Form::Status => {
+            StatusFile::read(path, text, reading).map(|file| EntryFile::from_status(&file, naming))
+        }
+        Form::Table => table::read(path, text, naming, reading, &table::no_setup),
+        Form::Plain => plain::read(path, text, naming).map(|mut file| {
+            file.find_variants(reading.all_variants, reading.selected);
+            EntryFile {
+                plain: true,
+                ..file
+            }
+        }),
+        Form::Deno => deno::read(path, text),
+        Form::Jsc => jsc::read(path, text, naming),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_files_name_or_beginning_says_its_form() {
+        let form = |name: &str, text: &str| form(Path::new(name), text);
+        assert_eq!(form("a.status", "x"), Form::Status);
+        assert_eq!(form("a.toml", "[\n"), Form::Table);
+        assert_eq!(form("a.txt", "[a]*"), Form::Plain);
+        assert_eq!(form("known", "# c\n\n[\n[ALWAYS, {"), Form::Status);
+        assert_eq!(form("known", "[[ALWAYS, {}]]"), Form::Status);
+        assert_eq!(form("known", "# c\n[[expect]]\n"), Form::Table);
+        assert_eq!(form("known", "[ab]*/x FAIL"), Form::Plain);
+        assert_eq!(form("expectations.yaml", "# c\n---\n"), Form::Jsc);
+        assert_eq!(form("known", "# c\n---\n"), Form::Jsc);
+        assert_eq!(form("known", ""), Form::Plain);
+    }
+
+    #[test]
+    fn unknown_names_in_a_given_status_file_are_reported() {
+        let mut variables = Variables::default();
+        variables.allow_unknown();
+        let reading = Reading {
+            variables: &variables,
+            all_variants: &["default"],
+            selected: &["default"],
+            vocabulary: Vocabulary::Modern,
+            syntax: Syntax::Python,
+            keywords: None,
+        };
+        let file = read_given(
+            Path::new("s.status"),
+            "[\n['brand_new', {'a': [FAIL]}],\n]",
+            &["s"],
+            reading,
+        )
+        .unwrap();
+        let [warning] = file.warnings.as_slice() else {
+            panic!("{:?}", file.warnings)
+        };
+        assert!(
+            warning.starts_with("s.status:2: ")
+                && warning.ends_with("ignored in a file for --expectations"),
+            "{warning}"
+        );
+    }
+
+    #[test]
+    fn a_file_called_like_a_suite_is_about_it_alone() {
+        let variables = Variables::default();
+        let reading = Reading {
+            variables: &variables,
+            all_variants: &["default"],
+            selected: &["default"],
+            vocabulary: Vocabulary::Modern,
+            syntax: Syntax::Python,
+            keywords: None,
+        };
+        let naming = |name: &str, text: &str| {
+            read_given(Path::new(name), text, &["s", "t"], reading)
+                .unwrap()
+                .naming
+        };
+        assert_eq!(naming("x/s.status", "[]"), Naming::Within("s".into()));
+        assert_eq!(naming("x/s.expect.toml", ""), Naming::Within("s".into()));
+        assert_eq!(naming("x/u.status", "[]"), Naming::Across);
+        assert_eq!(naming("x/s.txt", ""), Naming::Across);
+    }
+}

@@ -219,7 +219,9 @@ mod tests {
 
     #[test]
     fn expected_outcomes_have_v8s_order() {
-        use Outcome::{Crash, Fail, Pass};
+        use Outcome::Crash;
+        use Outcome::Fail;
+        use Outcome::Pass;
         for (words, strict, expected) in [
             ("", false, vec![Pass]),
             ("PASS SLOW", false, vec![Pass]),

@@ -1,14 +1,15 @@
-//! Reads the rules from a status file's text.
+//! Reads the rules from a status file's text, in the context of one run.
 
 use std::collections::HashMap;
+use std::path::Path;
 
-use super::condition::Truth;
-use super::file::StatusFile;
-use super::outcomes::{Outcomes, Vocabulary};
-use super::reading::{ALWAYS, Reading};
-use super::rules::{Rule, SourceRule};
-use crate::syntax::python::{Expr, Kind, Problem, parse};
 use flotilla_messages::nearest::{hint, nearest};
+
+use super::condition::{Truth, Variables};
+use super::file::{Rule, Rules, SourceRule, StatusFile};
+use super::lines;
+use super::outcomes::{Outcomes, Vocabulary};
+use crate::syntax::python::{Diagnostic, Expr, Kind, Problem, parse};
 
 /// Converts byte offsets to line numbers, from 1. Contains the offset of each newline.
 pub(super) struct Lines(Vec<usize>);
@@ -452,4 +453,90 @@ fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
             "expected a string, a name, a list or a dictionary",
         )),
     }
+}
+
+impl StatusFile {
+    /// Reads a status file's text.
+    ///
+    /// A section whose condition depends on the variant is evaluated for all variants of the tree. So a broken one is
+    /// found whichever variants are selected.
+    ///
+    /// # Errors
+    /// The first syntax or evaluation error, with its position.
+    pub fn read(path: &Path, text: &str, reading: Reading<'_>) -> Result<Self, Diagnostic> {
+        let file = Self {
+            path: path.into(),
+            per_variant: vec![Rules::default(); reading.selected.len()],
+            may: (
+                Rules::default(),
+                vec![Rules::default(); reading.selected.len()],
+            ),
+            ..Self::default()
+        };
+        let result = match reading.syntax {
+            Syntax::Python => {
+                let mut reader = Reader {
+                    text,
+                    reading,
+                    lines: Lines::new(text),
+                    file,
+                };
+                reader.read().map(|()| reader.file)
+            }
+            Syntax::Lines => lines::read(file, text, reading),
+        };
+        result.map_err(|problem| problem.located(path, text))
+    }
+}
+
+/// The condition that always holds. It is the only condition that is written without quotes.
+pub(super) const ALWAYS: &str = "ALWAYS";
+
+/// The context in which a status file is read.
+#[derive(Clone, Copy, Debug)]
+pub struct Reading<'a> {
+    /// The variables that conditions can use.
+    pub variables: &'a Variables,
+    /// All variants that the tree defines.
+    pub all_variants: &'a [&'a str],
+    /// The variants of this run. Rules refer to them by index.
+    pub selected: &'a [&'a str],
+    /// The words that the tree's version accepts.
+    pub vocabulary: Vocabulary,
+    /// The syntax that the version uses for its status files.
+    pub syntax: Syntax,
+    /// The words that the tree's own runner accepts, if the tree states them. They take precedence over `vocabulary`
+    /// when a word is checked.
+    pub keywords: Option<&'a [String]>,
+}
+
+impl Reading<'_> {
+    /// True if status files may use `word`.
+    pub(super) fn knows(&self, word: &str) -> bool {
+        match self.keywords {
+            Some(keywords) => keywords.iter().any(|known| known == word),
+            None => word == ALWAYS || self.vocabulary.word(word).is_some(),
+        }
+    }
+
+    /// Returns the error message for a word that status files may not use.
+    pub(super) fn unknown_word(&self, word: &str) -> String {
+        if let Some(versions) = Outcomes::known_to(word) {
+            return format!("unknown outcome '{word}': it exists only in {versions}");
+        }
+        let words: Vec<&str> = match self.keywords {
+            Some(keywords) => keywords.iter().map(String::as_str).collect(),
+            None => self.vocabulary.words().chain([ALWAYS]).collect(),
+        };
+        format!("unknown outcome '{word}'{}", hint(nearest(word, words)))
+    }
+}
+
+/// The syntax of status files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Syntax {
+    /// A Python literal.
+    Python,
+    /// Lines `[ CONDITION ]` and `TEST: OUTCOMES`, as V8 used until 2012: [`lines`](super::lines).
+    Lines,
 }

@@ -1,22 +1,22 @@
 //! Expectations as TOML: `[[expect]]` tables, in a file of their own or in a `suite.toml`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde::de::{self, Deserializer, SeqAccess, Visitor};
+use flotilla_messages::name::unquote;
+use flotilla_messages::{SetupCommand, TestCase, TestGroup};
+use serde::de::{Deserializer, SeqAccess, Visitor};
+use serde::{Deserialize, de};
 use toml::Spanned;
 
 use super::condition::Truth;
 use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
 use super::plain::{unknown_word, word};
-use super::reading::Reading;
-use super::test_settings::TestSettings;
+use super::reader::Reading;
 use crate::syntax::python::{Diagnostic, Problem, parse};
-use flotilla_messages::SetupCommand;
-use flotilla_messages::name::unquote;
 
 /// An `[[expect]]` table. It needs one of the keys besides `tests`, `when` and `reason`, or its tests are expected to fail.
 #[derive(Clone, Debug, Deserialize)]
@@ -332,12 +332,77 @@ fn holds(
     }
 }
 
+/// The settings that a table gives to its tests. Those that are not set stay as the suite has them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TestSettings {
+    /// The time limit, to which no factor applies.
+    pub timeout: Option<Duration>,
+    /// How often a test runs again after an unexpected outcome.
+    pub retries: Option<u32>,
+    /// The group of tests that never run at the same time.
+    pub group: Option<String>,
+    /// The command that must have succeeded before.
+    pub setup: Option<SetupCommand>,
+    /// Further variables.
+    pub env: BTreeMap<String, String>,
+}
+
+impl TestSettings {
+    /// True if nothing is set.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns these settings, where they are not set those `below`.
+    pub fn over(self, below: Self) -> Self {
+        Self {
+            timeout: self.timeout.or(below.timeout),
+            retries: self.retries.or(below.retries),
+            group: self.group.or(below.group),
+            setup: self.setup.or(below.setup),
+            env: below.env.into_iter().chain(self.env).collect(),
+        }
+    }
+
+    /// Returns the test's group, as the scheduler knows it.
+    pub fn test_group(&self) -> Option<TestGroup> {
+        self.group.as_deref().map(TestGroup::named)
+    }
+
+    /// Returns those that are set, such as `retries = 2`.
+    pub fn described(&self) -> Vec<String> {
+        let settings = [
+            self.timeout
+                .map(|timeout| format!("timeout = {}", timeout.as_secs_f64())),
+            self.retries.map(|retries| format!("retries = {retries}")),
+            self.group.as_ref().map(|group| format!("group = {group}")),
+            self.setup
+                .as_ref()
+                .map(|setup| format!("setup = {}", setup.relative_argv().join(" "))),
+        ];
+        let env = self
+            .env
+            .iter()
+            .map(|(name, value)| format!("env = {name}={value}"));
+        settings.into_iter().flatten().chain(env).collect()
+    }
+
+    /// Applies the settings to a test case.
+    pub fn apply(self, case: &mut TestCase) {
+        case.timeout = self.timeout.unwrap_or(case.timeout);
+        case.env.extend(self.env);
+        case.retries = self.retries.or(case.retries);
+        case.group = self.group.or_else(|| case.group.take());
+        case.setup = self.setup.map(Box::new).or_else(|| case.setup.take());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::{Syntax, Variables, Vocabulary};
     use super::*;
+    use crate::expectations::{Syntax, Variables, Vocabulary};
 
     fn file(text: &str) -> Result<EntryFile, String> {
         let mut variables = Variables::default();

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::syntax::text::glob::Glob;
 use flotilla_messages::name::typed;
 use flotilla_messages::nearest::nearest;
+
+use crate::syntax::glob::Glob;
 
 /// A selection of tests as typed, after groups are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,9 +25,9 @@ pub struct Selector {
 pub enum Origin {
     /// The user named it.
     Named,
-    /// It is one of a group, or of all suites.
+    /// The suite is one of a group, or of all suites.
     Group,
-    /// It is one of those in which the user's pattern for whole names may match: `*array*`.
+    /// The suite is one of those in which the user's pattern for whole names may match: `*array*`.
     Pattern,
 }
 

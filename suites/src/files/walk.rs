@@ -47,7 +47,7 @@ impl WalkRules {
 
 /// A test file.
 pub struct FoundFile<'a> {
-    /// Its path below the walk's root, without the extension, with `/` between components. Bytes that are not UTF-8 are
+    /// The file's path below the walk's root, without the extension, with `/` between components. Bytes that are not UTF-8 are
     /// [escaped](with_bytes_shown).
     pub name: &'a str,
     /// The index of its extension in [`WalkRules::extensions`].
@@ -134,6 +134,9 @@ pub fn walk(
                     .any(|dir| name.as_os_str() == dir.as_str())
             });
         }
+        // A broken link is read as a file, because nothing says what it led to. If its name looks
+        // like that of a directory in which selected tests could be, it is an error: the run would
+        // silently lack all of those tests.
         for (file, dangles) in &files {
             let text = text_of(file);
             let dangles = *dangles && !has_extension(&text) && rules.walks(file);
@@ -179,6 +182,9 @@ pub fn walk(
                 continue;
             }
             let path = directory.path.join(&name);
+            // Each directory carries the links that were followed on the way to it. A link whose
+            // target contains any of the directories that these links lie in would lead in a
+            // circle.
             let links = if is_link {
                 match directory.follow(&path) {
                     Ok(Some(links)) => Some(links),

@@ -10,9 +10,8 @@ use flotilla_os::ReadRoot;
 
 use crate::expectations::{Syntax, Variables, Vocabulary};
 use crate::kit::error::OpenError;
-use crate::kit::options::{Options, Shell, split_option};
+use crate::kit::options::{Options, Sharding, Shell, split_option};
 use crate::kit::owned;
-use crate::kit::shard::Sharding;
 
 /// The variant that every tree has, and the group of suites that runs if none is named.
 pub const DEFAULT: &str = "default";

@@ -1,39 +1,234 @@
-//! The interface that every kind of suite implements: the wing between the tree and the kinds.
+//! The interface that every kind of tree and suite implements.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `suite_kind` | [`SuiteKind`]: an open suite, and [`PreparedTest`]: one of its tests, after its source was read |
-//! | `opening` | [`Loader`]: how a kind recognises its trees and suites, and opens them |
-//! | `context` | [`CaseContext`]: inputs for building the test case of one instance |
-//! | `variants` | the variants that a suite's tests run in |
-//! | `needs` | what another machine needs to run a suite |
-//! | `labels` | a test's area, features and places in the specification |
-//! | `missing` | programs that are not built |
-//! | `runner_query` | how the tree's own runner is asked what it would run |
+//! A run meets a kind in four steps. A [`TreeKind`] reads the tree and works out the [`RunFacts`].
+//! As a [`Loader`], it recognises the directories of its suites and opens them. Each open suite is
+//! a [`SuiteKind`], which names its tests. A test whose source was read is a [`PreparedTest`],
+//! which makes the test case of each of its instances.
 //!
-//! Each kind is a folder (`v8::suites`, `test262`, `custom`). `plan::kinds` lists them, and nothing else in `plan`
-//! names one (`tests/architecture` checks it). To add a kind, add a folder with a [`Loader`] and a [`SuiteKind`], and a
-//! line in `plan::kinds`.
+//! To add a kind, implement these traits in a new folder and name it in `plan::kinds`. Many suites
+//! need no new kind: a `suite.toml` can describe them.
 
-pub mod context;
-pub mod facts;
-pub mod labels;
-pub mod missing;
-pub mod needs;
-pub mod opening;
-pub mod runner_query;
-pub mod suite_kind;
-pub mod variants;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fmt, fs};
 
-pub use context::{CaseContext, TERM_GRACE, TestFlags};
+use crate::expectations::{EntryFile, Reading, StatusFile};
+use crate::files::python::PythonScript;
+use crate::files::select::{Pattern, Selector};
+use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::place::Place;
+
+mod facts;
+mod suite;
+
 pub use facts::{Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants};
-pub use labels::{Labels, Scoring};
-pub use missing::Missing;
-pub use needs::{Bound, EMPTY, Engine, Needs};
-pub use opening::{Candidate, Loader, Opened, Opening, TreeKind, Typed, any_suite};
-pub use runner_query::RunnerQuery;
-pub use suite_kind::{
-    FileError, OwnFlags, PreparedTest, SkippedByHost, Source, Strictness, SuiteKind, TestError,
-    TestKey, TestRef,
+pub use suite::{
+    Bound, CaseContext, EMPTY, Engine, FileError, Labels, Needs, OwnFlags, PreparedTest, Scoring,
+    SkippedByHost, Source, Strictness, SuiteKind, TERM_GRACE, TestError, TestFlags, TestKey,
+    TestRef, VariantChoice,
 };
-pub use variants::VariantChoice;
+
+/// Recognises the suites of one kind by their directories, and prepares them for opening.
+pub trait Loader: fmt::Debug + Send + Sync {
+    /// Returns whether the directory `dir`, whose suite is called `name`, is a suite of this kind.
+    fn recognizes(&self, dir: &Path, name: &str) -> bool;
+
+    /// Returns the pattern for the tests that a typed path in such a suite's directory selects, or `None` if it selects
+    /// none.
+    fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern>;
+
+    /// Returns what must be known about a suite before it is opened, or `None` if the directory is not a suite of this
+    /// kind.
+    ///
+    /// # Errors
+    /// An error in the files that describe the suite.
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError>;
+}
+
+/// A tree of some kind, read for one run. It loads the suites that are native to it.
+pub trait TreeKind: Loader {
+    /// Returns the facts that all tests of the run share.
+    fn facts(&self) -> &Arc<RunFacts>;
+
+    /// Returns warnings about the tree, its build, and options that have no effect in it.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Returns what was not understood in a tree that is newer than the known versions.
+    ///
+    /// # Errors
+    /// The build does not fit the tree, so that no test can be planned.
+    fn doubts(&self) -> Result<Vec<String>, OpenError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the suite's name if the whole tree is one suite. The suite's directory is then the root.
+    fn only_suite(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the selectors for one of TESTS that has a form of this kind's own. `suites` are those of the tree.
+    fn selectors(&self, _text: &str, _suites: &[String]) -> Option<Vec<Selector>> {
+        None
+    }
+
+    /// Looks at one of TESTS before it is resolved. Returns a warning if the tree's own runner ignores it.
+    ///
+    /// # Errors
+    /// The text is malformed by this kind's rules.
+    fn check_typed(&self, _text: &str, _suites: &[String]) -> Result<Option<String>, OpenError> {
+        Ok(None)
+    }
+
+    /// Returns what a word that names no suite may have been meant to select, in a form of this kind's own.
+    fn nearest(&self, _word: &str, _suites: &[String]) -> Option<String> {
+        None
+    }
+
+    /// Returns why a suite that the tree lists in the group `default` is not in it for this build.
+    fn why_not_by_default(&self, _suite: &str) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns why the engine refuses these flags in this variant, if it does. The test is then expected to fail.
+    fn contradiction(&self, _variant: Option<&str>, _flags: TestFlags<'_>) -> Option<String> {
+        None
+    }
+
+    /// Returns the question that makes the tree's own runner list the selected tests.
+    ///
+    /// # Errors
+    /// The tree has no runner that can be asked.
+    fn query(&self, _selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        Err(OwnRunnerError::Missing)
+    }
+}
+
+/// Returns whether `is_suite` holds for any entry of `root/test`. It gets the entry's path and name.
+pub fn any_suite(root: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
+    let mut entries = fs::read_dir(root.join("test"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    entries.any(|entry| is_suite(&entry.path(), &entry.file_name().to_string_lossy()))
+}
+
+/// A path that the user typed.
+#[derive(Clone, Copy, Debug)]
+pub struct Typed<'a> {
+    /// The path.
+    pub path: &'a Path,
+    /// The path relative to the suite's directory; empty for the directory itself. In a tree that is one suite, the
+    /// text as typed.
+    pub inside: &'a str,
+    /// True if the text has the form of a printed name, `suite/name`. A test of that name then wins over a file or a
+    /// directory with that path; otherwise they win.
+    pub is_name: bool,
+}
+
+/// A function that opens a suite.
+pub type Open<'a> = Box<dyn FnOnce(&Opening<'_>) -> Result<Opened, OpenError> + 'a>;
+
+/// A suite that was requested, before it is opened.
+pub struct Candidate<'a> {
+    /// The suite's name.
+    pub name: String,
+    /// The suite's directory.
+    pub dir: PathBuf,
+    /// True if the suite cannot run without a build, even in a run that uses another engine.
+    pub needs_build: bool,
+    /// A variant in which the tests run even if it is not selected.
+    pub also: Option<String>,
+    /// Opens the suite.
+    pub open: Open<'a>,
+}
+
+impl fmt::Debug for Candidate<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Candidate")
+            .field("name", &self.name)
+            .field("dir", &self.dir)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Inputs for opening a suite that its kind does not know itself.
+#[derive(Debug)]
+pub struct Opening<'a> {
+    /// The suite's name.
+    pub name: &'a str,
+    /// The suite's directory.
+    pub dir: Place,
+    /// The context in which the suite's expectations are read.
+    pub reading: Reading<'a>,
+    /// True if only groups selected the suite, not its name. Tests whose programs are not built are then left out.
+    pub by_group: bool,
+    /// True if all tests of the suite were requested.
+    pub is_whole: bool,
+    /// The index of [`Candidate::also`] among the run's variants.
+    pub also: Option<usize>,
+}
+
+/// A suite after opening.
+#[derive(Debug, Default)]
+pub struct Opened {
+    /// The suite; `None` if its program is not built, or if it is refused.
+    pub suite: Option<Box<dyn SuiteKind>>,
+    /// Why it is refused, with its name. The other suites run, but the run fails.
+    pub refused: Option<String>,
+    /// The suite's own status file.
+    pub status: StatusFile,
+    /// Further expectations from the suite's directory; later files override earlier ones.
+    pub more: Vec<EntryFile>,
+    /// Programs that are not built and whose tests are left out.
+    pub missing: Vec<Missing>,
+    /// Warnings for the user.
+    pub warnings: Vec<String>,
+    /// Warnings about what was not understood in a tree that is newer than the known versions.
+    pub not_understood: Vec<String>,
+}
+
+/// A question to a tree's own runner.
+pub struct RunnerQuery {
+    /// The runner, relative to the root.
+    pub runner: &'static str,
+    /// The script that asks it. It takes the suites to leave out, separated by commas, and then [`Self::args`].
+    pub script: PythonScript,
+    /// The runner's options and tests that mean the same as those of the run.
+    pub args: Vec<OsString>,
+    /// Whether the tree has the build without which the runner lists nothing.
+    pub is_built: bool,
+    /// The suites of which the runner lists all tests, because it has no way to select the requested ones.
+    pub widened: Vec<String>,
+}
+
+/// A program that tests need and that is not built.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Missing {
+    /// The suite whose tests need it.
+    pub suite: String,
+    /// The program's path, relative to the root.
+    pub program: String,
+    /// The ninja target that builds it.
+    pub target: String,
+    /// The build's directory, relative to the root.
+    pub dir: String,
+}
+
+/// Formats as `cctest: out/x64.release/cctest is not built (ninja -C out/x64.release cctest)`.
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            suite,
+            program,
+            target,
+            dir,
+        } = self;
+        write!(
+            f,
+            "{suite}: {program} is not built (ninja -C {dir} {target})"
+        )
+    }
+}

@@ -11,9 +11,9 @@ use serde::Serialize;
 pub struct Cause {
     /// What it is, in words.
     pub what: String,
-    /// Its file, relative to the root if it is below it.
+    /// The cause's file, relative to the root if it is below it.
     pub file: Option<String>,
-    /// Its line in that file, from 1.
+    /// The cause's line in that file, from 1.
     pub line: Option<usize>,
 }
 
@@ -27,7 +27,7 @@ impl Cause {
         }
     }
 
-    /// The same on this line of a file.
+    /// Places the cause on this line of a file.
     pub(crate) fn at(self, file: &Path, line: usize) -> Self {
         Self {
             file: Some(file.display().to_string()),
@@ -36,7 +36,7 @@ impl Cause {
         }
     }
 
-    /// The same on the first line of a file that has `marker` and `word` and is no comment of Python or TOML. Unchanged
+    /// Places the cause on the first line of a file that has `marker` and `word` and is no comment of Python or TOML. Unchanged
     /// if there is none: the word is then built in, or computed.
     pub(crate) fn found_in(self, root: &ReadRoot, file: &Path, marker: &str, word: &str) -> Self {
         let text = root.read(file).unwrap_or_default();

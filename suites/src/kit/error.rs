@@ -3,10 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::syntax::filter::FilterError;
-use crate::syntax::python::Diagnostic;
 use flotilla_messages::nearest::hint;
 use flotilla_messages::{Exit, ListOutput, with_bytes_shown};
+
+use crate::syntax::filter::FilterError;
+use crate::syntax::python::Diagnostic;
 
 /// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
 #[derive(Debug, thiserror::Error)]

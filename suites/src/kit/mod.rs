@@ -1,30 +1,61 @@
-//! Options, errors, and small types that all wings share.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `options` | [`Options`](options::Options): the options with which a tree is opened |
-//! | `cause` | where a flag or a skip comes from |
-//! | `error` | errors that can occur before any test runs |
-//! | `facts` | what `--filter` asks about tests that the tree does not know |
-//! | `parallel` | work on several threads, with the results in order |
-//! | `place` | directories whose files become arguments |
-//! | `search_path` | lookup of programs in PATH |
-//! | `shard` | shards of all tests |
+//! Options, errors, and small helpers that all parts of the crate share.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub mod cause;
 pub mod error;
-pub mod facts;
 #[cfg(test)]
 pub mod for_tests;
-pub mod node_options;
 pub mod options;
-pub mod parallel;
 pub mod place;
-pub mod search_path;
-pub mod shard;
-pub mod warming;
 
 /// Copies texts into a list of strings.
 pub fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).into()).collect()
+}
+
+/// Calls `each` with every item and its index, on up to `threads` threads, of which this is one. Returns the results in
+/// the order of the items.
+pub fn map_in_parallel<I: Sync, T: Send>(
+    items: &[I],
+    threads: usize,
+    each: impl Fn(usize, &I) -> T + Sync,
+) -> Vec<T> {
+    let next = AtomicUsize::new(0);
+    let take = || {
+        let index = next.fetch_add(1, Ordering::Relaxed);
+        Some((index, each(index, items.get(index)?)))
+    };
+    let work = || std::iter::from_fn(take).collect::<Vec<_>>();
+    let mut all = std::thread::scope(|scope| {
+        // This thread does the work of those that cannot be started.
+        let spawn = |_| {
+            std::thread::Builder::new()
+                .spawn_scoped(scope, work)
+                .inspect_err(|error| log::debug!("cannot start a thread: {error}"))
+                .ok()
+        };
+        let others: Vec<_> = (1..threads.min(items.len())).filter_map(spawn).collect();
+        let mut all = work();
+        for other in others {
+            // Going on would lose its results.
+            all.extend(
+                other
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            );
+        }
+        all
+    });
+    all.sort_unstable_by_key(|(index, _)| *index);
+    all.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Returns the path of a program in PATH, or its bare name if it is not found or its path is not UTF-8. A bare name is
+/// looked up again when the program starts.
+pub fn on_path(program: &str) -> String {
+    let found = which::which(program)
+        .ok()
+        .and_then(|path| path.into_os_string().into_string().ok());
+    found.unwrap_or_else(|| program.to_owned())
 }

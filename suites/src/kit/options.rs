@@ -1,22 +1,19 @@
 //! Options that select and configure tests: plain data, filled from a command line or by tests.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::num::NonZeroU32;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{ListCommand, ListOutput, ListRunner};
 use flotilla_os::ReadRoot;
 
-use crate::kit::error::ListError;
-use crate::kit::error::OpenError;
-use crate::kit::facts::FilterFacts;
-use crate::kit::node_options::NodeOptions;
-use crate::kit::shard::Shard;
-use crate::kit::warming::Warming;
+use super::error::{ListError, OpenError};
 use crate::syntax::filter::TestFilter;
-use crate::syntax::text::shlex;
+use crate::syntax::shlex;
 
 /// The options that select and configure the tests of a run.
 #[derive(Clone, Debug)]
@@ -305,4 +302,195 @@ pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, Op
         value: value.into(),
         reason: e.to_string(),
     })
+}
+
+/// The options for a Node.js checkout.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeOptions {
+    /// Words before each test's file (`--node-args`). Tests with expected output do not get them.
+    pub args: Vec<String>,
+    /// `PREFIX@SUFFIX`: words around each command, URL-encoded (`--special-command`).
+    pub special_command: Option<String>,
+    /// Whether all tests must fail (`--expect-fail`).
+    pub expect_fail: bool,
+    /// Whether tests run in a worker thread (`--worker`).
+    pub worker: bool,
+    /// Whether a test fails if V8 cannot optimize a function (`--check-deopts`).
+    pub check_deopts: bool,
+    /// Tests are skipped if the absolute path of their file contains one of these (`--skip-tests`).
+    pub skip_tests: Vec<String>,
+    /// Whether a test gets SIGABRT at its time limit (`--abort-on-timeout`).
+    pub abort_on_timeout: bool,
+    /// The value of `$type` in status files (`--type`); `None`: the runtime is asked.
+    pub build_type: Option<String>,
+    /// What the mark FLAKY does.
+    pub flaky_tests: FlakyTests,
+    /// The full names of tests that count as marked FLAKY (`--flaky-from-history`).
+    pub known_flaky: Vec<String>,
+    /// Whether the caller has the variable ASAN, from which older versions take `$asan`.
+    pub has_asan_variable: bool,
+    /// Where tests get their temporary directories; `None`: in that of the system.
+    pub temp_dir: Option<PathBuf>,
+    /// Whether tests are labelled with their modules (`--conformance`).
+    pub by_module: bool,
+}
+
+/// What a run does with tests that are marked FLAKY (`--flaky-tests`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FlakyTests {
+    /// Runs them like any others.
+    #[default]
+    Run,
+    /// Skips them, and those marked SLOW.
+    Skip,
+    /// Runs them, and expects any outcome.
+    DontCare,
+    /// Reruns them until they are as expected, at most 99 times.
+    KeepRetrying,
+}
+
+/// One of several parts of all tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shard {
+    /// The number of this shard, from 1.
+    pub run: u32,
+    /// The number of shards.
+    pub count: u32,
+}
+
+impl Shard {
+    /// Creates the shard `run` of `count`, or returns `None` if there is no such shard.
+    pub fn new(run: u32, count: u32) -> Option<Self> {
+        (1..=count).contains(&run).then_some(Self { run, count })
+    }
+
+    /// Returns the number of this shard, from 0, and the number of shards, as V8's reports contain them.
+    pub fn id_and_count(self) -> (u32, u32) {
+        (self.run - 1, self.count)
+    }
+
+    /// Returns whether the shard contains the test at `position` (from 0), if tests are divided round-robin.
+    pub fn has_position(self, position: u64) -> bool {
+        position % u64::from(self.count) == u64::from(self.run - 1)
+    }
+}
+
+/// How a version divides tests among shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sharding {
+    /// By a hash of each test instance's id (V8 8 and later).
+    Hash,
+    /// Round-robin by test; a test's variants stay together (V8 6 and 7).
+    Tests,
+    /// Round-robin by test instance, suite by suite (V8 3 to 5).
+    Subtests,
+    /// Round-robin by the path of the file (Node).
+    Files,
+}
+
+/// How tests run in warm engines. Clones end together.
+#[derive(Clone, Debug)]
+pub struct Warming {
+    /// The number of tests for one process.
+    pub tests: NonZeroU32,
+    checked: f64,
+    ended: Arc<AtomicBool>,
+}
+
+impl Warming {
+    /// `checked` is the share of passes, from 0 to 1, that run again in a process of their own.
+    pub fn new(tests: NonZeroU32, checked: f64) -> Self {
+        Self {
+            tests,
+            checked,
+            ended: Arc::default(),
+        }
+    }
+
+    /// Makes all further tests run cold.
+    pub fn end(&self) {
+        self.ended.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [`end`](Self::end) was called, on this or on a clone.
+    pub fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Relaxed)
+    }
+
+    /// Whether the test with this id is in the sample of a seed.
+    pub(crate) fn checks(&self, id: &str, seed: i64) -> bool {
+        let mut hasher = DefaultHasher::new();
+        (id, seed).hash(&mut hasher);
+        f64::from(hasher.finish() as u32) < self.checked * 2_f64.powi(32)
+    }
+}
+
+/// Facts about tests from outside the tree.
+#[derive(Clone, Debug, Default)]
+pub struct FilterFacts {
+    /// The [history keys](flotilla_messages::history_key) of the tests that failed or were flaky when they last ran, for
+    /// `failed(last)`.
+    pub failed: HashSet<u64>,
+    /// The files that differ from those of each revision, for `changed(REVISION)`.
+    pub changed: HashMap<String, ChangedFiles>,
+}
+
+/// Files that were changed. A test's files are its source and the files beside it that differ from it only in what
+/// follows the name, such as `a.out` and `a-expected.txt` beside `a.js`.
+#[derive(Clone, Debug, Default)]
+pub struct ChangedFiles(HashSet<PathBuf>);
+
+/// What names of files with expected output have before their extension, as in WebKit.
+const EXPECTED: &str = "-expected";
+
+impl ChangedFiles {
+    /// Collects absolute paths.
+    pub fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
+        let mut stems = HashSet::new();
+        for path in paths {
+            let stem = path.with_extension("");
+            if let Some(name) = stem
+                .file_name()
+                .and_then(|name| name.to_str()?.strip_suffix(EXPECTED))
+            {
+                stems.insert(stem.with_file_name(name));
+            }
+            stems.insert(stem);
+        }
+        Self(stems)
+    }
+
+    /// True if any file of the test with this source was changed.
+    pub fn has_test(&self, source: &Path) -> bool {
+        self.0.contains(&source.with_extension(""))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_sample_has_its_share_and_depends_on_the_seed() {
+        let sample = |share, seed| {
+            let warming = Warming::new(NonZeroU32::MIN, share);
+            (0..10_000)
+                .filter(|number| warming.checks(&format!("t{number}"), seed))
+                .collect::<Vec<_>>()
+        };
+        assert!((60..140).contains(&sample(0.01, 1).len()));
+        assert_ne!(sample(0.01, 1), sample(0.01, 2));
+        assert_eq!([sample(0.0, 1).len(), sample(1.0, 1).len()], [0, 10_000]);
+    }
+
+    #[test]
+    fn a_tests_files_are_its_source_and_its_expected_output() {
+        let changed = |path: &str| ChangedFiles::new([PathBuf::from(path)]);
+        for path in ["/t/a.js", "/t/a.out", "/t/a-expected.txt"] {
+            assert!(changed(path).has_test(Path::new("/t/a.js")), "{path}");
+        }
+        for path in ["/t/b.js", "/a.js", "/t/a/b.js", "/t/a.test.js"] {
+            assert!(!changed(path).has_test(Path::new("/t/a.js")), "{path}");
+        }
+    }
 }

@@ -1,5 +1,6 @@
-//! The test cases of Node's suites (Node 24 `test/testpy/__init__.py`: `GetRunConfiguration`; `tools/test.py`:
-//! `TestCase.Run`, `Execute`).
+//! The test cases of Node's suites (Node 24 `test/testpy/__init__.py`: `GetRunConfiguration`;
+//! `tools/test.py`: `TestCase.Run`, `Execute`), with the directives in a test's source and the
+//! module that it is about.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,20 +13,17 @@ use flotilla_messages::{
 };
 
 use super::checkout::NodeCheckout;
-use super::directives::NodeDirectives;
-use super::modules::module;
-use super::probe::UNSET;
+use super::runtime::UNSET;
 use super::script::ErrorReporter;
 use super::suite::NodeSuite;
-use super::test_files::NodeTest;
-use super::testcfg::SuiteClass;
+use super::testcfg::{NodeTest, SuiteClass};
 use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::files::read_text;
-use crate::kind::Mode;
-use crate::kind::TestError;
-use crate::kind::{CaseContext, Labels, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE};
-use crate::kit::node_options::FlakyTests;
+use crate::kind::{
+    CaseContext, Labels, Mode, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE, TestError,
+};
+use crate::kit::options::FlakyTests;
 use crate::kit::owned;
 
 const ERROR_REPORTER: [&str; 2] = [
@@ -59,7 +57,7 @@ impl NodePrepared {
     /// Reads the source of a test.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The source cannot be read.
     pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, TestError> {
         let NodeCheckout { run, runtime, .. } = &*suite.checkout;
         let path = suite.dir.path().join(&test.file);
@@ -225,10 +223,10 @@ impl NodePrepared {
 
     /// Returns the factor for the time limit (`TIMEOUT_SCALEFACTOR`, `GetTimeout`). SLOW does not count.
     fn patience(&self) -> f64 {
-        let is_slow_host = ["arm", "aarch64", "riscv64"].contains(&std::env::consts::ARCH);
+        let is_slow_machine = ["arm", "aarch64", "riscv64"].contains(&std::env::consts::ARCH);
         let of_build = match (
             self.suite.checkout.run.build.mode == Mode::Debug,
-            is_slow_host,
+            is_slow_machine,
         ) {
             (false, false) => 1.0,
             (false, true) => 3.0,
@@ -363,5 +361,159 @@ impl PreparedTest for NodePrepared {
                 expectation,
             )
         })
+    }
+}
+
+/// What the source of a test asks for. Only the first line of each kind counts, it may be anywhere,
+/// and its words have no quoting.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct NodeDirectives {
+    /// The words of `// Flags:`.
+    pub flags: Vec<String>,
+    /// The words of `// Env:`.
+    pub env: Vec<String>,
+    /// The bytes of `// RLIMIT_AS:`.
+    pub address_space: Option<u64>,
+    /// Whether the source has `node:test` in quotes.
+    pub uses_node_test: bool,
+    /// Whether it imports or requires that module.
+    pub imports_node_test: bool,
+}
+
+impl NodeDirectives {
+    /// Reads a source.
+    pub fn read(source: &str) -> Self {
+        let words = |name| {
+            values(source, name)
+                .next()
+                .unwrap_or_default()
+                .split_whitespace()
+                .map(String::from)
+                .collect()
+        };
+        let number = |value: &str| {
+            value
+                .trim_start()
+                .split(|c: char| !c.is_ascii_digit())
+                .next()?
+                .parse()
+                .ok()
+        };
+        let mentions = || {
+            ["'node:test'", "\"node:test\"", "`node:test`"]
+                .into_iter()
+                .flat_map(|it| source.match_indices(it))
+        };
+        let imports = |(at, _)| {
+            let before = source[..at].trim_end().trim_end_matches('(');
+            ["require", "import", "from"]
+                .iter()
+                .any(|word| before.ends_with(word))
+        };
+        Self {
+            flags: words("Flags:"),
+            env: words("Env:"),
+            address_space: values(source, "RLIMIT_AS:").find_map(number),
+            uses_node_test: mentions().next().is_some(),
+            imports_node_test: mentions().any(imports),
+        }
+    }
+}
+
+/// Returns the rest of the line for each match of `//\s+NAME`.
+fn values<'a>(source: &'a str, name: &'static str) -> impl Iterator<Item = &'a str> {
+    memchr::memmem::find_iter(source.as_bytes(), name).filter_map(move |at| {
+        let before = source.get(..at)?;
+        let rest = source.get(at + name.len()..)?;
+        let is_directive =
+            before.ends_with(char::is_whitespace) && before.trim_end().ends_with("//");
+        if is_directive {
+            rest.split(['\n', '\r']).next()
+        } else {
+            None
+        }
+    })
+}
+
+/// The suites with tests of all modules, which are called `test-MODULE-...`. Any other suite is a subject of its own.
+const MIXED: [&str; 5] = [
+    "internet",
+    "known_issues",
+    "parallel",
+    "pummel",
+    "sequential",
+];
+/// The modules and other subjects of Node's documentation that tests are named after. Tests have `-` for `_`.
+const MODULES: &str = "assert async_hooks buffer child_process cli cluster console crypto debugger dgram \
+    diagnostics_channel dns domain errors events ffi fs http http2 https inspector module net os path perf_hooks permission \
+    process punycode querystring quic readline repl sqlite stream string_decoder timers tls trace_events tty url util v8 vm \
+    wasi webcrypto webstreams whatwg worker zlib";
+/// Beginnings of names that are not the name of their module.
+const OTHER_NAMES: [(&str, &str); 10] = [
+    ("async-local-storage", "async_hooks"),
+    ("async-wrap", "async_hooks"),
+    ("event-emitter", "events"),
+    ("eventtarget", "events"),
+    ("performance", "perf_hooks"),
+    ("require", "module"),
+    ("runner", "test-runner"),
+    ("stream2", "stream"),
+    ("stream3", "stream"),
+    ("streams", "stream"),
+];
+
+/// Returns the module of a test, such as `fs` for `test-fs-read` in `parallel`; `other` if its name has none.
+pub fn module<'a>(suite: &'a str, name: &str) -> &'a str {
+    if !MIXED.contains(&suite) {
+        return if suite == "async-hooks" {
+            "async_hooks"
+        } else {
+            suite
+        };
+    }
+    let name = name.strip_prefix("test-").unwrap_or(name);
+    let begins = |start: &str| {
+        let rest = name.strip_prefix(&start.replace('_', "-"));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
+    };
+    if let Some((_, module)) = OTHER_NAMES.iter().find(|(start, _)| begins(start)) {
+        return module;
+    }
+    MODULES
+        .split(' ')
+        .find(|module| begins(module))
+        .unwrap_or("other")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_directive_counts_and_quotes_mean_nothing() {
+        let source = "//Flags: --no\n/* Flags: --no */\nx; //  Flags: --title='a b'\r\n// Flags: --later\n// Env: A=1\n\
+                      // RLIMIT_AS: many\n// RLIMIT_AS: 42 bytes\nrequire('node:test/reporters')";
+        let read = NodeDirectives::read(source);
+        assert_eq!(
+            (read.flags.join("|"), read.env.join("|")),
+            ("--title='a|b'".into(), "A=1".into())
+        );
+        assert_eq!((read.address_space, read.uses_node_test), (Some(42), false));
+        assert!(NodeDirectives::read("import `node:test`").imports_node_test);
+        let mentioned = NodeDirectives::read("isBuiltin('node:test')");
+        assert!(mentioned.uses_node_test && !mentioned.imports_node_test);
+    }
+
+    #[test]
+    fn the_module_is_in_the_name_or_is_the_suite() {
+        assert_eq!(module("parallel", "test-fs-read"), "fs");
+        assert_eq!(
+            module("sequential", "test-child-process-exit"),
+            "child_process"
+        );
+        assert_eq!(module("parallel", "test-stream2-push"), "stream");
+        assert_eq!(module("es-module", "test-esm-json"), "es-module");
+        assert_eq!(module("parallel", "test-http2-ping"), "http2");
+        assert_eq!(module("parallel", "test-listen-fd-server"), "other");
     }
 }

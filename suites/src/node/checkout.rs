@@ -6,16 +6,15 @@ use std::sync::Arc;
 use flotilla_messages::Program;
 use flotilla_os::ReadRoot;
 
-use super::probe::{BinaryFacts, ProbeError};
-use super::runtime::Runtime;
+use super::runtime::{BinaryFacts, ProbeError, Runtime};
 use super::script::OwnRunner;
 use super::status::{ActiveRule, NodeStatus};
 use super::testcfg::{Testcfg, TestcfgError};
-use super::tree::{self, TESTCFG};
+use super::tree;
+use super::tree::TESTCFG;
 use crate::files::read_text_if_there;
-use crate::kit::error::OpenError;
-
 use crate::kind::RunFacts;
+use crate::kit::error::OpenError;
 
 /// A checkout with its runtime, opened for one run.
 #[derive(Debug)]

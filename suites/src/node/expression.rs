@@ -231,10 +231,13 @@ impl StatusExpr {
                 }
                 None => BTreeSet::from([word.clone()]),
             },
-            StatusTerm::Binary(left, "if", right) => match right.truth(scope, expanded)? {
-                true => left.set(scope, expanded)?,
-                false => BTreeSet::new(),
-            },
+            StatusTerm::Binary(left, "if", right) => {
+                if right.truth(scope, expanded)? {
+                    left.set(scope, expanded)?
+                } else {
+                    BTreeSet::new()
+                }
+            }
             StatusTerm::Binary(left, "&&", right) => {
                 &left.set(scope, expanded)? & &right.set(scope, expanded)?
             }

@@ -7,9 +7,8 @@ use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 
 use crate::files::python::{PythonScript, option};
-use crate::kind::RunFacts;
-use crate::kind::RunnerQuery;
-use crate::kit::node_options::FlakyTests;
+use crate::kind::{RunFacts, RunnerQuery};
+use crate::kit::options::FlakyTests;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",

@@ -7,8 +7,7 @@ use flotilla_os::ReadRoot;
 
 use super::checkout::testcfg;
 use super::path_pattern::PathPattern;
-use super::test_files::{NodeTest, find, without_extension};
-use super::testcfg::SuiteClass;
+use super::testcfg::{NodeTest, SuiteClass, find, without_extension};
 use super::tree::TESTCFG;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::{OpenError, ReadError};
@@ -17,7 +16,7 @@ use crate::kit::error::{OpenError, ReadError};
 /// (`test/*`), and `tools/test.py` ignores them.
 ///
 /// # Errors
-/// It starts with the name of a suite, and goes on with an invalid regular expression.
+/// The text starts with the name of a suite, and goes on with an invalid regular expression.
 pub fn check(
     text: &str,
     test_root: &ReadRoot,

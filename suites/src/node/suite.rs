@@ -7,10 +7,13 @@ use std::sync::Arc;
 use flotilla_messages::Program;
 use flotilla_os::files::DiskSpace;
 
+use super::case::NodePrepared;
 use super::checkout::NodeCheckout;
-use super::test_files::NodeTest;
-use super::testcfg::{SuiteClass, Testcfg};
+use super::testcfg::{NodeTest, SuiteClass, Testcfg};
+use crate::files::select::NameFilter;
 use crate::kind::{Bound, Engine, Needs, TestKey};
+use crate::kind::{FileError, PreparedTest, Scoring, Source, SuiteKind, TestError, TestRef};
+use crate::kit::error::ReadError;
 use crate::kit::place::Place;
 
 /// The files of V8 that tests of Node 18 to 25 read: `parallel/test-icu-minimum-version` and
@@ -28,11 +31,11 @@ pub struct NodeSuite {
     pub checkout: Arc<NodeCheckout>,
     /// The suite's name.
     pub name: String,
-    /// Its directory.
+    /// The suite's directory.
     pub dir: Place,
     /// What its `testcfg.py` says.
     pub config: Testcfg,
-    /// Its tests; a [`TestKey`] is an index into them.
+    /// The suite's tests; a [`TestKey`] is an index into them.
     pub tests: Vec<NodeTest>,
     /// Whether only one of them may run at a time.
     pub serial: bool,
@@ -130,4 +133,81 @@ fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Opti
     let temp_dir = run.options.node.temp_dir.clone();
     let disk = DiskSpace::measure(temp_dir.unwrap_or_else(std::env::temp_dir), 0)?;
     Some(size.saturating_mul(processors * 3) <= disk.free)
+}
+
+impl SuiteKind for Arc<NodeSuite> {
+    fn tests(
+        &self,
+        _: &dyn Fn(&str) -> bool,
+        visit: &mut dyn FnMut(&str, TestKey),
+        _: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
+        for (number, test) in (0..).zip(&self.tests) {
+            visit(test.name(), TestKey(number));
+        }
+        Ok(())
+    }
+
+    fn programs(&self) -> Vec<&Program> {
+        vec![&self.checkout.program]
+    }
+
+    fn is_serial(&self) -> bool {
+        self.serial
+    }
+
+    fn detail(&self, test: TestKey) -> Option<&'static str> {
+        self.test(test).filter(|test| test.is_twin).map(|_| "mjs")
+    }
+
+    fn file(&self, test: TestKey) -> Option<&str> {
+        self.test(test).map(|test| test.file.as_str())
+    }
+
+    fn has_twin(&self, test: TestKey) -> bool {
+        // The module follows the script of its name.
+        self.detail(test).is_some() || self.detail(TestKey(test.0 + 1)).is_some()
+    }
+
+    fn keeps_lang(&self) -> bool {
+        true
+    }
+
+    fn sources_choose(&self) -> bool {
+        self.checkout.runtime.lacks_anything()
+            || !self.checkout.run.options.node.skip_tests.is_empty()
+    }
+
+    /// Returns false: Node's runner has no such limit, and other runtimes fail many of these tests.
+    fn limits_failures(&self) -> bool {
+        false
+    }
+
+    fn scoring(&self) -> Option<Scoring> {
+        self.checkout
+            .run
+            .options
+            .node
+            .by_module
+            .then_some(Scoring::ByModule)
+    }
+
+    fn source(&self, test: TestRef<'_>) -> Source {
+        Source::File(
+            self.dir
+                .path()
+                .join(self.test(test.key).map_or("", |test| &test.file)),
+        )
+    }
+
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
+        Ok(Box::new(NodePrepared::read(
+            self,
+            self.test(test.key).ok_or(FileError::NoSuchTest)?,
+        )?))
+    }
+
+    fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, Bound> {
+        self.inputs()
+    }
 }

@@ -1,13 +1,17 @@
-//! The kinds of Node's suites. A `testcfg.py` is read, not executed.
+//! The kinds of Node's suites, and which files are tests in each (Node 18
+//! `test/testpy/__init__.py`: `Ls`). A `testcfg.py` is read, not executed.
 
 use flotilla_messages::hash::hash;
+use flotilla_os::ReadRoot;
+
+use crate::kit::error::ReadError;
 
 /// The kinds of suites, by the classes of Node's runner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SuiteClass {
     /// Files `test-*.js` and `test-*.mjs`, which may run side by side.
     Parallel,
-    /// The same files, one at a time.
+    /// As `Parallel`, but one at a time.
     Simple,
     /// As `Simple`, without core files.
     Abort,
@@ -156,6 +160,78 @@ fn code(text: &str) -> Vec<String> {
         .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| line.replace('"', "'")).collect()
+}
+
+/// One test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeTest {
+    /// The test's file, relative to the suite's directory.
+    pub file: String,
+    /// True for a module beside a script of the same name. Both are tests.
+    pub is_twin: bool,
+}
+
+impl NodeTest {
+    /// Returns its name within the suite.
+    pub fn name(&self) -> &str {
+        without_extension(&self.file)
+    }
+}
+
+/// Removes `.js` or `.mjs` from the end of a path.
+pub fn without_extension(path: &str) -> &str {
+    path.strip_suffix(".js")
+        .or_else(|| path.strip_suffix(".mjs"))
+        .unwrap_or(path)
+}
+
+/// Returns the tests in the directory of a suite, sorted by name.
+///
+/// # Errors
+/// A directory cannot be read, or the name of a test is not UTF-8.
+pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadError> {
+    let is_script = |name: &str| without_extension(name) != name;
+    let mut files = match class {
+        SuiteClass::Message => names(dir, is_script)?,
+        SuiteClass::Terminal => names(dir, |name| name.ends_with(".js"))?,
+        SuiteClass::Addon => {
+            let mut files = Vec::new();
+            for addon in names(dir, |name| dir.join(name).is_dir())? {
+                let scripts = names(&dir.at(&addon), |name| name.ends_with(".js"))?;
+                files.extend(scripts.into_iter().map(|name| format!("{addon}/{name}")));
+            }
+            files
+        }
+        _ => names(dir, |name| name.starts_with("test-") && is_script(name))?,
+    };
+    files.sort_unstable_by(|a, b| (without_extension(a), a).cmp(&(without_extension(b), b)));
+    let mut tests: Vec<NodeTest> = Vec::with_capacity(files.len());
+    for file in files {
+        let is_twin = tests
+            .last()
+            .is_some_and(|before| before.name() == without_extension(&file));
+        tests.push(NodeTest { file, is_twin });
+    }
+    Ok(tests)
+}
+
+fn names(dir: &ReadRoot, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, ReadError> {
+    let cannot = |source| ReadError {
+        path: dir.to_path_buf(),
+        source,
+    };
+    let mut names = Vec::new();
+    for entry in dir.list("").map_err(cannot)? {
+        let name = entry.map_err(cannot)?.file_name();
+        if is_wanted(&name.to_string_lossy()) {
+            let not_text = |name| ReadError {
+                path: dir.join(name),
+                source: std::io::Error::other("its name is not UTF-8"),
+            };
+            names.push(name.into_string().map_err(not_text)?);
+        }
+    }
+    Ok(names)
 }
 
 #[cfg(test)]

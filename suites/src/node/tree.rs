@@ -1,16 +1,164 @@
-//! Recognises a Node.js checkout, and finds its version and its binary.
+//! A Node.js checkout as a kind of tree: recognises it, finds its version and its binary, and opens
+//! its suites.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use flotilla_os::ReadRoot;
 
+use super::checkout::{NodeCheckout, testcfg};
 use super::script::OwnRunner;
+use super::status::RuledSuite;
+use super::suite::{NodeSuite, is_serial};
+use super::testcfg::{SuiteClass, find, without_extension};
+use super::{own_listing, select};
 use crate::expectations::Vocabulary;
-use crate::kind::{DEFAULT, RunFacts, TreeRules};
-use crate::kit::error::OpenError;
-use crate::kit::options::Options;
-use crate::kit::shard::Sharding;
+use crate::files::select::{Pattern, Selector};
+use crate::kind::{
+    Candidate, DEFAULT, Loader, Opened, Opening, RunFacts, RunnerQuery, TreeKind, TreeRules, Typed,
+};
+use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::options::{Options, Sharding};
 use crate::v8::foreign_build;
+
+/// A Node.js checkout. Its suites are the directories that have a `testcfg.py`.
+#[derive(Debug)]
+pub struct NodeTree {
+    run: Arc<RunFacts>,
+    /// Opened with the first suite.
+    checkout: OnceLock<Arc<NodeCheckout>>,
+}
+
+impl NodeTree {
+    /// Reads a checkout.
+    ///
+    /// # Errors
+    /// An invalid option, or a file of the tree that cannot be read.
+    pub fn read(options: Options) -> Result<Self, OpenError> {
+        Ok(Self {
+            run: Arc::new(facts(options)?),
+            checkout: OnceLock::new(),
+        })
+    }
+
+    fn test_root(&self) -> ReadRoot {
+        self.run.root().at(&self.run.test_root)
+    }
+
+    fn checkout(&self, warnings: &mut Vec<String>) -> Result<&Arc<NodeCheckout>, OpenError> {
+        if let Some(checkout) = self.checkout.get() {
+            return Ok(checkout);
+        }
+        let opened = Arc::new(NodeCheckout::open(&self.run, warnings)?);
+        Ok(self.checkout.get_or_init(|| opened))
+    }
+
+    fn open(&self, Opening { name, dir, .. }: &Opening<'_>) -> Result<Opened, OpenError> {
+        let shown = self.run.relative(dir.path());
+        let file = shown.join(TESTCFG);
+        let config = match testcfg(&self.run.root().at(dir.path())) {
+            Ok(config) => config,
+            Err(reason) => {
+                let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
+                return Ok(Opened {
+                    refused: Some(refused),
+                    ..Opened::default()
+                });
+            }
+        };
+        let mut warnings = Vec::new();
+        let checkout = Arc::clone(self.checkout(&mut warnings)?);
+        if !config.is_exact {
+            warnings.push(format!(
+                "{} differs from those of Node 18 to 25, whose rules apply",
+                file.display()
+            ));
+        }
+        let tests = find(&self.run.root().at(dir.path()), config.class)?;
+        let ruled = RuledSuite {
+            name,
+            file: &shown.join(format!("{}.status", config.section)),
+            tests: &tests,
+            by_file_too: config.class == SuiteClass::Message,
+        };
+        let (status, unknown_words) =
+            ruled.status(&checkout.rules()?, &self.run.options.node.known_flaky);
+        warnings.extend(unknown_words);
+        let suite = NodeSuite {
+            name: (*name).into(),
+            dir: dir.clone(),
+            serial: is_serial(config.class, &checkout),
+
+            checkout,
+            config,
+            tests,
+        };
+        Ok(Opened {
+            suite: Some(Box::new(Arc::new(suite))),
+            status,
+            warnings,
+            ..Opened::default()
+        })
+    }
+}
+
+impl TreeKind for NodeTree {
+    fn facts(&self) -> &Arc<RunFacts> {
+        &self.run
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        if self.run.options.features.is_empty() {
+            return Vec::new();
+        }
+        vec!["--features is ignored: it applies only to a checkout of test262".into()]
+    }
+
+    fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
+        select::selectors(text, &self.test_root(), suites)
+    }
+
+    fn check_typed(&self, text: &str, suites: &[String]) -> Result<Option<String>, OpenError> {
+        select::check(text, &self.test_root(), suites)
+    }
+
+    fn nearest(&self, word: &str, suites: &[String]) -> Option<String> {
+        select::suggestion(word, &self.test_root(), suites)
+    }
+
+    fn query(&self, _: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        Ok(own_listing::query(&self.run))
+    }
+}
+
+impl Loader for NodeTree {
+    fn recognizes(&self, dir: &Path, _: &str) -> bool {
+        is_suite(dir)
+    }
+
+    fn pattern(&self, _: &Path, _: &str, Typed { path, inside, .. }: Typed<'_>) -> Option<Pattern> {
+        // The files beside a test with expected output stand for it.
+        let name = inside
+            .strip_suffix(".out")
+            .or_else(|| inside.strip_suffix(".in"));
+        let name = name.unwrap_or_else(|| without_extension(inside));
+        let has_file = |extension| Path::new(&format!("{}.{extension}", path.display())).is_file();
+        if path.is_file() || has_file("js") || has_file("mjs") {
+            return Some(Pattern::Exact(name.into()));
+        }
+        path.is_dir().then(|| Pattern::from_path(inside, true))
+    }
+
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
+        Ok(self.recognizes(&dir, name).then(|| Candidate {
+            name: name.to_owned(),
+            dir,
+            needs_build: false,
+            also: None,
+            open: Box::new(|opening| self.open(opening)),
+        }))
+    }
+}
 
 /// The file that makes a directory of tests a suite.
 pub const TESTCFG: &str = "testcfg.py";

@@ -1,25 +1,22 @@
-//! Selects suites and tests.
+//! Resolves TESTS of a command line into suites and selectors of tests.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
-use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::Candidate;
-use crate::kind::Typed;
-use crate::kit::error::OpenError;
-use crate::kit::options::Options;
-use crate::plan::kinds::{Kinds, SUITE_FILE};
-use crate::plan::narrow::Exclusion;
-use crate::plan::paths::Places;
-use crate::syntax::text::glob::Glob;
-
-use crate::kind::DEFAULT;
-use crate::kind::RunFacts;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::with_bytes_shown;
+
+use super::kinds::{Kinds, SUITE_FILE};
+use super::narrow::Exclusion;
+use super::paths::Places;
+use crate::files::select::{NameFilter, Origin, Pattern, Selector};
+use crate::kind::{Candidate, DEFAULT, RunFacts, Typed};
+use crate::kit::error::OpenError;
+use crate::kit::options::Options;
+use crate::syntax::glob::Glob;
 
 /// The number of files and directories that are looked at in search of suites that are too deep.
 const MAX_ENTRIES: usize = 2000;
@@ -391,12 +388,15 @@ impl<'a> SelectionContext<'a> {
     /// Returns the entries of the directory of suites.
     fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
-        let cannot = |source| match test_root.is_dir() {
-            true => OpenError::Read {
-                path: test_root.into(),
-                source,
-            },
-            false => OpenError::NoTestRoot(test_root.into()),
+        let cannot = |source| {
+            if test_root.is_dir() {
+                OpenError::Read {
+                    path: test_root.into(),
+                    source,
+                }
+            } else {
+                OpenError::NoTestRoot(test_root.into())
+            }
         };
         let entries = self.run.root().list(test_root).map_err(cannot)?;
         entries.map(|entry| entry.map_err(cannot)).collect()
@@ -634,4 +634,63 @@ fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> 
         text: text.to_owned(),
         ..found
     })
+}
+
+/// TESTS of a command line, matched by name alone, so that they can select tests of a history that
+/// may no longer exist. They have the meaning that they have in a run.
+#[derive(Debug)]
+pub struct Wanted {
+    selectors: Vec<Selector>,
+    /// One filter per selector.
+    filters: Vec<NameFilter>,
+}
+
+impl Wanted {
+    /// Resolves `options.tests` in this tree without opening a suite.
+    ///
+    /// # Errors
+    /// Any problem with the tree, its build's configuration or the options.
+    pub fn read(options: &Options) -> Result<Self, OpenError> {
+        let selectors = SelectionContext::new(&Kinds::read(options.clone())?).selectors()?;
+        let filters = (0..)
+            .zip(&selectors)
+            .map(|numbered| NameFilter::new([numbered].into_iter()))
+            .collect();
+        Ok(Self { selectors, filters })
+    }
+
+    /// Checks that the suites exist that `options.tests` name, without opening any.
+    ///
+    /// # Errors
+    /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the options.
+    pub fn check_suites(options: &Options) -> Result<(), OpenError> {
+        SelectionContext::new(&Kinds::read(options.clone())?).check_suites()
+    }
+
+    /// True if a test such as `mjsunit/a` is selected. Calls `matched` with each text that selects it.
+    pub fn takes(&self, test: &str, mut matched: impl FnMut(&str)) -> bool {
+        if self.selectors.is_empty() {
+            return true;
+        }
+        let (suite, name) = test.split_once('/').unwrap_or((test, ""));
+        let mut taken = false;
+        for (selector, filter) in self.selectors.iter().zip(&self.filters) {
+            if selector.suite == suite && filter.takes(name, |_| ()) {
+                matched(&selector.text);
+                taken = true;
+            }
+        }
+        taken
+    }
+
+    /// Returns what was typed, each text once, in order. Names of groups are left out.
+    pub fn typed(&self) -> Vec<&str> {
+        let mut texts: Vec<&str> = Vec::new();
+        for selector in self.selectors.iter().filter(|selector| selector.is_typed()) {
+            if !texts.contains(&selector.text.as_str()) {
+                texts.push(&selector.text);
+            }
+        }
+        texts
+    }
 }

@@ -6,10 +6,9 @@ use std::path::PathBuf;
 use flotilla_messages::Program;
 use flotilla_os::files::has_execute_bit;
 
-use super::tree::Tree;
+use super::tree::{Suite, Tree};
 use crate::kind::RunFacts;
 use crate::kit::error::EngineError;
-use crate::plan::suite::Suite;
 
 impl Tree {
     /// Checks that each shell that the selected tests need exists, and that it can be executed. Walks the suites.

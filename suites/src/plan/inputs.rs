@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{Arg, Program};
 
 use super::tree::Tree;
-use crate::kind::{Bound, Engine, Needs};
-
-use crate::kind::RunFacts;
+use crate::kind::{Bound, Engine, Needs, RunFacts};
 
 /// Extensions of files beside V8's engine that it loads: snapshots, ICU's data, shared libraries of component builds.
 const LOADED: [&str; 3] = ["bin", "dat", "so"];
@@ -310,9 +308,8 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use std::collections::BTreeSet;
+    use std::fs;
     use std::sync::Arc;
 
     use flotilla_messages::ListRunner;

@@ -10,7 +10,6 @@ use super::narrow::Exclusion;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
 use crate::kind::{CaseContext, Strictness, TestError, TestFlags, Variant};
-
 use crate::kit::options::{Filter, Framework};
 use crate::syntax::filter::TestProperty;
 
@@ -294,14 +293,14 @@ impl<'a> Instance<'a> {
             }
             SkipReason::Slow => skip.rule = option("--slow-tests", options.slow_tests),
             SkipReason::PassFail => {
-                skip.rule = option("--pass-fail-tests", options.pass_fail_tests)
+                skip.rule = option("--pass-fail-tests", options.pass_fail_tests);
             }
             SkipReason::Flaky => skip.rule = option("--flaky-tests", Filter::Skip),
             SkipReason::SkippedByHost => {
                 skip.rule = test
                     .skipped_by_host()
                     .map(|skipped| skipped.reason)
-                    .unwrap_or_default()
+                    .unwrap_or_default();
             }
             SkipReason::Build => {
                 skip.rule = test
@@ -309,7 +308,7 @@ impl<'a> Instance<'a> {
                     .kind
                     .skipped_on_build()
                     .unwrap_or_default()
-                    .into()
+                    .into();
             }
         }
         Some(skip)

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 
-use crate::custom::{self, CustomLoader};
+use crate::custom::CustomLoader;
 use crate::kind::{Loader, RunFacts, TreeKind, any_suite};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::Options;
-use crate::node::{self, NodeTree};
-use crate::test262::{self, Test262Tree};
-use crate::v8::{self, V8Tree};
+use crate::node::NodeTree;
+use crate::test262::Test262Tree;
+use crate::v8::V8Tree;
+use crate::{custom, node, test262, v8};
 
 /// The file with which users describe a suite that no other kind recognizes.
 pub const SUITE_FILE: &str = custom::FILE;

@@ -5,13 +5,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use super::products::Products;
+use super::test::Test;
 use crate::expectations::entries::Layer;
 use crate::expectations::plain::written;
 use crate::expectations::{Entry, Outcomes};
-
-use crate::plan::products::Products;
-
-use super::test::Test;
 use crate::kind::DEFAULT;
 
 /// A variant and a mode in which a test runs.
@@ -37,7 +35,7 @@ pub struct ListedTest {
 /// An entry of a list, as it applies to one test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedEntry {
-    /// Its line, from 1.
+    /// The entry's line, from 1.
     pub line: usize,
     /// The variants and modes of the test that it covers.
     pub parts: BTreeSet<TestPart>,

@@ -1,28 +1,18 @@
-//! From a tree on disk to test cases: the wing that imports all others.
+//! From a tree on disk to test cases, for suites of any kind.
 //!
-//! | step | module |
-//! |---|---|
-//! | opens a tree, and reports everything wrong with it before a test runs | `open` |
-//! | the kinds of suites | `kinds` |
-//! | selects suites and tests | `choose`, `paths`, `wanted` |
-//! | leaves out what `--exclude` and `--filter` say, and names what matches nothing | `narrow`, `left`, `unmatched` |
-//! | the tests of all suites, by number | `test_files`, `suite` |
-//! | variants, strict halves, filters | `instance`, `instances`, `shard`, `dividing` |
-//! | the tests that a run skips | `skipped` |
-//! | recently read sources | `cache` |
-//! | builds test cases | `make` |
-//! | several builds in one run, each test several times, in a random order | `products`, `repeats`, `shuffle` |
-//! | rules that match no test, and what a list says of some tests | `unused`, `listed_tests` |
-//! | programs that do not exist | `engines` |
-//! | describes a tree for the user | `description` |
-//! | explains one test | `provenance` |
-//! | asks the tree's own runner what it would run | `own_listing` |
-//! | the inputs that another machine needs | `inputs` |
+//! [`open`] reports everything that is wrong with a tree before a test runs. It reads the tree by
+//! one of the [`kinds`], lets [`choose`] resolve what the user typed into suites and selectors, and
+//! opens those suites. The result is a [`Tree`](tree::Tree). At first use it walks its suites into
+//! a compact table ([`test_files`]), less what [`narrow`] takes away. Each row of that table is a
+//! [`test`](mod@test), which has an [`instance`] for each variant and mode. Instances are what a
+//! [`shard`] divides and what becomes a test case. [`products`] combines the trees of several
+//! builds, and [`repeats`] their tests.
 //!
-//! This wing starts no threads. The lister and all threads that run tests share an opened tree.
+//! The other modules answer questions about an opened tree, such as its [`description`], the
+//! [`inputs`] that another machine needs, and the [`provenance`] of a test's flags and
+//! expectations. The lister and all threads that run tests share an opened tree.
 
-mod cache;
-mod choose;
+pub mod choose;
 pub mod description;
 
 mod engines;
@@ -41,12 +31,7 @@ pub mod products;
 pub mod provenance;
 pub mod repeats;
 mod shard;
-mod shuffle;
-mod skipped;
-mod suite;
 mod test;
 mod test_files;
 pub mod tree;
-mod unmatched;
 mod unused;
-pub mod wanted;

@@ -5,17 +5,16 @@ use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::with_bytes_shown;
 
-use super::cache::Cache;
 use super::choose::{Selected, SelectionContext};
 use super::instance::InstanceKey;
 use super::kinds::{Kinds, SUITE_FILE};
 use super::narrow::Narrowing;
-use super::skipped::Skipped;
-use super::suite::Suite;
-use super::tree::{Gaps, Tree};
+use super::test::{Cache, Skipped};
+use super::tree::{Gaps, Suite, Tree};
 use super::unused::file_warnings;
 use crate::expectations::entries::Layer;
-use crate::expectations::{EntryFile, Expectations, Reading, given};
+use crate::expectations::read_given;
+use crate::expectations::{EntryFile, Expectations, Reading};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, Variant};
 use crate::kit::error::OpenError;
@@ -298,7 +297,7 @@ fn expectations(
             source,
         };
         let bytes = run.root().read(&path).map_err(unreadable)?;
-        let mut file = given(
+        let mut file = read_given(
             run.relative(&path),
             &with_bytes_shown(&bytes),
             &suites,

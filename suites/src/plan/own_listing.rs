@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::kinds::SUITE_FILE;
+use super::tree::Tree;
 use crate::files::python::ScriptOutput;
 use crate::kind::RunnerQuery;
 use crate::kit::error::OwnRunnerError;
-use crate::plan::kinds::SUITE_FILE;
-use crate::plan::tree::Tree;
 
 /// A test as the tree's own runner would run it.
 #[derive(Clone, Debug, Deserialize)]

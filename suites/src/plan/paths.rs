@@ -7,7 +7,6 @@ use flotilla_messages::case::normalize;
 
 use super::kinds::Kinds;
 use crate::files::select::{Origin, Pattern, Selector};
-
 use crate::kind::Typed;
 
 /// The directories that paths can be relative to, and the kinds that interpret paths.

@@ -8,23 +8,20 @@
 mod tests;
 
 use std::collections::BTreeSet;
-
 use std::path::PathBuf;
 
 use flotilla_messages::{
     CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
 };
 
+use super::description::Description;
+use super::inputs::Inputs;
+use super::instance::{Instance, Listed};
+use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
+use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
 use crate::kind::{Bound, Conventions, Labels, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
-use crate::plan::description::Description;
-use crate::plan::inputs::Inputs;
-use crate::plan::instance::{Instance, Listed};
-use crate::plan::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed};
-use crate::plan::shuffle::shuffled;
-use crate::plan::suite::Suite;
-use crate::plan::tree::{Gaps, Tree};
 
 /// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
 /// until the run ends.

@@ -10,8 +10,7 @@ use super::test::Test;
 use super::tree::Tree;
 use crate::expectations::{Outcomes, SourceRule};
 use crate::files::select::Pattern;
-use crate::kind::DEFAULT;
-use crate::kind::Source;
+use crate::kind::{DEFAULT, Source};
 use crate::kit::cause::Cause;
 
 /// What a tree says about one test, and where.
@@ -23,7 +22,7 @@ pub struct Provenance {
     pub left_out: Option<Cause>,
     /// Why it is not among the tests that run if none are named.
     pub not_by_default: Option<String>,
-    /// Its instances; only one without a variant if it is skipped before it has any.
+    /// The test's instances; only one without a variant if it is skipped before it has any.
     pub instances: Vec<InstanceProvenance>,
     /// The tree's variants that it has no instance in.
     pub lacks: Vec<LackedVariants>,
@@ -40,11 +39,11 @@ pub struct InstanceProvenance {
     pub expected: Vec<&'static str>,
     /// The reason for these, unless it is one of `rules`: flags that contradict each other, or a doubt.
     pub expected_because: Option<String>,
-    /// Its time limit in seconds.
+    /// The instance's time limit in seconds.
     pub time_limit: Option<f64>,
     /// All rules that match it. The outcomes of a later file replace those of an earlier one.
     pub rules: Vec<MatchedRule>,
-    /// Its flags, except the seed.
+    /// The instance's flags, except the seed.
     pub flags: Vec<GivenFlags>,
 }
 
@@ -53,7 +52,7 @@ pub struct InstanceProvenance {
 pub struct MatchedRule {
     /// The rule, with the conditions that hold.
     pub rule: Cause,
-    /// Its words, flags and settings.
+    /// The rule's words, flags and settings.
     pub says: Vec<String>,
     /// The reason that its author gives, or the comment above it.
     pub comment: Option<String>,
@@ -71,7 +70,7 @@ pub struct GivenFlags {
 /// Variants that a test lacks for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LackedVariants {
-    /// Their names.
+    /// The variants' names.
     pub variants: Vec<String>,
     /// The reason.
     pub because: Cause,

@@ -9,7 +9,7 @@ use super::instance::{Instance, Past};
 use super::test::Test;
 use super::tree::Tree;
 use crate::expectations::Outcomes;
-use crate::kit::shard::{Shard, Sharding};
+use crate::kit::options::{Shard, Sharding};
 
 impl Instance<'_> {
     /// Whether an instance that would run belongs to this run's shard.

@@ -1,15 +1,18 @@
-//! A selected test, and the instances that it has: one for each variant, and in test262 for each mode and phase.
+//! A selected test, and the instances that it has: one for each variant, and in test262 for each
+//! mode and phase. The tree remembers which sources it has read recently, and which tests it has
+//! skipped.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flotilla_messages::Entry;
+use flotilla_messages::{CaseId, Entry};
 
-use super::cache::PrepareResult;
 use super::instance::{Instance, InstanceKey, Past, SkipReason};
-use super::suite::Suite;
-use super::tree::Tree;
+use super::tree::{Suite, Tree};
 use crate::expectations::{Outcomes, Subject};
-use crate::kind::{DEFAULT, PreparedTest, SkippedByHost, Source, Strictness, TestKey, TestRef};
+use crate::kind::{
+    DEFAULT, PreparedTest, SkippedByHost, Source, Strictness, TestError, TestKey, TestRef,
+};
 
 /// The variant, besides `default`, in which tests marked FAST_VARIANTS run.
 const FAST: &str = "turbofan";
@@ -241,5 +244,107 @@ impl<'a> Test<'a> {
                 .skipped
                 .add(self.index, instances.iter().map(|instance| instance.key));
         }
+    }
+}
+
+/// A test whose source was read, or the reason why it cannot run.
+pub type PrepareResult = Result<Box<dyn PreparedTest>, TestError>;
+
+/// Recently read sources. Instances of one test usually follow one another.
+#[derive(Debug)]
+pub struct Cache(Mutex<Vec<Option<Slot>>>);
+
+/// A test's number, and the result of reading its source.
+type Slot = (u32, Arc<PrepareResult>);
+
+impl Default for Cache {
+    fn default() -> Self {
+        Self(Mutex::new(vec![None; Self::SLOTS]))
+    }
+}
+
+impl Cache {
+    /// Enough slots for many threads and some look-ahead.
+    const SLOTS: usize = 64;
+
+    /// Returns the entry for `index`, or the result of `read` if it has no entry. Two threads may read the same test at
+    /// once; neither waits for the other.
+    pub fn get(&self, index: u32, read: impl FnOnce() -> PrepareResult) -> Arc<PrepareResult> {
+        let slot = index as usize % Self::SLOTS;
+
+        if let Some((have, found)) = &lock(&self.0)[slot]
+            && *have == index
+        {
+            return Arc::clone(found);
+        }
+        let found = Arc::new(read());
+        lock(&self.0)[slot] = Some((index, Arc::clone(&found)));
+        found
+    }
+}
+
+/// The skipped tests that the walk over the entries has met so far.
+#[derive(Debug, Default)]
+pub struct Skipped {
+    ids: Mutex<Vec<CaseId>>,
+    /// The number of tests that the host or the build cannot run, by reason.
+    unable: Mutex<BTreeMap<String, u64>>,
+}
+
+impl Skipped {
+    /// Adds the skipped instances of the test with the number `index`. Another walk, which meets the same tests, adds nothing.
+    pub fn add(&self, index: u32, instances: impl Iterator<Item = InstanceKey>) {
+        let mut ids = lock(&self.ids);
+        let last = ids.last().and_then(|id| InstanceKey::from_id(*id));
+        if last.is_none_or(|(last, _)| last < index) {
+            ids.extend(instances.map(|instance| instance.id(index)));
+        }
+    }
+
+    /// Counts a test that the host or the build cannot run.
+    pub fn count_unable(&self, reason: String) {
+        *lock(&self.unable).entry(reason).or_default() += 1;
+    }
+
+    /// Returns the number of skipped instances.
+    pub fn count(&self) -> u64 {
+        lock(&self.ids).len() as u64
+    }
+
+    /// Returns the skipped instances, in the order in which they would start.
+    pub fn ids(&self) -> Vec<CaseId> {
+        lock(&self.ids).clone()
+    }
+
+    /// Returns the number of tests that the host or the build cannot run, by reason.
+    pub fn unable(&self) -> BTreeMap<String, u64> {
+        lock(&self.unable).clone()
+    }
+}
+
+/// Locks a value that no panic can leave half written.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_walk_adds_nothing() {
+        let skipped = Skipped::default();
+        let instances = || {
+            [
+                InstanceKey::new(1, false, false),
+                InstanceKey::new(0, true, false),
+            ]
+            .into_iter()
+        };
+        for _ in 0..2 {
+            skipped.add(3, instances());
+            skipped.add(4, [InstanceKey::BASE].into_iter());
+        }
+        assert_eq!((skipped.count(), skipped.ids().len()), (3, 3));
     }
 }

@@ -1,11 +1,11 @@
 //! The selected tests before variants: a compact table in the order they start.
 
+use super::narrow::Narrowing;
+use super::tree::Suite;
 use crate::expectations::Outcomes;
 use crate::kind::{TestKey, TestRef};
 use crate::kit::error::ReadError;
-use crate::kit::parallel::map_in_parallel;
-use crate::plan::narrow::Narrowing;
-use crate::plan::suite::Suite;
+use crate::kit::map_in_parallel;
 
 /// The maximum number of suites that are walked at once. The first test waits for all of them.
 const WALKERS: usize = 3;

@@ -1,4 +1,4 @@
-//! A test tree, opened for one run.
+//! A test tree and its selected suites, opened for one run.
 
 use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
@@ -6,19 +6,16 @@ use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
-use super::cache::Cache;
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
 use super::kinds::Kinds;
 use super::narrow::Narrowing;
-use super::skipped::Skipped;
-use super::suite::Suite;
-use super::test::Test;
+use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
-use crate::expectations::{EntryFile, Outcomes};
-use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::{Missing, RunFacts, Source, Variant};
+use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
+use crate::files::select::{NameFilter, Origin, Pattern, Selector};
+use crate::kind::{Missing, RunFacts, Source, SuiteKind, TestKey, Variant};
 use crate::kit::error::{OpenError, ReadError};
-use crate::kit::node_options::FlakyTests;
+use crate::kit::options::FlakyTests;
 
 /// A test tree, opened for one run. It knows all selected tests, and how to run each of them.
 ///
@@ -286,5 +283,53 @@ impl Cases for Tree {
         self.instance(id)
             .ok_or_else(|| Unrunnable::no_such_test(id))?
             .case()
+    }
+}
+
+/// A selected suite, with the data that its tests share.
+#[derive(Debug)]
+pub struct Suite {
+    /// The suite's name, which is also the name of its directory.
+    pub name: String,
+    /// The expectations for the suite's tests.
+    pub status: Expectations,
+    /// The filter that takes the selected tests.
+    pub filter: NameFilter,
+    /// The suite as its kind implements it.
+    pub kind: Box<dyn SuiteKind>,
+    /// Why the results of all its tests are doubtful: a table of the suite or of the tree was not understood.
+    pub doubt: Option<String>,
+}
+
+impl Suite {
+    /// Returns a test of the suite as its expectations know it.
+    pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
+        Subject {
+            name,
+            file: self.kind.file(key),
+        }
+    }
+
+    /// Calls `visit` for the suite's tests, selected or not, in the directories that `enter` accepts and that can be read.
+    pub fn visit(&self, enter: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, TestKey)) {
+        // If the directory has selected tests, the user gets this error when they are looked for.
+        if let Err(error) = self.kind.tests(enter, visit, &mut Vec::new()) {
+            log::debug!("not all tests of {} are known: {error}", self.name);
+        }
+    }
+
+    /// Returns whether the suite has a test of this name, selected or not. Looks only into the directories above it.
+    pub fn has_test(&self, name: &str) -> bool {
+        let mut found = false;
+        let enter = |dir: &str| name.starts_with(dir);
+        self.visit(&enter, &mut |test, _| found |= test == name);
+        found
+    }
+
+    /// Returns the names of all tests of the suite, whether selected or not, as far as its directories can be read.
+    pub fn all_names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        self.visit(&|_| true, &mut |name, _| names.push(name.to_owned()));
+        names
     }
 }

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::tree::Tree;
+use super::tree::{Suite, Tree};
 use crate::expectations::entries::{Layer, matches_nothing};
 use crate::expectations::{Entry, EntryFile, StatusFile};
-use crate::plan::suite::Suite;
 
 /// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
 const MIN_ENTRIES: usize = 10;

@@ -1,4 +1,4 @@
-//! Test cases of a bare checkout.
+//! Test cases of a bare checkout, and their labels for summaries.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,14 +10,11 @@ use flotilla_os::ReadRoot;
 use super::choice::imports;
 use super::frontmatter::Frontmatter;
 use super::host::Host;
-use super::labels::labels;
 use super::suite::Test262Suite;
 use super::template::{Filling, has_harness};
-use crate::kind::TestError;
-use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
-
-use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness};
+use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
+use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 
 /// The directory of the harness, in the root.
 const HARNESS: &str = "harness";
@@ -154,9 +151,10 @@ impl TestSource {
             harness_reports,
             ..host.filling(strict, &harness, &self.file)
         };
-        let beside = match self.imports && goal.imports_beside {
-            true => imports(root, &self.file),
-            false => Vec::new(),
+        let beside = if self.imports && goal.imports_beside {
+            imports(root, &self.file)
+        } else {
+            Vec::new()
         };
         let report = match harness_reports {
             false => HarnessReport::Silent,
@@ -381,6 +379,35 @@ impl PreparedTest for Test262Prepared {
     }
 }
 
+/// Returns the first two directories of a test's name, or the only one if there is no second.
+pub fn area(name: &str) -> &str {
+    let Some((dirs, _)) = name.rsplit_once('/') else {
+        return "";
+    };
+    match dirs.match_indices('/').nth(1) {
+        Some((end, _)) => &dirs[..end],
+        None => dirs,
+    }
+}
+
+/// Returns the labels of a test with this name and frontmatter.
+pub fn labels(name: &str, matter: &Frontmatter) -> Labels {
+    let Frontmatter {
+        features,
+        esid,
+        es5id,
+        es6id,
+        ..
+    } = matter.clone();
+    Labels {
+        area: area(name).to_owned(),
+        features,
+        esid,
+        es5id,
+        es6id,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{Negative, Part};
@@ -502,5 +529,13 @@ mod tests {
             negative("hermes", Phase::Parse, &[]),
             (String::new(), false)
         );
+    }
+
+    #[test]
+    fn an_area_is_the_first_two_directories() {
+        assert_eq!(area("built-ins/Array/prototype/map/a"), "built-ins/Array");
+        assert_eq!(area("built-ins/Array/length"), "built-ins/Array");
+        assert_eq!(area("harness/assert"), "harness");
+        assert_eq!(area("a"), "");
     }
 }

@@ -11,7 +11,7 @@ use super::frontmatter::Frontmatter;
 use crate::files::read_text;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::OpenError;
-use crate::syntax::text::glob::Glob;
+use crate::syntax::glob::Glob;
 
 /// The file that lists all features, in the root.
 const FEATURES: &str = "features.txt";

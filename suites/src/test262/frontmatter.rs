@@ -2,7 +2,8 @@
 
 use flotilla_messages::{Negative, Phase};
 
-use crate::syntax::frontmatter::{self, Fields, FrontmatterError, Quirks};
+use crate::syntax::frontmatter;
+use crate::syntax::frontmatter::{Fields, FrontmatterError, Quirks};
 
 /// The frontmatter of a test, with `negative` as the type that the judge uses.
 pub type Frontmatter = Fields<Negative>;

@@ -445,5 +445,4 @@ impl Goal {
 }
 
 #[cfg(test)]
-#[path = "host_tests.rs"]
 mod tests;

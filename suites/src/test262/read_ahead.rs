@@ -13,7 +13,7 @@ use flotilla_os::files::{Directory, FileSystem};
 use flotilla_os::{ReadRoot, sealed, unix_nanos};
 
 use super::frontmatter::Frontmatter;
-use crate::kit::parallel::map_in_parallel;
+use crate::kit::map_in_parallel;
 
 /// The first bytes of the file, with the version of its form.
 const MAGIC: &sealed::Magic = b"FLOFRNT1";
@@ -50,6 +50,9 @@ impl ReadAhead {
             text: String::new(),
         };
         all.extend(text);
+        // Each test is checked against its line by its stamp. A test whose line is still valid adds
+        // nothing. Any other test is read and gets a new line, which is empty if the test cannot be
+        // read, so that its old facts no longer count.
         let new_line = |name: &str, opened: &mut OpenDirectory| {
             let known = all.line(name);
             match facts(dir, &[name, ".js"].concat(), opened, known, texts) {

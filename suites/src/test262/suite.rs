@@ -1,15 +1,22 @@
 //! A bare checkout as a suite.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use flotilla_messages::Program;
+use flotilla_messages::{Program, Trial};
 
+use super::case::Test262Prepared;
 use super::choice::FeatureFilter;
 use super::host::Host;
 use super::read_ahead::ReadAhead;
-
-use crate::kind::RunFacts;
+use crate::files::read;
+use crate::files::select::NameFilter;
+use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
+use crate::kind::{
+    Bound, EMPTY, Engine, FileError, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteKind,
+    TestError, TestKey, TestRef,
+};
+use crate::kit::error::ReadError;
 
 /// The directory of the tests, relative to the root.
 pub const TESTS: &str = "test";
@@ -32,5 +39,127 @@ impl Test262Suite {
     /// Returns the path of the directory of the tests.
     pub fn tests_dir(&self) -> PathBuf {
         self.run.root().join(TESTS)
+    }
+}
+
+/// The file extension of tests, with the dot.
+const EXTENSION: &str = ".js";
+
+impl SuiteKind for Arc<Test262Suite> {
+    fn tests(
+        &self,
+        enter: &dyn Fn(&str) -> bool,
+        visit: &mut dyn FnMut(&str, TestKey),
+        warnings: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
+        let visit = |file: FoundFile<'_>| {
+            let key = FileKey {
+                dir: 0,
+                extension: 0,
+                utf8: file.utf8,
+            };
+            visit(file.name, TestKey(key.pack()));
+        };
+        let rules = WalkRules {
+            extensions: vec![EXTENSION.into()],
+            // As in test262-harness, these files are imported by tests, and are none themselves.
+            excluded_suffixes: vec!["_FIXTURE.js".into()],
+            ..WalkRules::all_files()
+        };
+        walk(
+            &self.run.root().at(self.tests_dir()),
+            &rules,
+            enter,
+            visit,
+            warnings,
+        )
+    }
+
+    fn programs(&self) -> Vec<&Program> {
+        vec![&self.program]
+    }
+
+    /// Returns false: no host prints hashes of its allocations.
+    fn is_predictable(&self) -> bool {
+        false
+    }
+
+    fn sources_choose(&self) -> bool {
+        true
+    }
+
+    fn limits_failures(&self) -> bool {
+        false
+    }
+
+    fn scoring(&self) -> Option<Scoring> {
+        Some(Scoring::ByFeature)
+    }
+
+    fn source(&self, test: TestRef<'_>) -> Source {
+        Source::File(self.tests_dir().join(format!("{}{EXTENSION}", test.name)))
+    }
+
+    fn read_ahead(&self, names: &[&str]) {
+        let cache = self
+            .run
+            .options
+            .cache
+            .as_ref()
+            .map(|cache| cache.join("frontmatter"));
+        let texts = Test262Prepared::texts(&self.host);
+        self.ahead.get_or_init(|| {
+            ReadAhead::new(
+                &self.run.root().at(self.tests_dir()),
+                names,
+                &texts,
+                cache.as_deref(),
+            )
+        });
+    }
+
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
+        if !FileKey::unpack(test.key.0).utf8 {
+            return Err(FileError::NameNotUtf8.into());
+        }
+        let file = [TESTS, "/", test.name, EXTENSION].concat();
+        if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
+            return Ok(Box::new(Test262Prepared::new(
+                self,
+                test.name,
+                file,
+                matter,
+                texts.as_bytes(),
+            )));
+        }
+        let path = self.run.root().join(&file);
+        let source = read(self.run.root(), &path)?;
+        Ok(Box::new(Test262Prepared::read(
+            self, test.name, file, &source,
+        )?))
+    }
+
+    /// Returns `None` for the built-in shell, which is known to load its host.
+    fn trial(&self) -> Option<Trial> {
+        (self.program != Program::Builtin).then(|| {
+            self.host
+                .trial(self.program.clone(), &self.run.build.extra_flags)
+        })
+    }
+
+    /// Returns the harness and the directories of the selected tests, which also contain their fixtures.
+    fn needs(&self, _: &str, filter: &NameFilter) -> Result<Needs, Bound> {
+        let mut paths = vec![PathBuf::from("harness")];
+        paths.extend(filter.directories().map(|dir| Path::new(TESTS).join(dir)));
+        let engines = vec![Engine {
+            program: self.program.clone(),
+            probe: Some(EMPTY),
+        }];
+        Ok(Needs {
+            paths,
+            engines,
+            native: false,
+            rest: false,
+        })
     }
 }

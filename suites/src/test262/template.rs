@@ -114,9 +114,10 @@ pub fn argument(word: &str) -> Result<Arg, GoalError> {
         Arg::Embedded { before, after, .. } => [before, after],
         _ => ["", ""],
     };
-    match texts.iter().any(|text| text.contains("%{")) {
-        true => Err(GoalError::Argument(word.into())),
-        false => Ok(arg),
+    if texts.iter().any(|text| text.contains("%{")) {
+        Err(GoalError::Argument(word.into()))
+    } else {
+        Ok(arg)
     }
 }
 
@@ -160,9 +161,10 @@ impl Filling<'_> {
             if text.is_empty() {
                 return;
             }
-            let text = match in_quotes {
-                true => String::from_utf8_lossy(&quoted(text.as_bytes())).into_owned(),
-                false => text.to_owned(),
+            let text = if in_quotes {
+                String::from_utf8_lossy(&quoted(text.as_bytes())).into_owned()
+            } else {
+                text.to_owned()
             };
             match parts.last_mut() {
                 Some(Part::Text(before)) => before.push_str(&text),

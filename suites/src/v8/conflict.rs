@@ -4,9 +4,9 @@
 
 use std::borrow::Cow;
 
+use super::dialect::Contradictions;
+use super::tables::{Tables, VARIANTS_FILE};
 use crate::kind::{TestFlags, Variant};
-use crate::v8::dialect::Contradictions;
-use crate::v8::tables::{Tables, VARIANTS_FILE};
 
 /// Flags of a table that contradict a variant, a build or an extra flag.
 #[derive(Clone, Debug)]
@@ -70,9 +70,12 @@ impl Flag {
 
     /// Returns the first of `flags`, which are in normal spelling, that this flag matches.
     fn find<'a>(&self, flags: &'a [Cow<'a, str>]) -> Option<&'a str> {
-        let means = |flag: &&Cow<'_, str>| match self.prefix {
-            true => flag.starts_with(&self.normal),
-            false => **flag == self.normal,
+        let means = |flag: &&Cow<'_, str>| {
+            if self.prefix {
+                flag.starts_with(&self.normal)
+            } else {
+                **flag == self.normal
+            }
         };
         flags.iter().find(means).map(|flag| &**flag)
     }

@@ -6,11 +6,9 @@
 //! the [`build`] follow the facts of the run. The [`suites`] then find the tests and put their command lines together.
 
 mod build;
-mod conditions;
 mod conflict;
 mod dialect;
 
-mod mode;
 mod newer_tables;
 mod own_listing;
 mod runner_source;

@@ -10,17 +10,17 @@ use flotilla_os::ReadRoot;
 use serde::Deserialize;
 
 use super::dialect::Dialect;
-use crate::kind::{Mode, Variant};
-use crate::kit::owned;
-
-use super::runner_source::{self, StatusWords};
+use super::runner_source;
+use super::runner_source::StatusWords;
 use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS};
 use super::tables::{
     BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order,
 };
 use crate::files::python::PythonScript;
+use crate::kind::{Mode, Variant};
 use crate::kit::error::ListError;
 use crate::kit::options::Options;
+use crate::kit::owned;
 use crate::syntax::python::{Module, ModuleValue};
 
 /// Prints an [`Evaluated`].

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::build::{V8Build, host_arch};
+use super::dialect::{Dialect, Layout, Property};
 use crate::kit::options::Options;
 use crate::kit::owned;
-use crate::v8::build::{V8Build, host_arch};
-use crate::v8::dialect::{Dialect, Layout, Property};
 
 /// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
 /// sanitizers would not look for another symbolizer.

@@ -5,14 +5,15 @@
 
 use flotilla_os::ReadRoot;
 
+use super::dialect::{Dialect, Layout, Part};
+use super::runner_source;
+use super::runner_source::StatusWords;
+use super::table_file::TableFile;
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
 use crate::kit::options::Framework;
 use crate::kit::owned;
 use crate::syntax::python::ModuleValue;
-use crate::v8::dialect::{Dialect, Layout, Part};
-use crate::v8::runner_source::{self, StatusWords};
-use crate::v8::table_file::TableFile;
 
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use flotilla_messages::{Arg, Program};
 
+use super::build::variables::{check_keys, variables};
 use super::build::{V8Build, config_of};
-use super::conditions::{check_keys, variables};
 use super::conflict::Conflicts;
 use super::dialect::{Detected, Dialect, Layout, Property, SANITIZED, V9_2, detect};
 use super::tables::Tables;
@@ -18,8 +18,7 @@ use crate::kind::{
 };
 use crate::kit::error::{OpenError, OwnRunnerError};
 use crate::kit::options::{Options, split_option};
-use crate::kit::owned;
-use crate::kit::search_path::on_path;
+use crate::kit::{on_path, owned};
 
 /// The shell that the built-in shell stands in for.
 pub const D8: &str = "d8";

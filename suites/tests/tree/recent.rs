@@ -130,7 +130,7 @@ fn from_10_1_to_10_6_message_tests_contradict_the_variant_that_stresses_them() {
     let found = |version| {
         let root = tree_of(version, &[], &files);
         let tree = with(&root, &["message"], |options| {
-            options.variants = Some("stress".into())
+            options.variants = Some("stress".into());
         });
         let (case, argv) = only_case(&tree);
         (has(&argv, "--no-stress-opt"), case.expectation.outcomes)
@@ -481,7 +481,7 @@ fn unittests_have_variants_and_an_environment_of_their_own() {
         let root = tree_of(version, &[], &files);
         program(&root, &format!("out/build/{name}"), "printf 'A.\\n  B\\n'");
         let tree = with(&root, &["unittests"], |options| {
-            options.variants = Some("default,v,w".into())
+            options.variants = Some("default,v,w".into());
         });
         let case = tree.case(tree.entries().next().unwrap().id).unwrap();
         (
@@ -574,7 +574,7 @@ fn words_of_a_command_line_that_took_longer_no_longer_do() {
     let seconds = |version, flag: &str| {
         let root = tree_of(version, &[], &files);
         let tree = with(&root, &["mjsunit"], |options| {
-            options.extra_flags = vec![flag.into()]
+            options.extra_flags = vec![flag.into()];
         });
         only_case(&tree).0.timeout.as_secs()
     };

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
-use flotilla_suites::expectations::list_lines::ListLines;
+use flotilla_suites::expectations::plain::ListLines;
 use flotilla_suites::expectations::plain::{name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 

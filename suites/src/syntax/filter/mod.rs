@@ -7,19 +7,213 @@
 //! condition  = "slow" | "heavy" | function "(" argument ")"
 //! argument   = text | '"' text '"' | "/" regular expression "/"
 //! ```
-//!
-//! | file | holds |
-//! |---|---|
-//! | `expr` | the expression as a tree: printing, and evaluation with what is known of a test |
-//! | `names` | patterns and regular expressions for names |
-//! | `parse` | the parser |
-//! | `test_filter` | an expression with its text, for errors with a caret |
 
-mod expr;
+use std::fmt;
+use std::path::Path;
+use std::str::FromStr;
+
+use flotilla_messages::Outcome;
+use names::argument;
+use parse::parse;
+
+use super::python::{Diagnostic, Problem};
+
 mod names;
 mod parse;
-mod test_filter;
 
-pub use expr::{FilterExpr, Predicate, TestProperty};
 pub use names::{NamePattern, NameRegex};
-pub use test_filter::{FilterError, TestFilter};
+
+/// The value of a `--filter`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TestFilter {
+    text: String,
+    /// The expression.
+    pub expr: FilterExpr,
+}
+
+/// Why the value of a `--filter` cannot be used: the message, and the expression with a caret below the place.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub struct FilterError {
+    diagnostic: Box<Diagnostic>,
+    /// Further lines, such as the names that there are.
+    more: Vec<String>,
+}
+
+impl TestFilter {
+    /// Returns the text as typed.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns the error for something at a byte offset of the text. `more`: further lines for the user.
+    pub fn error(&self, at: usize, message: impl Into<String>, more: Vec<String>) -> FilterError {
+        FilterError {
+            more,
+            ..located(Problem::new(at, message), &self.text)
+        }
+    }
+}
+
+impl FromStr for TestFilter {
+    type Err = FilterError;
+
+    fn from_str(text: &str) -> Result<Self, FilterError> {
+        let expr = parse(text).map_err(|problem| located(problem, text))?;
+        Ok(Self {
+            text: text.to_owned(),
+            expr,
+        })
+    }
+}
+
+fn located(problem: Problem, text: &str) -> FilterError {
+    FilterError {
+        diagnostic: Box::new(problem.located(Path::new(""), text)),
+        more: Vec::new(),
+    }
+}
+
+impl fmt::Display for FilterError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}{}",
+            self.diagnostic.message,
+            self.diagnostic.excerpt()
+        )?;
+        self.more
+            .iter()
+            .try_for_each(|line| write!(f, "\n    {line}"))
+    }
+}
+
+/// An expression that selects tests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FilterExpr {
+    /// Tests with a property.
+    Is(Predicate),
+    /// All other tests.
+    Not(Box<FilterExpr>),
+    /// Tests that each of these selects; two or more.
+    And(Vec<FilterExpr>),
+    /// Tests that any of these selects; two or more.
+    Or(Vec<FilterExpr>),
+}
+
+/// A property of tests, and where the expression asks for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Predicate {
+    /// The byte offset of the argument, or of the word if there is none.
+    pub at: usize,
+    /// The property.
+    pub property: TestProperty,
+}
+
+/// A property that a test has or lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TestProperty {
+    /// `suite(NAME)`: it is in such a suite.
+    Suite(NamePattern),
+    /// `name(PATTERN)`: its name matches, with or without the suite.
+    Name(NamePattern),
+    /// `name(/REGEX/)`: a part of its name within the suite matches.
+    NameRegex(NameRegex),
+    /// `variant(NAME)`: it runs in such a variant.
+    Variant(NamePattern),
+    /// `slow`: it is marked SLOW.
+    Slow,
+    /// `heavy`: it is marked HEAVY.
+    Heavy,
+    /// `expected(OUTCOME)`: this is one of its expected outcomes.
+    Expected(Outcome),
+    /// `failed(last)`: it failed or was flaky when it last ran.
+    FailedLast,
+    /// `changed(REF)`: its files differ from those of this revision.
+    Changed(String),
+}
+
+impl FilterExpr {
+    /// Returns whether a test is selected. `has` tells whether it has a property, or `None` if that is not known yet; the
+    /// result is `None` if it depends on such a property.
+    pub fn selects(&self, has: &impl Fn(&TestProperty) -> Option<bool>) -> Option<bool> {
+        // Returns the value that decides, else `None` if any part is unknown, else the other value.
+        let decided = |parts: &[Self], decisive: bool| {
+            let mut result = Some(!decisive);
+            for part in parts {
+                match part.selects(has) {
+                    Some(value) if value == decisive => return Some(decisive),
+                    Some(_) => {}
+                    None => result = None,
+                }
+            }
+            result
+        };
+        match self {
+            Self::Is(predicate) => has(&predicate.property),
+            Self::Not(inner) => inner.selects(has).map(|selected| !selected),
+            Self::And(parts) => decided(parts, false),
+            Self::Or(parts) => decided(parts, true),
+        }
+    }
+
+    /// Returns the predicates, in the order in which they are written. With each comes whether tests must fulfil it, rather
+    /// than not.
+    pub fn predicates(&self) -> Vec<(&Predicate, bool)> {
+        match self {
+            Self::Is(predicate) => vec![(predicate, true)],
+            Self::Not(inner) => inner
+                .predicates()
+                .into_iter()
+                .map(|(predicate, wanted)| (predicate, !wanted))
+                .collect(),
+            Self::And(parts) | Self::Or(parts) => parts.iter().flat_map(Self::predicates).collect(),
+        }
+    }
+}
+
+/// Prints the expression with as few brackets as it needs. It is read back as the same expression.
+impl fmt::Display for FilterExpr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let joined = |f: &mut fmt::Formatter<'_>,
+                      parts: &[Self],
+                      word: &str,
+                      in_brackets: fn(&Self) -> bool| {
+            for (i, part) in parts.iter().enumerate() {
+                f.write_str(if i > 0 { word } else { "" })?;
+                if in_brackets(part) {
+                    write!(f, "({part})")
+                } else {
+                    write!(f, "{part}")
+                }?;
+            }
+            Ok(())
+        };
+        match self {
+            Self::Is(predicate) => write!(f, "{}", predicate.property),
+            Self::Not(inner) => match **inner {
+                Self::Is(_) | Self::Not(_) => write!(f, "not {inner}"),
+                Self::And(_) | Self::Or(_) => write!(f, "not ({inner})"),
+            },
+            Self::And(parts) => joined(f, parts, " and ", |part| {
+                matches!(part, Self::And(_) | Self::Or(_))
+            }),
+            Self::Or(parts) => joined(f, parts, " or ", |part| matches!(part, Self::Or(_))),
+        }
+    }
+}
+
+impl fmt::Display for TestProperty {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Suite(name) => write!(f, "suite({name})"),
+            Self::Name(name) => write!(f, "name({name})"),
+            Self::NameRegex(regex) => write!(f, "name({regex})"),
+            Self::Variant(name) => write!(f, "variant({name})"),
+            Self::Slow => f.write_str("slow"),
+            Self::Heavy => f.write_str("heavy"),
+            Self::Expected(outcome) => write!(f, "expected({outcome})"),
+            Self::FailedLast => f.write_str("failed(last)"),
+            Self::Changed(revision) => write!(f, "changed({})", argument(revision)),
+        }
+    }
+}

@@ -5,7 +5,7 @@ use std::fmt;
 use flotilla_messages::name::quote;
 use regex::Regex;
 
-use crate::syntax::text::glob::Glob;
+use crate::syntax::glob::Glob;
 
 /// A name, or a pattern of names as TESTS have it: `?` and `[` are special only beside a `*`.
 #[derive(Clone, Debug, PartialEq, Eq)]

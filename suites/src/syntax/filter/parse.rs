@@ -4,8 +4,8 @@ use flotilla_messages::Outcome;
 use flotilla_messages::name::unquote;
 use flotilla_messages::nearest::{hint, nearest};
 
-use super::expr::{FilterExpr, Predicate, TestProperty};
 use super::names::{NamePattern, NameRegex, closing};
+use super::{FilterExpr, Predicate, TestProperty};
 use crate::syntax::python::Problem;
 
 /// The maximum number of brackets and `not`s around a condition.
@@ -305,5 +305,4 @@ fn no_outcome(at: usize, text: &str) -> Problem {
 }
 
 #[cfg(test)]
-#[path = "parse_tests.rs"]
 mod tests;

@@ -1,7 +1,10 @@
-//! Builds [`Fields`] from the events of a frontmatter. Other keys are ignored.
+//! Builds [`Fields`] from the events of a document, and emits these events for YAML.
 
-use super::event::{Collection, Event};
-use super::fields::{Fields, LineError, MAX_DEPTH, Negative, Quirks};
+use std::borrow::Cow;
+
+use saphyr_parser::{Event as Parsed, Parser, ScalarStyle};
+
+use super::{Fields, LineError, MAX_DEPTH, Negative, Quirks};
 
 /// Collects the keys of [`Fields`] from events.
 pub struct Collector {
@@ -195,4 +198,59 @@ impl Collector {
 
 fn is_list(key: &str) -> bool {
     matches!(key, "flags" | "features" | "includes")
+}
+
+/// A part of a document. Events come in document order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event<'a> {
+    /// A scalar, which may be a key.
+    Text {
+        /// The text, without quotation marks.
+        text: Cow<'a, str>,
+        /// True if the scalar means null.
+        null: bool,
+    },
+    /// The start of a collection.
+    Begin(Collection),
+    /// The end of the innermost open collection.
+    End,
+}
+
+/// A kind of collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Collection {
+    /// Keys and values in turn.
+    Mapping,
+    /// A list of values.
+    Sequence,
+}
+
+/// Passes the events of a document to `take`, each with its line.
+///
+/// # Errors
+/// Invalid YAML, aliases, and the errors of `take`.
+pub fn emit_yaml_events(
+    text: &str,
+    emit: &mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>,
+) -> Result<(), LineError> {
+    // Pulls events one by one: the parser's own functions for loading a document recurse as deep as the document nests.
+    for event in Parser::new_from_str(text) {
+        let (event, span) =
+            event.map_err(|error| (error.marker().line(), error.info().to_owned()))?;
+        let line = span.start.line();
+        match event {
+            Parsed::DocumentEnd | Parsed::StreamEnd => break,
+            Parsed::Scalar(text, style, ..) => {
+                // An empty plain value is null.
+                let null = style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null");
+                emit(Event::Text { text, null }, line)?;
+            }
+            Parsed::MappingStart(..) => emit(Event::Begin(Collection::Mapping), line)?,
+            Parsed::SequenceStart(..) => emit(Event::Begin(Collection::Sequence), line)?,
+            Parsed::MappingEnd | Parsed::SequenceEnd => emit(Event::End, line)?,
+            Parsed::Alias(_) => return Err((line, "aliases are not supported".into())),
+            _ => {}
+        }
+    }
+    Ok(())
 }

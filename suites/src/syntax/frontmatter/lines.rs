@@ -5,8 +5,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::event::{Collection, Event};
-use super::fields::{LineError, MAX_DEPTH};
+use super::collect::{Collection, Event};
+use super::{LineError, MAX_DEPTH};
 
 /// Passes the events of a document to `take`, each with the line of its key. If a key has several values, the last one
 /// counts.

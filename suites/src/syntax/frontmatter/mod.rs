@@ -1,20 +1,275 @@
 //! The frontmatter of test262's tests: keys and values between `/*---` and `---*/`.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `fields` | the keys that are read, the deviations from YAML, and the errors |
-//! | `reader` | finds the frontmatter of a source and reads it |
-//! | `event` | the events that both readers emit |
-//! | `yaml` | reads the text as YAML |
-//! | `lines` | reads the text as the lines that V8's reader takes for YAML |
-//! | `collect` | builds [`Fields`] from the events |
+//! The text is read as YAML, or as the lines that V8's reader takes for YAML. Both readers emit the
+//! same events, from which the [`Fields`] are collected.
+
+use std::path::{Component, Path};
+
+use collect::{Collector, Event};
+use memchr::{memchr_iter, memmem};
 
 mod collect;
-mod event;
-mod fields;
 mod lines;
-mod reader;
-mod yaml;
 
-pub use fields::{Fields, FrontmatterError, IncludeError, Negative, Quirks};
-pub use reader::read;
+/// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
+///
+/// # Errors
+/// [`FrontmatterError`]: the frontmatter has no end, cannot be parsed, or one of the keys in [`Fields`] has a value of
+/// the wrong kind.
+pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
+    const OPEN: &[u8] = b"/*---";
+    const CLOSE: &[u8] = b"---*/";
+    let Some(open) = memmem::find(source, OPEN) else {
+        return Ok(Fields::default());
+    };
+    let first_line = 1 + memchr_iter(b'\n', &source[..open]).count();
+    let rest = &source[open + OPEN.len()..];
+    let end = if quirks.lines {
+        memmem::rfind(rest, CLOSE)
+    } else {
+        memmem::find(rest, CLOSE)
+    };
+    let Some(end) = end else {
+        return if quirks.lines {
+            Ok(Fields::default())
+        } else {
+            Err(FrontmatterError {
+                line: first_line,
+                reason: "it has no end (---*/)".into(),
+            })
+        };
+    };
+    let text = String::from_utf8_lossy(&rest[..end]);
+    let in_file = |line: usize| first_line + line.saturating_sub(1);
+    let mut collector = Collector::new(quirks);
+    let mut take = |event: Event<'_>, line: usize| collector.event(event, line);
+    let result = if quirks.lines {
+        lines::emit_events(&text, &mut take)
+    } else {
+        collect::emit_yaml_events(&text, &mut take)
+    };
+    result.map_err(|(line, reason)| FrontmatterError {
+        line: in_file(line),
+        reason,
+    })?;
+    let mut fields = collector.fields;
+    if let Some(negative) = &mut fields.negative {
+        negative.line = in_file(negative.line);
+    }
+    Ok(fields)
+}
+
+/// The deepest nesting of values. test262's own values nest once.
+pub(super) const MAX_DEPTH: usize = 16;
+
+/// The keys of a frontmatter that running and sorting a test need. `N` is the type that a reader gives to `negative`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fields<N = Negative> {
+    /// The `flags`, such as `onlyStrict` or `module`.
+    pub flags: Vec<String>,
+    /// The `features`.
+    pub features: Vec<String>,
+    /// The `includes`: harness files.
+    pub includes: Vec<String>,
+    /// The error that the test must end with: `negative`.
+    pub negative: Option<N>,
+    /// The `esid`: the test's section in the specification.
+    pub esid: Option<String>,
+    /// The `es5id`: its section in the fifth edition.
+    pub es5id: Option<String>,
+    /// The `es6id`: its section in the sixth edition.
+    pub es6id: Option<String>,
+}
+
+// A derived implementation would require `N: Default`.
+impl<N> Default for Fields<N> {
+    fn default() -> Self {
+        Self {
+            flags: Vec::new(),
+            features: Vec::new(),
+            includes: Vec::new(),
+            negative: None,
+            esid: None,
+            es5id: None,
+            es6id: None,
+        }
+    }
+}
+
+impl<N> Fields<N> {
+    /// Checks that the names of the includes stay below the directory of the harness.
+    ///
+    /// # Errors
+    /// The first one that does not.
+    pub fn check_includes(&self) -> Result<(), IncludeError> {
+        let is_inside = |name: &&String| {
+            Path::new(name)
+                .components()
+                .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
+        };
+        match self.includes.iter().find(|name| !is_inside(name)) {
+            Some(name) => Err(IncludeError::Outside(name.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// True if the test has this flag.
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.flags.iter().any(|own| own == flag)
+    }
+
+    /// True if the test lists this feature.
+    pub fn has_feature(&self, feature: &str) -> bool {
+        self.features.iter().any(|own| own == feature)
+    }
+}
+
+/// The error that a test must end with.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Negative {
+    /// A line of the test's file, from 1: where the value of `negative` begins in YAML, where its key stands for V8's
+    /// reader.
+    pub line: usize,
+    /// The `phase`, if there is one.
+    pub phase: Option<String>,
+    /// The `type`: the name of the error's constructor.
+    pub kind: Option<String>,
+}
+
+/// How a frontmatter is read: the deviations from YAML.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Quirks {
+    /// True to read the lines that test262-harness-py's `_monkeyYaml.py` reads instead of YAML: V8's expectations are
+    /// based on that reader. The frontmatter then extends to the last `---*/` of the file, and one without an end
+    /// counts as absent.
+    pub lines: bool,
+    /// True if `negative` may be the error's type alone, as it was until late 2016.
+    pub bare_negative: bool,
+}
+
+impl Quirks {
+    /// No quirks: YAML, as test262 defines it.
+    pub const NONE: Self = Self {
+        lines: false,
+        bare_negative: false,
+    };
+    /// The quirks of V8's own reader.
+    pub const V8: Self = Self {
+        lines: true,
+        bare_negative: false,
+    };
+    /// The quirks of V8's reader in classic trees.
+    pub const V8_CLASSIC: Self = Self {
+        lines: true,
+        bare_negative: true,
+    };
+}
+
+/// An error in a frontmatter.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the frontmatter: {reason}")]
+pub struct FrontmatterError {
+    /// The line in the test's file, from 1.
+    pub line: usize,
+    /// The problem, as text that follows "the frontmatter: ".
+    pub reason: String,
+}
+
+impl FrontmatterError {
+    /// Returns the error without its line, as a clause about the test: `its frontmatter's 'flags' is not a list`. Errors
+    /// of V8's reader are reported this way.
+    pub fn sentence(&self) -> String {
+        match self.reason.strip_prefix("it ") {
+            Some(rest) => format!("its frontmatter {rest}"),
+            None => format!("its frontmatter's {}", self.reason),
+        }
+    }
+}
+
+/// An error with its line of the frontmatter, from 1.
+pub(super) type LineError = (usize, String);
+
+/// An include that is not a file of the harness.
+#[derive(Debug, thiserror::Error)]
+pub enum IncludeError {
+    /// The name leads out of the directory.
+    #[error("the include '{0}' is not below harness/")]
+    Outside(String),
+    /// The name is that of a link which leads out of the directory.
+    #[error("the include '{0}' is a link out of harness/")]
+    Link(String),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(yaml: &str, quirks: Quirks) -> Result<Fields, (usize, String)> {
+        let source = format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();");
+        read(source.as_bytes(), quirks).map_err(|error| (error.line, error.reason))
+    }
+
+    #[test]
+    fn what_has_no_quirks_is_the_same_for_every_reader() {
+        let yaml = "esid: sec-x\nflags: [raw, async]\nfeatures:\n  - class\nincludes: ['a.js']\nnegative:\n  phase: parse\n  \
+                    type: SyntaxError\ninfo: |\n  flags: [no]\n";
+        let mut found = of(yaml, Quirks::NONE).unwrap();
+        let mut of_v8 = of(yaml, Quirks::V8).unwrap();
+        assert_eq!(of(yaml, Quirks::V8_CLASSIC).unwrap(), of_v8);
+        // YAML gives the line where a value begins, V8's reader the line of its key.
+        let lines = [&mut found, &mut of_v8]
+            .map(|fields| std::mem::take(&mut fields.negative.as_mut().unwrap().line));
+        assert_eq!(lines, [9, 8]);
+        assert_eq!(found, of_v8);
+    }
+
+    #[test]
+    fn each_reader_reports_the_position_of_an_error() {
+        assert_eq!(
+            of("esid: x\n\nflags: raw", Quirks::V8),
+            Err((5, "'flags' is not a list".into()))
+        );
+        assert_eq!(
+            of("esid: x\n\nflags: raw", Quirks::NONE),
+            Err((5, "'flags' is not a list".into()))
+        );
+        assert_eq!(of("flags: [a]\nnonsense", Quirks::V8).unwrap_err().0, 4);
+        assert_eq!(
+            of("features:\n  - a\n  nonsense", Quirks::V8)
+                .unwrap_err()
+                .0,
+            5
+        );
+    }
+
+    #[test]
+    fn for_v8_a_frontmatter_ends_with_the_last_end() {
+        let source = b"/*---\nflags: [raw]\n---*/ a\nfeatures: [class]\n---*/\n";
+        assert!(read(source, Quirks::NONE).unwrap().features.is_empty());
+        // A line without a colon continues the text of the key before it, but the value of `flags` is a list.
+        let error = read(source, Quirks::V8).unwrap_err();
+        assert_eq!(
+            (error.line, error.reason.as_str()),
+            (3, "it cannot be parsed at '---*/ a'")
+        );
+    }
+
+    #[test]
+    fn an_error_is_a_sentence_about_its_test() {
+        let sentence = |reason: &str| {
+            FrontmatterError {
+                line: 1,
+                reason: reason.into(),
+            }
+            .sentence()
+        };
+        assert_eq!(
+            sentence("'flags' is not a list"),
+            "its frontmatter's 'flags' is not a list"
+        );
+        assert_eq!(
+            sentence("it has no end (---*/)"),
+            "its frontmatter has no end (---*/)"
+        );
+    }
+}

@@ -1,8 +1,9 @@
 //! Parses tokens into expressions.
 
-use super::diagnostic::Problem;
-use super::token::{Spanned, Token, tokenize};
 use flotilla_messages::nearest::hint;
+
+use super::Problem;
+use super::token::{Spanned, Token, tokenize};
 
 /// The deepest nesting of brackets, `not` and subscripts. V8's own files need 7.
 pub const MAX_DEPTH: usize = 64;

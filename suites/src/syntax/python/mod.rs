@@ -5,15 +5,150 @@
 //! code that is executed. All of them share one tokenizer and one expression parser. Nesting is limited
 //! ([`expr::MAX_DEPTH`]), and every error has a position.
 
-pub mod diagnostic;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
 pub mod expr;
 pub mod module;
-mod object;
 pub mod script;
 mod statement;
 pub mod token;
 
-pub use diagnostic::{Diagnostic, Problem};
 pub use expr::{Expr, Kind, parse};
 pub use module::{Module, ModuleValue};
 pub use script::{Generated, generate};
+
+/// The number of characters of a long line that are shown on either side of the position.
+const SHOWN: usize = 70;
+
+/// An error at a byte offset of a text that the caller knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// Byte offset into the text.
+    pub at: usize,
+    /// The message for the user.
+    pub message: String,
+}
+
+impl Problem {
+    /// Returns a problem at this byte offset.
+    pub fn new(at: usize, message: impl Into<String>) -> Self {
+        Self {
+            at,
+            message: message.into(),
+        }
+    }
+
+    /// Adds file, line and column. An offset past the end counts as the end.
+    pub fn located(self, file: &Path, text: &str) -> Diagnostic {
+        let mut at = self.at.min(text.len());
+        while !text.is_char_boundary(at) {
+            at -= 1;
+        }
+        let start = text[..at].rfind('\n').map_or(0, |newline| newline + 1);
+        let end = text[at..]
+            .find('\n')
+            .map_or(text.len(), |newline| at + newline);
+        Diagnostic {
+            file: file.into(),
+            line: text[..start].matches('\n').count() + 1,
+            column: text[start..at].chars().count() + 1,
+            text: text[start..end].trim_end_matches('\r').into(),
+            message: self.message,
+        }
+    }
+}
+
+/// An error in a file that a person wrote. Its text is the position and the message, then the line, then a caret:
+///
+/// ```text
+/// test/mjsunit/mjsunit.status:12:9: unknown outcome 'FIAL'; did you mean 'FAIL'?
+///     'a': [FIAL],
+///           ^
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Diagnostic {
+    /// The path of the file.
+    pub file: PathBuf,
+    /// The line, from 1.
+    pub line: usize,
+    /// The column in characters, from 1.
+    pub column: usize,
+    /// The text of the line, without its line end.
+    pub text: String,
+    /// The message for the user.
+    pub message: String,
+}
+
+impl std::error::Error for Diagnostic {}
+
+impl Diagnostic {
+    /// Returns the line with a caret below the position, each on a line of its own.
+    pub fn excerpt(&self) -> String {
+        let Self { column, text, .. } = self;
+        let before = column - 1;
+        let skipped = before.saturating_sub(SHOWN);
+        let shown: String = text
+            .chars()
+            .skip(skipped)
+            .take(before - skipped + SHOWN)
+            .map(|c| if c.is_control() && c != '\t' { ' ' } else { c })
+            .collect();
+        // Keep tabs as tabs, so that the caret is in the right column whatever the tab width.
+        let indent: String = shown
+            .chars()
+            .take(before - skipped)
+            .map(|c| if c == '\t' { '\t' } else { ' ' })
+            .collect();
+        format!("\n    {shown}\n    {indent}^")
+    }
+}
+
+impl fmt::Display for Diagnostic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            file,
+            line,
+            column,
+            message,
+            ..
+        } = self;
+        write!(
+            f,
+            "{}:{line}:{column}: {message}{}",
+            file.display(),
+            self.excerpt()
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_caret_stands_below_the_position() {
+        let text = "a\n\tbé x\n";
+        let shown = Problem::new(text.find('x').unwrap(), "wrong")
+            .located(Path::new("f"), text)
+            .to_string();
+        assert_eq!(shown, "f:2:5: wrong\n    \tbé x\n    \t   ^");
+    }
+
+    #[test]
+    fn long_lines_are_cut_around_the_position() {
+        let text = format!("{}!{}", "a".repeat(500), "b".repeat(500));
+        let shown = Problem::new(500, "wrong")
+            .located(Path::new("f"), &text)
+            .to_string();
+        let lines: Vec<&str> = shown.lines().collect();
+        assert_eq!(lines[1].find('!'), lines[2].find('^'));
+        assert!(lines[1].len() < 160);
+    }
+
+    #[test]
+    fn an_offset_past_the_end_is_the_end() {
+        let found = Problem::new(99, "wrong").located(Path::new("f"), "a\nb");
+        assert_eq!((found.line, found.column), (2, 2));
+    }
+}

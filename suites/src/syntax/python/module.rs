@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::diagnostic::{Diagnostic, Problem};
 use super::expr::{Expr, Kind, parse_tokens};
 use super::token::{Spanned, Token, each_line};
+use super::{Diagnostic, Problem};
 
 /// The limit of the number of values in the assignments of one module. Sums of sums can double with every line; V8's
 /// tables have some hundreds of values.
@@ -138,12 +138,13 @@ impl Module {
             let mut used: BTreeSet<&str> = names(rest).collect();
             used.extend(names(rest).filter_map(|part| parts.get(part)).flatten());
             parts.entry(name).or_default().extend(used);
-            let value = match top_level {
-                true => module.changed(name, &change, *at, &mut budget),
-                false => Err(Problem::new(
+            let value = if top_level {
+                module.changed(name, &change, *at, &mut budget)
+            } else {
+                Err(Problem::new(
                     *at,
                     format!("'{name}' is changed in a loop or under a condition"),
-                )),
+                ))
             };
             match value {
                 Ok(value) => {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::diagnostic::Problem;
+use super::Problem;
 use super::expr::{Expr, MAX_DEPTH, parse_tokens};
 use super::token::{Spanned, Token, tokenize_python2};
 

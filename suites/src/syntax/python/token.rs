@@ -1,6 +1,6 @@
 //! Turns Python text into tokens.
 
-use super::diagnostic::Problem;
+use super::Problem;
 
 /// A token.
 #[derive(Clone, Debug, PartialEq, Eq)]

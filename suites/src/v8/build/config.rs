@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use super::stated::{Mips, StatedConfig};
 use crate::expectations::Variable;
 use crate::kit::error::BuildConfigError;
 use crate::v8::dialect::{Dialect, Simulator};
@@ -137,6 +136,30 @@ fn variable(value: &Value) -> Variable {
         Value::Object(entries) => Variable::Other(!entries.is_empty()),
         Value::Null => Variable::None,
     }
+}
+
+/// The content of a build's configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StatedConfig {
+    /// The architecture, by V8's name.
+    pub arch: String,
+    /// Status variables, by name.
+    pub variables: BTreeMap<String, Variable>,
+    /// The properties of a MIPS build, until V8 11.4.
+    pub mips: Option<Mips>,
+    /// Whether tests run on a simulator, if the configuration states it.
+    pub simulator: Option<bool>,
+    /// Keys that the configuration should have but lacks.
+    pub missing: Vec<String>,
+}
+
+/// The properties that only builds for MIPS have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mips {
+    /// The revision, such as `r6`.
+    pub variant: String,
+    /// Whether the build uses MSA.
+    pub msa: bool,
 }
 
 #[cfg(test)]

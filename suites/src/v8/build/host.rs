@@ -1,8 +1,8 @@
-//! V8's names for this host, and a check of its SIMD support.
+//! V8's names for this machine, and a check of its SIMD support.
 
 use flotilla_os::machine::cpuinfo;
 
-/// Returns V8's name for this host's architecture.
+/// Returns V8's name for this machine's architecture.
 pub fn host_arch() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "x64",
@@ -14,13 +14,13 @@ pub fn host_arch() -> &'static str {
     }
 }
 
-/// Returns the name of this host's system in status files.
+/// Returns the name of this machine's system in status files.
 pub fn host_system() -> &'static str {
     std::env::consts::OS
 }
 
-/// Whether this host lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`: IsS390SimdSupported,
-/// GuessPowerProcessorVersion). False if `arch` is not this host's, or if the processor cannot be determined.
+/// Whether this machine lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`: IsS390SimdSupported,
+/// GuessPowerProcessorVersion). False if `arch` is not this machine's, or if the processor cannot be determined.
 pub fn lacks_simd(arch: &str) -> bool {
     match arch {
         "s390x" if host_arch() == arch => without_vef1(&cpuinfo()),
@@ -29,7 +29,7 @@ pub fn lacks_simd(arch: &str) -> bool {
     }
 }
 
-/// Whether this host has LoongArch's vector instructions (V8 15.6 `local/utils.py`: IsLoongArchLSXSupported).
+/// Whether this machine has LoongArch's vector instructions (V8 15.6 `local/utils.py`: IsLoongArchLSXSupported).
 pub fn has_lsx() -> bool {
     let is_features = |line: &&str| line.to_lowercase().starts_with("features");
     cpuinfo()

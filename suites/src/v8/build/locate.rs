@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use flotilla_os::ReadRoot;
 
+use super::classic_mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
-use crate::v8::mode::classic_mode;
 
 /// The configuration file of a build.
 const CONFIG_FILE: &str = "v8_build_config.json";

@@ -10,7 +10,7 @@ use super::{
     NamedBy, Part, Predictable, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
 };
 use crate::expectations::{Syntax, Vocabulary};
-use crate::kit::shard::Sharding;
+use crate::kit::options::Sharding;
 
 /// The order of most suites: flags of the status file, the variant, the suite, the mode and the source, then the files.
 /// Extra flags come last.

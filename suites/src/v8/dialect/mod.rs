@@ -7,7 +7,6 @@
 //! What a tree states as data is read from the tree ([`crate::v8::tables`], [`crate::v8::runner_source`]). This module has
 //! what trees keep in code, and the defaults for trees that lack the data.
 
-mod build_rules;
 mod builtin;
 
 mod classic;
@@ -18,21 +17,18 @@ mod recent;
 mod rules;
 mod suite_rules;
 
-mod version;
 mod versions;
 
-pub use build_rules::{BuildRules, ConfigKey, ConfigKeys, Dchecks, NoSimd, Property, Simulator};
-
-pub use detect::{Detected, detect};
+pub use detect::{Detected, Since, Version, detect};
 pub use rules::{
-    Contradictions, Dialect, FileCheckExit, FileCheckRules, Layout, Predictable, SANITIZED,
-    Templates, Test262Rules, Timeouts,
+    BuildRules, ConfigKey, ConfigKeys, Contradictions, Dchecks, Dialect, FileCheckExit,
+    FileCheckRules, Layout, NoSimd, Predictable, Property, SANITIZED, Simulator, Templates,
+    Test262Rules, Timeouts,
 };
 pub use suite_rules::{
     Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
 };
-
-pub use version::{Since, Version};
+pub use versions::V9_2;
 
 #[cfg(test)]
 pub use classic::V5_4;
@@ -40,4 +36,3 @@ pub use classic::V5_4;
 pub use older::{V7_0, V8_4};
 #[cfg(test)]
 pub use recent::NEWEST;
-pub use versions::V9_2;

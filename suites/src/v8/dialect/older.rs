@@ -13,7 +13,7 @@ use super::{
     BuildRules, ConfigKey, ConfigKeys, Dchecks, Dialect, Directives, Listing, Part, Predictable,
     SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Timeouts,
 };
-use crate::kit::shard::Sharding;
+use crate::kit::options::Sharding;
 
 const SUITES_8_4: Suites = Suites::new(&[
     MJSUNIT,

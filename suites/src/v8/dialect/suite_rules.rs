@@ -232,8 +232,8 @@ pub enum Judging {
 
 #[cfg(test)]
 mod tests {
-    use super::super::versions::SUITE;
     use super::*;
+    use crate::v8::dialect::versions::SUITE;
 
     const BASE: Suites = Suites::new(&[
         SuiteRules {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::expectations::{Syntax, Vocabulary};
 use crate::files::binary::Format;
-use crate::kit::shard::Sharding;
+use crate::kit::options::Sharding;
 
 /// The base of all suites, which state only their differences from it.
 pub(super) const SUITE: SuiteRules = SuiteRules {

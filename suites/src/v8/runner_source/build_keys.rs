@@ -2,7 +2,7 @@
 
 use flotilla_os::ReadRoot;
 
-use super::source::{between, captures, function, tokens};
+use super::{between, captures, function, tokens};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
 

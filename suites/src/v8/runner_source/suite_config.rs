@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flotilla_os::ReadRoot;
 
-use super::source::{between, tokens};
+use super::{between, tokens};
 use crate::syntax::python::token::{Token, bare_tokens};
 use crate::syntax::python::{Module, ModuleValue};
 

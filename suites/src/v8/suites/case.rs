@@ -1,21 +1,21 @@
-//! Builds the test cases of V8's suites: the parts of the command line, in the order of the version.
+//! The test cases of V8's suites: the parts of the command line in the order of the version, and
+//! the judge of the output.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use flotilla_messages::Judge;
-use flotilla_messages::{Arg, Expectation, TestCase};
+use flotilla_messages::{Arg, Checks, Expectation, Judge, Outcome, TemplateRules, TestCase};
 
-use super::prepared::V8TestData;
-use super::suite::V8Suite;
+use super::V8Suite;
+use super::prepare::V8TestData;
 use crate::expectations::Outcomes;
-use crate::kind::TestError;
-use crate::kind::{CaseContext, OwnFlags, PreparedTest, Strictness, TestFlags, TestKey};
+use crate::files::binary::Format;
+use crate::files::walk::FileKey;
+use crate::kind::{CaseContext, OwnFlags, PreparedTest, Strictness, TestError, TestFlags, TestKey};
 use crate::kit::cause::Cause;
 use crate::kit::owned;
-use crate::v8::dialect::Part;
-use crate::v8::dialect::Predictable;
+use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing, Part, Predictable};
 
 /// Factor for the time limit of tests in wasm-js whose source says `timeout=long`.
 const LONG: f64 = 10.0;
@@ -186,9 +186,10 @@ impl V8Test {
             variant.push("--use-strict".into());
         }
         CommandFlags {
-            seed: match tree.dialect().passes_seed {
-                true => vec![format!("--random-seed={}", context.run.options.random_seed)],
-                false => Vec::new(),
+            seed: if tree.dialect().passes_seed {
+                vec![format!("--random-seed={}", context.run.options.random_seed)]
+            } else {
+                Vec::new()
             },
             mode: tree.mode_flags.clone(),
             extra,
@@ -215,9 +216,10 @@ impl V8Test {
                 .cloned()
                 .collect()
         };
-        let (all, without_extra) = match self.suite.tree.dialect().contradictions.whole_command {
-            true => (collect(true), collect(false)),
-            false => (Vec::new(), Vec::new()),
+        let (all, without_extra) = if self.suite.tree.dialect().contradictions.whole_command {
+            (collect(true), collect(false))
+        } else {
+            (Vec::new(), Vec::new())
         };
         let file = [flags.source.as_slice(), &flags.suite, &flags.status].concat();
         let flags = TestFlags {
@@ -254,5 +256,135 @@ impl CommandFlags {
             Part::Suite => &self.suite,
             Part::Status => &self.status,
         }
+    }
+}
+
+impl V8Test {
+    /// Returns the judge of an instance, and the file that the judge compares the output with.
+    pub fn judging(&self, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
+        let Self {
+            suite, prepared, ..
+        } = self;
+        let dialect = suite.tree.dialect();
+        let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
+        let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
+        match suite.rules.judging {
+            // V8's runner looks only at the exit code, and so passes tests that did not run to their end.
+            Judging::ExitCode
+                if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) =>
+            {
+                (
+                    Judge::Checks(flotilla_judge::with_google_test(Checks::default(), name)),
+                    None,
+                )
+            }
+            Judging::ExitCode => (Judge::ExitCode, None),
+            // The exit code -1 means that the fuzzer rejects its input.
+            Judging::Fuzzer => (Judge::ExitCodes(vec![255]), None),
+            Judging::FileCheck => {
+                let fails = match dialect.filecheck.exit {
+                    FileCheckExit::Any | FileCheckExit::Unknown => None,
+                    FileCheckExit::Zero => Some(false),
+                    FileCheckExit::ByName => Some(name.starts_with("crash")),
+                };
+                let judge = Judge::FileCheck {
+                    fails,
+                    with_stderr: dialect.filecheck.with_stderr,
+                };
+                (judge, Some(suite.dir.arg(&file_name())))
+            }
+            Judging::Template => {
+                let file = if dialect.message_basename_is_js {
+                    format!("{name}.js")
+                } else {
+                    file_name()
+                };
+                let judge = Judge::Template {
+                    // A file called fail.js counts as well as a directory.
+                    fails: dialect.template_exit_code_counts
+                        && name.split('/').any(|part| part == "fail"),
+                    basename: file.rsplit('/').next().unwrap_or_default().into(),
+                    exit_code_counts: dialect.template_exit_code_counts,
+                    rules: template_rules(dialect),
+                };
+                (judge, beside(".out"))
+            }
+            Judging::Lines { comments } => {
+                let judge = Judge::Lines {
+                    comments,
+                    // webkit always checks it.
+                    exit_code_counts: comments || dialect.lines_exit_code_counts,
+                    skip_linker_warnings: dialect.skip_linker_warnings,
+                    skip_hashes: dialect.lines_skip_hashes,
+                    blank_passes: comments && dialect.blank_webkit_passes,
+                    skip_unknown_flags: dialect.lines_skip_unknown_flags,
+                    every_block: dialect.lines_every_block,
+                };
+                (judge, beside("-expected.txt"))
+            }
+            Judging::Failed => {
+                let negative = name.ends_with("-n");
+                (
+                    Judge::Exception {
+                        expected: None,
+                        negative,
+                        must_complete: false,
+                    },
+                    None,
+                )
+            }
+            Judging::Promises => {
+                let judge = Judge::Phrases {
+                    required: vec!["All tests have run.".into()],
+                    forbidden: vec!["FAIL:".into()],
+                    negative: prepared.negative,
+                };
+                (judge, None)
+            }
+            Judging::GrokDump => (
+                Judge::GrokDump,
+                Some(Arg::Path("tools/v8heapconst.py".into())),
+            ),
+            Judging::PlausibleGrokDump => (Judge::PlausibleGrokDump, None),
+            Judging::Test262 => {
+                let judge = Judge::Exception {
+                    expected: prepared.exception.clone(),
+                    // V8 asserts that only tests with an expected error have a reverse half.
+                    negative: reverse && prepared.exception.is_some(),
+                    must_complete: dialect.test262.async_must_complete && prepared.asynchronous,
+                };
+                (judge, None)
+            }
+        }
+    }
+}
+
+fn template_rules(dialect: &Dialect) -> TemplateRules {
+    let templates = dialect.templates;
+    TemplateRules {
+        skip_linker_warnings: dialect.skip_linker_warnings,
+        ignored_lines: owned(templates.ignored_lines),
+        ignored_prefixes: owned(templates.ignored_prefixes),
+        addresses: templates.addresses,
+        negative_numbers: templates.negative_numbers,
+    }
+}
+
+impl V8Test {
+    /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). A test that
+    /// fails on purpose prints no hash of its allocations.
+    pub fn can_be_predictable(&self, context: &CaseContext<'_>) -> bool {
+        let rules = self.suite.tree.dialect().predictable;
+        if rules == Predictable::All {
+            return true;
+        }
+        let expectation = self.expected(context, &self.flags(context));
+        let (judge, _) = self.judging(&context.name.name, context.reverse);
+        let negative = match judge {
+            Judge::Exception { negative, .. } | Judge::Phrases { negative, .. } => negative,
+            Judge::Template { fails, .. } => fails && rules == Predictable::PositiveOnD8,
+            _ => false,
+        };
+        !negative && !expectation.outcomes.contains(&Outcome::Fail)
     }
 }

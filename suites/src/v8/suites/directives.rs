@@ -9,8 +9,8 @@ use std::path::Path;
 
 use flotilla_os::ReadRoot;
 
-use super::prepared::SourceError;
-use crate::syntax::text::shlex;
+use super::prepare::SourceError;
+use crate::syntax::shlex;
 use crate::v8::dialect::Directives;
 
 /// The directives found in a source.
@@ -57,6 +57,8 @@ pub fn directives_of_file(
 
 /// Returns an offset at which `source` can be split without changing its directives, or 0.
 fn independent_start(source: &[u8]) -> usize {
+    // The source has been read up to an arbitrary byte, so its last line may be incomplete. The cut
+    // goes before that line, which is looked at again with the next piece.
     let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
     // A directive may follow its slashes after any number of line ends.
     let text = source[..line]

@@ -6,19 +6,16 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{Arg, Program};
 use flotilla_os::ReadRoot;
 
-use super::walk_rules::walk_rules;
-use crate::files::binary;
+use super::walk_rules;
 use crate::files::binary::Format;
-use crate::files::read_text;
 use crate::files::walk::{FoundFile, WalkRules, walk};
-use crate::kind::RunFacts;
-use crate::kind::Source;
-use crate::kit::error::OpenError;
-use crate::kit::error::ReadError;
+use crate::files::{binary, read_text};
+use crate::kind::{RunFacts, Source};
+use crate::kit::error::{OpenError, ReadError};
 use crate::kit::owned;
 use crate::kit::place::Place;
 use crate::syntax::python::{Generated, generate};
-use crate::syntax::text::shlex;
+use crate::syntax::shlex;
 use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tree::PYTHON;
@@ -249,9 +246,12 @@ fn templates(
 ) -> Result<Vec<ListedTest>, OpenError> {
     let names = files(root, dir.path())?;
     let mut tests = Vec::new();
-    let throwing = |error: &str| match expectation {
-        true => vec![Arg::Text(throws.into()), Arg::Text(error.into())],
-        false => vec![Arg::Text(throws.into())],
+    let throwing = |error: &str| {
+        if expectation {
+            vec![Arg::Text(throws.into()), Arg::Text(error.into())]
+        } else {
+            vec![Arg::Text(throws.into())]
+        }
     };
     if with_files {
         let expected = expectations(root, &dir.path().join("preparser.expectation"))?;

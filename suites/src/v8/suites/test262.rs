@@ -1,14 +1,14 @@
-//! V8's own suite test262 (V8 9.2 to 13.8 `test/test262/testcfg.py`). The flag `generated` has no effect in it, nor
-//! have the flags `CanBlock*` up to V8 13.8.
+//! V8's own suite test262 (`test/test262/testcfg.py`), and the frontmatter as V8 reads it. The flag
+//! `generated` has no effect in it, nor have the flags `CanBlock*` up to V8 13.8.
 
 use flotilla_messages::Arg;
 
-use super::frontmatter::V8Frontmatter;
-use super::prepared::{SourceError, V8TestData};
-use super::suite::V8Suite;
+use super::V8Suite;
+use super::prepare::{SourceError, V8TestData};
 use crate::expectations::Outcomes;
 use crate::files::walk::FileKey;
 use crate::kind::{Strictness, TestRef};
+use crate::syntax::frontmatter::{Fields, Quirks, read};
 use crate::v8::dialect::Test262Rules;
 
 /// The only harness file that V8 replaces with its own version, because it needs natives.
@@ -77,9 +77,10 @@ pub fn test262(
         .iter()
         .filter(|(feature, _)| matter.has_feature(feature));
     for (_, of_feature) in of_features {
-        match rules.splits_feature_flags {
-            true => flags.extend(of_feature.split(' ').map(String::from)),
-            false => flags.push(of_feature.clone()),
+        if rules.splits_feature_flags {
+            flags.extend(of_feature.split(' ').map(String::from))
+        } else {
+            flags.push(of_feature.clone())
         }
     }
     flags.push("--no-arguments".into());
@@ -108,4 +109,213 @@ pub fn includes(suite: &V8Suite, matter: &V8Frontmatter) -> Vec<Arg> {
         _ => suite.dir.arg(&format!("data/harness/{include}")),
     };
     matter.includes.iter().map(file).collect()
+}
+
+/// Reads a test's source in a classic tree (V8 5.4 `test/test262/testcfg.py`), where flags are
+/// placed among the files.
+pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result<V8TestData, SourceError> {
+    let matter = V8Frontmatter::read_classic(source)?;
+    let word = |word: &str| Arg::Text(word.into());
+    let mut files = suite.before.clone();
+    files.extend(includes(suite, &matter));
+    files.push(word("--harmony"));
+    if matter.has_flag("module") {
+        files.push(word("--module"));
+    }
+    files.push(test);
+    if matter.negative {
+        files.push(word("--throws"));
+    }
+    if matter.includes.iter().any(|include| include == DETACH) {
+        files.push(word("--allow-natives-syntax"));
+    }
+    let strictness = strictness(&matter);
+    Ok(V8TestData {
+        files,
+        strictness,
+        exception: matter.negative_type,
+        ..V8TestData::default()
+    })
+}
+
+/// The fields of a test's frontmatter that matter for running it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct V8Frontmatter {
+    /// The list `flags`, such as `onlyStrict`, `module`.
+    pub flags: Vec<String>,
+    /// The list `features`.
+    pub features: Vec<String>,
+    /// The list `includes`.
+    pub includes: Vec<String>,
+    /// Whether there is a `negative` at all.
+    pub negative: bool,
+    /// `negative.type`, if there is one.
+    pub negative_type: Option<String>,
+}
+
+impl V8Frontmatter {
+    /// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
+    ///
+    /// # Errors
+    /// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
+    /// outside the harness.
+    pub fn read(source: &[u8]) -> Result<Self, SourceError> {
+        Self::read_as(source, Quirks::V8)
+    }
+
+    /// Reads the frontmatter of a test262 test in a classic tree, where until late 2016 `negative` was just the type of
+    /// the error.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn read_classic(source: &[u8]) -> Result<Self, SourceError> {
+        Self::read_as(source, Quirks::V8_CLASSIC)
+    }
+
+    fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, SourceError> {
+        let fields = read(source, quirks)?;
+        fields.check_includes()?;
+        let Fields {
+            flags,
+            features,
+            includes,
+            negative,
+            ..
+        } = fields;
+        let is_negative = negative.is_some();
+        let negative_type = negative.and_then(|negative| negative.kind);
+        Ok(Self {
+            flags,
+            features,
+            includes,
+            negative: is_negative,
+            negative_type,
+        })
+    }
+
+    /// Whether a flag is set.
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.flags.iter().any(|own| own == flag)
+    }
+
+    /// Whether the test lists a feature.
+    pub fn has_feature(&self, feature: &str) -> bool {
+        self.features.iter().any(|own| own == feature)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn read(yaml: &str) -> V8Frontmatter {
+        V8Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes())
+            .unwrap()
+    }
+
+    #[test]
+    fn the_type_alone_is_how_2016_said_negative() {
+        let found = V8Frontmatter::read_classic(b"/*---\nnegative: SyntaxError\n---*/\n").unwrap();
+        assert_eq!(
+            (found.negative, found.negative_type.as_deref()),
+            (true, Some("SyntaxError"))
+        );
+        assert!(V8Frontmatter::read_classic(b"/*---\nnegative: [a]\n---*/\n").is_err());
+    }
+
+    #[test]
+    fn keys_lists_and_blocks_are_read() {
+        let found = read(
+            "esid: sec-x\ndescription: >\n    A text: with a colon\n\n    and more\ninfo: |\n  flags: [no]\n    deeper\n\
+             includes: [a.js, 'b.js']\nflags: [onlyStrict,module]\nfeatures:\n  - Symbol.iterator\n  - class\n\
+             negative:\n  phase: parse\n  type: SyntaxError\nauthor: me",
+        );
+        assert_eq!(found.includes, ["a.js", "b.js"]);
+        assert!(found.has_flag("onlyStrict") && found.has_flag("module") && !found.has_flag("no"));
+        assert!(found.has_feature("class") && found.has_feature("Symbol.iterator"));
+        assert_eq!(
+            (found.negative, found.negative_type.as_deref()),
+            (true, Some("SyntaxError"))
+        );
+    }
+
+    #[test]
+    fn lists_may_stand_as_far_left_as_their_key() {
+        let found = read("features:\n- a\n- b\nflags: [noStrict]");
+        assert_eq!(found.features, ["a", "b"]);
+        assert!(found.has_flag("noStrict"));
+    }
+
+    #[test]
+    fn texts_continue_without_colons() {
+        let found = read("description: one\n  two\n\n  three\nflags: []");
+        assert_eq!(found.flags, [""]);
+        let wrapped = read("description:\n  one\n  two\nflags: [raw]");
+        assert!(wrapped.has_flag("raw"));
+    }
+
+    #[test]
+    fn a_source_without_frontmatter_declares_nothing() {
+        assert_eq!(
+            V8Frontmatter::read(b"code();").unwrap(),
+            V8Frontmatter::default()
+        );
+        assert_eq!(
+            V8Frontmatter::read(b"/*---\nflags: [x]").unwrap(),
+            V8Frontmatter::default()
+        );
+    }
+
+    #[test]
+    fn line_ends_may_be_of_any_kind() {
+        let yaml = "/*---\ninfo: |\n  text\nflags: [raw]\nnegative:\n  type: Test\n---*/";
+        for end in ["\n", "\r\n", "\r"] {
+            let found = V8Frontmatter::read(yaml.replace('\n', end).as_bytes()).unwrap();
+            assert!(found.has_flag("raw"), "{end:?}");
+            assert_eq!(found.negative_type.as_deref(), Some("Test"), "{end:?}");
+        }
+    }
+
+    #[test]
+    fn a_block_that_begins_with_a_blank_line_takes_all_that_follows() {
+        assert!(read("info: |\n  text\nflags: [raw]").has_flag("raw"));
+        assert!(!read("info: |\n\n  text\nflags: [raw]").has_flag("raw"));
+    }
+
+    #[test]
+    fn what_cannot_be_understood_is_refused() {
+        let refused = |yaml: &str| {
+            V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes())
+                .unwrap_err()
+                .to_string()
+        };
+        assert_eq!(
+            refused("nonsense"),
+            "its frontmatter cannot be parsed at 'nonsense'"
+        );
+        assert_eq!(
+            refused("flags: raw"),
+            "its frontmatter's 'flags' is not a list"
+        );
+        assert_eq!(
+            refused("negative: SyntaxError"),
+            "its frontmatter's 'negative' has no type"
+        );
+        let deep: String = (0..100).map(|n| format!("{}a:\n", " ".repeat(n))).collect();
+        assert!(refused(&deep).contains("nested more than"));
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_read_or_refused(yaml in "[a-z:\\[\\],>| \n'-]{0,120}") {
+            let _ = V8Frontmatter::read(format!("/*---{yaml}---*/").as_bytes());
+        }
+
+        #[test]
+        fn any_bytes_are_read_or_refused(source in any::<Vec<u8>>()) {
+            let _ = V8Frontmatter::read(&source);
+        }
+    }
 }

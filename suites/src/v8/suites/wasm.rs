@@ -3,7 +3,7 @@
 
 use flotilla_os::ReadRoot;
 
-use super::prepared::SourceError;
+use super::prepare::SourceError;
 use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;
 use crate::v8::table_file::TableFile;

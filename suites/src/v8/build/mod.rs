@@ -1,19 +1,28 @@
-//! A build's properties, from its configuration or from options.
+//! The build under test: read from `v8_build_config.json`, or assumed from this machine and the
+//! options if nothing was built.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::config;
-use super::host::host_arch;
-use super::locate::{self, LocatedBuild};
-use super::stated::Mips;
+use config::Mips;
+use locate::LocatedBuild;
+
+use super::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
+use super::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 use crate::expectations::Variable;
 use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
-use crate::v8::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
-use crate::v8::mode::{classic_mode, unknown_mode};
-use crate::v8::runner_source::{Key, Keys, build_keys, unbuilt_variables};
+
+mod config;
+mod host;
+mod locate;
+#[cfg(test)]
+mod tests;
+pub mod variables;
+
+pub use host::host_arch;
+pub use locate::config_of;
 
 /// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
 /// runner.
@@ -213,7 +222,7 @@ impl V8Build {
         Ok(Some(build))
     }
 
-    /// Returns the properties that are assumed if nothing was built: an ordinary release build for this host's
+    /// Returns the properties that are assumed if nothing was built: an ordinary release build for this machine's
     /// architecture, except for what the options set.
     fn from_options(options: &Options, dialect: &Dialect, keys: &Keys) -> Result<Self, OpenError> {
         let mode = match options.mode.as_deref() {
@@ -429,4 +438,71 @@ fn with_name_of_dir(dir: &Path, options: &Options) -> Option<Options> {
 /// Whether a version recognises a simulator by its architecture, and only a simulator runs this architecture here.
 fn is_foreign(dialect: &Dialect, arch: &str) -> bool {
     matches!(dialect.build.simulator, Simulator::Foreign(archs) if archs.contains(&arch) && arch != host_arch())
+}
+
+impl Mode {
+    /// The values of `--mode` in classic trees.
+    const CLASSIC: [Self; 5] = [
+        Self::Release,
+        Self::Debug,
+        Self::OptDebug,
+        Self::TryRelease,
+        Self::SlowRelease,
+    ];
+
+    /// Returns the mode's part of a build directory's name in classic trees.
+    pub fn dir_suffix(self) -> &'static str {
+        match self {
+            Self::TryRelease | Self::SlowRelease => Self::Release.label(),
+            mode => mode.label(),
+        }
+    }
+
+    /// Whether tests get the flags of debug builds.
+    pub fn has_debug_flags(self) -> bool {
+        matches!(self, Self::Debug | Self::OptDebug)
+    }
+
+    /// Whether status files treat the mode as a debug build. For [`Self::ReleaseWithDchecks`], the build's own property
+    /// decides instead.
+    pub fn counts_as_debug(self) -> bool {
+        !matches!(self, Self::Release | Self::ReleaseWithDchecks)
+    }
+
+    /// Returns the factor by which tests may take longer than in a release build. `debug` is the factor of debug
+    /// builds.
+    pub fn patience(self, debug: f64) -> f64 {
+        match self {
+            Self::Release | Self::TryRelease => 1.0,
+            Self::SlowRelease => 2.0,
+            Self::ReleaseWithDchecks | Self::Debug | Self::OptDebug => debug,
+        }
+    }
+}
+
+/// Returns the mode of a classic tree that has this name.
+///
+/// # Errors
+/// A name that is not a mode of classic trees.
+pub fn classic_mode(name: &str) -> Result<Mode, OpenError> {
+    Mode::CLASSIC
+        .into_iter()
+        .find(|mode| mode.label() == name)
+        .ok_or_else(|| OpenError::Option {
+            option: "--mode",
+            value: name.into(),
+            reason: format!(
+                "expected one of {}",
+                Mode::CLASSIC.map(Mode::label).join(", ")
+            ),
+        })
+}
+
+/// Returns the error for an unknown mode in a tree that is not classic (V8 6.6 or later).
+pub fn unknown_mode(mode: &str) -> OpenError {
+    OpenError::Option {
+        option: "--mode",
+        value: mode.into(),
+        reason: "expected debug or release".into(),
+    }
 }

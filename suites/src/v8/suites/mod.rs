@@ -1,24 +1,144 @@
-//! Implements [`SuiteKind`] for V8's own suites.
+//! V8's own suites. A version's rules fully describe each suite, by its name.
+//!
+//! The [`loader`] opens a [`V8Suite`], whose tests are files or are [`listed`] in some other way. A
+//! test's source is read once for all of its instances ([`prepare`](mod@prepare)), and each
+//! [`case`] then puts the parts of its command line into the version's order.
 
 use std::collections::HashSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use case::V8Test;
 use flotilla_messages::{Arg, Program};
+use listed::ListedTest;
+use prepare::prepare;
+use wasm::FlagTables;
 
-use super::case::V8Test;
-use super::prepare::prepare;
-use super::suite::V8Suite;
+use super::V8Tree;
+use super::dialect::{Judging, Listing, Predictable, Property, SuiteRules};
+use super::runner_source::SuiteConfig;
+use super::tree::PYTHON;
 use crate::files::select::NameFilter;
-use crate::files::walk::{FileKey, FoundFile, walk};
-use crate::kind::TestError;
+use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, Needs, PreparedTest, Source, SuiteKind, TestKey, TestRef, VariantChoice,
+    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Source, SuiteKind, TestError, TestKey,
+    TestRef, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
-use crate::v8::dialect::{Listing, Predictable, Property};
-use crate::v8::tree::PYTHON;
+use crate::kit::owned;
+use crate::kit::place::Place;
+
+mod case;
+mod directives;
+mod listed;
+mod loader;
+mod prepare;
+mod test262;
+mod wasm;
+
+/// One of V8's own suites, with the data that its tests share.
+#[derive(Debug)]
+pub struct V8Suite {
+    /// The facts that all tests of the run share.
+    pub run: Arc<RunFacts>,
+    /// The tree that the suite is in.
+    pub tree: Arc<V8Tree>,
+    /// The version's rules for this suite.
+    pub rules: &'static SuiteRules,
+    /// The suite's directory.
+    pub dir: Place,
+    /// The directories that contain the tests, in byte order, as V8 walks them.
+    pub test_dirs: Vec<Place>,
+    /// Rules that decide which files in [`Self::test_dirs`] are tests.
+    pub walk: WalkRules,
+    /// The tests that are not simply files; empty if each file is a test.
+    pub listed: Vec<ListedTest>,
+    /// The suite's program: runs every test that does not name a shell of its own.
+    pub program: Program,
+    /// The programs of tests that name a shell of their own, keyed by the shell's name.
+    pub programs: Vec<(String, Program)>,
+    /// The variants that the tests run in.
+    pub variants: VariantChoice,
+    /// The files before each test on its command line.
+    pub before: Vec<Arg>,
+    /// The file that follows [`Self::before`] when the number fuzzer runs the tests.
+    pub number_fuzzer_file: Option<Arg>,
+    /// The files after each test on its command line.
+    pub after: Vec<Arg>,
+    /// wasm-js and wasm-spec-tests: tables that map parts of test names to flags.
+    pub flag_tables: FlagTables,
+    /// Flags before those of a test's source, for tests that are not in [`Self::flag_tables`].
+    pub source_flags: Vec<String>,
+    /// test262: pairs of a feature and the flags that enable it.
+    pub feature_flags: Vec<(String, String)>,
+    /// test262: features whose tests are left out.
+    pub skipped_features: Vec<String>,
+}
+
+impl V8Suite {
+    /// Returns the path of the file that describes the suite to V8's runner.
+    pub fn config_file(&self) -> PathBuf {
+        self.dir.path().join("testcfg.py")
+    }
+
+    /// True if d8 runs the suite's tests.
+    pub fn is_on_d8(&self) -> bool {
+        self.rules.shell_flags.contains(&"--test")
+    }
+
+    /// True if a test's frontmatter decides which instances it has.
+    pub fn has_frontmatter(&self) -> bool {
+        self.rules.judging == Judging::Test262
+    }
+
+    /// Returns the listed test for a key, or `None` if the suite's tests are files.
+    pub fn listed(&self, test: TestKey) -> Option<&ListedTest> {
+        self.listed.get(usize::try_from(test.0).ok()?)
+    }
+
+    /// Returns the program that runs a test.
+    pub fn program_of(&self, test: TestKey) -> &Program {
+        let shell = self.listed(test).and_then(|test| test.shell.as_ref());
+        let own = shell.and_then(|shell| self.programs.iter().find(|(name, _)| name == shell));
+        own.map_or(&self.program, |(_, program)| program)
+    }
+
+    /// Returns the directory in [`Self::test_dirs`] that contains a test's file.
+    pub fn dir_of(&self, key: FileKey) -> &Place {
+        self.test_dirs
+            .get(usize::from(key.dir))
+            .unwrap_or(&self.dir)
+    }
+
+    /// Returns the path of a test's file relative to its test directory.
+    pub fn file_name(&self, name: &str, key: FileKey) -> String {
+        let extension = self
+            .rules
+            .extensions
+            .get(usize::from(key.extension))
+            .copied()
+            .unwrap_or_default();
+        format!("{name}{extension}")
+    }
+
+    /// Returns a test's file as an argument of the command line.
+    pub fn file(&self, name: &str, key: FileKey) -> Arg {
+        self.dir_of(key).arg(&self.file_name(name, key))
+    }
+
+    /// Returns the path of a test's file.
+    pub fn path(&self, name: &str, key: FileKey) -> PathBuf {
+        self.dir_of(key).path().join(self.file_name(name, key))
+    }
+
+    /// True if any test is run by the suite's own program.
+    pub fn needs_its_program(&self) -> bool {
+        // The suite's program is not needed if every test has a shell of its own.
+        let nameless = self.rules.shell.is_empty();
+        !nameless && (self.listed.is_empty() || self.listed.iter().any(|test| test.shell.is_none()))
+    }
+}
 
 /// A shell that runs until a script ends it. It would wait forever on an empty script, so it is probed with `--help`.
 const WAITING_SHELL: &str = "inspector-test";
@@ -41,9 +161,10 @@ impl V8Suite {
                     extension,
                     utf8: file.utf8,
                 };
-                match several {
-                    true => found.push((file.name.to_owned(), key)),
-                    false => visit(file.name, TestKey(key.pack())),
+                if several {
+                    found.push((file.name.to_owned(), key))
+                } else {
+                    visit(file.name, TestKey(key.pack()))
                 }
             };
             walk(
@@ -236,9 +357,37 @@ impl SuiteKind for Arc<V8Suite> {
     }
 }
 
+/// Returns the rules of a suite, for a build with or without internationalization. Values from the suite's `testcfg.py`
+/// take precedence over the version's.
+pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) -> WalkRules {
+    let mut excluded_dirs = config
+        .excluded_dirs
+        .clone()
+        .unwrap_or_else(|| owned(rules.excluded_dirs));
+    if without_i18n {
+        excluded_dirs.extend(owned(rules.excluded_dirs_without_i18n));
+    }
+    WalkRules {
+        extensions: owned(rules.extensions),
+        excluded_files: config
+            .excluded_files
+            .clone()
+            .unwrap_or_else(|| owned(rules.excluded_files)),
+        excluded_suffixes: owned(rules.excluded_suffixes),
+        excluded_dirs,
+        top_dirs: owned(rules.top_dirs),
+        hidden_dirs: Vec::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::files::walk::walk;
+    use crate::kit::for_tests::tree;
+    use crate::v8::dialect::V9_2;
 
     #[test]
     fn of_tests_in_several_directories_the_last_ones_file_runs() {
@@ -271,5 +420,58 @@ mod tests {
             "one directory alone"
         );
         assert!(use_last_dir(Vec::new(), true).is_empty());
+    }
+
+    fn names(root: &Path, suite: &str, config: &SuiteConfig) -> Vec<String> {
+        let rules = walk_rules(V9_2.suites.find(suite).unwrap(), config, true);
+        let mut names = Vec::new();
+        walk(
+            &root.into(),
+            &rules,
+            |_| true,
+            |file| names.push(file.name.to_string()),
+            &mut Vec::new(),
+        )
+        .unwrap();
+        names
+    }
+
+    #[test]
+    fn what_is_excluded_is_so_at_any_depth() {
+        let root = tree(&[
+            "mjsunit.js",
+            "a/mjsunit.js",
+            "a/x.js",
+            "resources/y.js",
+            "z_FIXTURE.js",
+            "intl402/i.js",
+        ]);
+        let names = |suite| names(root.path(), suite, &SuiteConfig::default());
+        assert_eq!(
+            names("mjsunit"),
+            ["z_FIXTURE", "a/x", "intl402/i", "resources/y"]
+        );
+        assert_eq!(
+            names("webkit"),
+            ["mjsunit", "z_FIXTURE", "a/mjsunit", "a/x", "intl402/i"]
+        );
+        assert_eq!(
+            names("test262"),
+            ["mjsunit", "a/mjsunit", "a/x", "resources/y"]
+        );
+    }
+
+    #[test]
+    fn what_the_suite_itself_excludes_comes_first() {
+        let root = tree(&["mjsunit.js", "mine.js", "x.js", "resources/y.js"]);
+        let config = SuiteConfig {
+            excluded_files: Some(vec!["mine.js".into()]),
+            excluded_dirs: Some(Vec::new()),
+            ..SuiteConfig::default()
+        };
+        assert_eq!(
+            names(root.path(), "webkit", &config),
+            ["mjsunit", "x", "resources/y"]
+        );
     }
 }

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
-use super::super::TestFilter;
 use super::*;
+use crate::syntax::filter::TestFilter;
 
 fn read(text: &str) -> FilterExpr {
     parse(text).unwrap_or_else(|problem| panic!("{text}: {problem:?}"))

@@ -1,12 +1,14 @@
-//! An open suite of any kind, and one of its tests.
+//! An open suite of any kind, one of its tests, and what the planner tells them and asks of them.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use flotilla_messages::{Program, TestCase, Trial};
+use flotilla_messages::{Arg, Expectation, Judge, Program, TestCase, TestName, Trial};
 
-use super::{Bound, CaseContext, Labels, Needs, Scoring, VariantChoice};
+use super::RunFacts;
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
 use crate::kit::cause::Cause;
@@ -206,7 +208,7 @@ pub struct TestKey(pub u32);
 /// One of a suite's tests.
 #[derive(Clone, Copy, Debug)]
 pub struct TestRef<'a> {
-    /// Its name within the suite.
+    /// The test's name within the suite.
     pub name: &'a str,
     /// The key that [`SuiteKind::tests`] passed with the name.
     pub key: TestKey,
@@ -268,4 +270,199 @@ pub struct OwnFlags {
     pub written: Vec<String>,
     /// The file that describes the suite.
     pub suite_file: PathBuf,
+}
+
+/// The subset of a run's variants in which a suite's tests run, unless a status file says otherwise for a test.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VariantChoice {
+    /// The only variants that the tests run in, if they are selected; empty: all selected variants.
+    pub only: Vec<String>,
+    /// True if the tests run in the fast variants with special flags, like tests marked FAST_VARIANTS.
+    pub fast: bool,
+    /// A variant in which the tests run even if it is not selected, as an index into the run's variants.
+    pub also: Option<usize>,
+}
+
+impl VariantChoice {
+    /// All selected variants.
+    pub const ALL: &Self = &Self {
+        only: Vec::new(),
+        fast: false,
+        also: None,
+    };
+}
+
+/// Labels of a test, for summaries.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Labels {
+    /// The first two directories of its path, such as `built-ins/Array`; see [`area`](crate::area).
+    pub area: String,
+    /// The features that it names, as listed in `features.txt`.
+    pub features: Vec<String>,
+    /// The test's id in the specification, such as `sec-array.from`.
+    pub esid: Option<String>,
+    /// The test's id in the fifth edition (2009), for tests of that age.
+    pub es5id: Option<String>,
+    /// The test's id in the sixth edition (2015).
+    pub es6id: Option<String>,
+}
+
+/// How the [`Labels`] of a suite's tests are summed up into a score of conformance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scoring {
+    /// By the features and editions of the language, as for test262.
+    ByFeature,
+    /// By the modules of a runtime, as for Node's tests.
+    ByModule,
+}
+
+/// An empty script on every machine where an engine runs. Most engines are probed with it as their argument.
+pub const EMPTY: &str = "/dev/null";
+
+/// Inputs and programs that another machine needs to run the tests of a suite.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Needs {
+    /// Directories and files, relative to the root. A directory includes everything below it.
+    pub paths: Vec<PathBuf>,
+    /// The programs that tests run. Interpreters are not included: an interpreter is useless without its library, and a
+    /// machine that has the library has the interpreter.
+    pub engines: Vec<Engine>,
+    /// True if any test is a program itself.
+    pub native: bool,
+    /// True if tests may load files from elsewhere in the tree.
+    pub rest: bool,
+}
+
+/// A program that tests run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Engine {
+    /// The program.
+    pub program: Program,
+    /// The argument for a command that shows whether the program runs, or `None` if no such argument is known.
+    pub probe: Option<&'static str>,
+}
+
+/// The reason why the tests can run only on this machine.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Bound {
+    /// Coverage is collected in a directory of this machine.
+    #[error("--sancov-dir is for this machine")]
+    Coverage,
+    /// The words before the command name programs of this machine.
+    #[error("--command-prefix is for this machine")]
+    Prefix,
+    /// The words around the command name programs of this machine.
+    #[error("--special-command is for this machine")]
+    SpecialCommand,
+    /// A suite talks to other machines, which peers do not allow by default.
+    #[error("the suite {0} needs the network")]
+    Network(String),
+    /// A suite is not part of the tree.
+    #[error("the suite {0} lies outside the tree")]
+    Suite(String),
+    /// An engine has no path: it would be searched for in PATH.
+    #[error("it is not known where the engine {0} is")]
+    Engine(String),
+    /// A command names a file of this machine.
+    #[error("a command names {0}, which lies outside of the tree")]
+    Argument(String),
+}
+
+/// Time between SIGTERM and SIGKILL when a test times out (V8 10.6 command.py), if SIGTERM is sent at all.
+pub const TERM_GRACE: Duration = Duration::from_millis(100);
+
+/// Inputs for building the test case of one instance.
+pub struct CaseContext<'a> {
+    /// The facts that all tests of the run share.
+    pub run: &'a RunFacts,
+    /// The test's suite, name and variant.
+    pub name: TestName,
+    /// The stable id of the instance.
+    pub id: String,
+    /// The flags of the instance's variant.
+    pub variant_flags: Vec<String>,
+    /// The flags that status files give the test.
+    pub status_flags: Vec<String>,
+    /// The words that status files set for the instance.
+    pub outcomes: Outcomes,
+    /// True if `outcomes` makes it a slow test.
+    pub slow: bool,
+    /// True if this is the instance in strict mode.
+    pub strict: bool,
+    /// test262: true if this is the reverse half of a FAIL_PHASE_ONLY test.
+    pub reverse: bool,
+    /// True if the test will run; false if it is only listed.
+    pub runs: bool,
+    /// Called by [`Self::expectation`].
+    pub expects: &'a dyn Fn(Option<TestFlags<'_>>) -> Expectation,
+}
+
+impl CaseContext<'_> {
+    /// Returns the expectation for the instance with these flags. With `None`, flags are not checked for
+    /// contradictions.
+    pub fn expectation(&self, flags: Option<TestFlags<'_>>) -> Expectation {
+        (self.expects)(flags)
+    }
+
+    /// Returns the factor for the time limit that follows from the test's being slow or not.
+    pub fn slow_factor(&self) -> f64 {
+        if self.slow {
+            self.run.rules.slow_factor
+        } else {
+            1.0
+        }
+    }
+
+    /// Returns the case of an ordinary test, whose other fields a kind can replace. `patience` is the test's own factor for
+    /// the time limit.
+    pub fn into_case(
+        self,
+        program: Program,
+        args: Vec<Arg>,
+        patience: f64,
+        judge: Judge,
+        expectation: Expectation,
+    ) -> TestCase {
+        TestCase {
+            name: self.name,
+            id: self.id,
+            prefix: self.run.prefix.clone(),
+            program,
+            args,
+            relative_paths: false,
+            env: BTreeMap::new(),
+            unset_env: Vec::new(),
+            timeout: Duration::try_from_secs_f64(self.run.timeout() * patience)
+                .unwrap_or(Duration::MAX),
+            term_grace: Some(TERM_GRACE),
+            recipe: None,
+            judge,
+            expected_file: None,
+            expectation,
+            slow: self.slow,
+            heavy: self.outcomes.has(Outcomes::HEAVY),
+            group: None,
+            retries: None,
+            serial: false,
+            marked_flaky: None,
+            warm: None,
+            process: None,
+            setup: None,
+            variant_flags: self.variant_flags,
+            random_seed: Some(self.run.options.random_seed),
+        }
+    }
+}
+
+/// The flags of one test by their source, as written and in the order of its command line.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TestFlags<'a> {
+    /// All flags.
+    pub all: &'a [String],
+    /// All flags except the extra flags.
+    pub without_extra: &'a [String],
+    /// The extra flags.
+    pub extra: &'a [String],
+    /// The flags from the source, the suite and the status files.
+    pub file: &'a [String],
 }

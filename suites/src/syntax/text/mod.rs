@@ -1,4 +1,0 @@
-//! Globs and shell words, both with the rules of Python's library.
-
-pub mod glob;
-pub mod shlex;
