@@ -9,7 +9,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_net::trust::identity::{Home, Lock};
-use flotilla_net::trust::{Effect, Input, Ledger, Policy, follows};
+use flotilla_net::trust::{Effect, Input, Ledger, Policy, consequences};
 use flotilla_os::unix_seconds;
 
 use crate::peerd::changed::Changed;
@@ -88,7 +88,7 @@ impl Offline {
                 return Err(refusal.clone().into());
             }
         }
-        let follows = follows(&handled.effects, &key);
+        let follows = consequences(&handled.effects, &key);
         // Only a daemon hears names.
         Ok(Changed {
             changed: handled.changed,

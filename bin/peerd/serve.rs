@@ -115,7 +115,7 @@ async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
         local: settings.local.address,
         work: settings.work.address,
         status: settings.status.address,
-        jobs: settings.work.jobs(),
+        slots: settings.work.jobs(),
         discovery,
         trust: settings.trust.policy(),
         work_settings: work_settings(&settings.work),

@@ -6,7 +6,7 @@
 use ed25519_dalek::pkcs8::spki::der::pem::{LineEnding, encode_string};
 use ed25519_dalek::pkcs8::{EncodePrivateKey, EncodePublicKey};
 use ed25519_dalek::{Signer, SigningKey};
-use flotilla_net::trust::identity::{Identity, NoPublicKey, public_key};
+use flotilla_net::trust::identity::{Identity, PublicKeyError, public_key};
 use flotilla_fuzz::{altered};
 use flotilla_messages::fingerprint::{key_from_spki, spki};
 use libfuzzer_sys::{fuzz_target};
@@ -40,11 +40,11 @@ fuzz_target!(|input: &[u8]| {
             assert_eq!(public_key(again.as_bytes()), Ok(read));
             assert!(Identity::from_pem(&text).is_none(), "a public key is no private one");
         }
-        Err(NoPublicKey::Private) => assert!(text.windows(11).any(|word| word == b"PRIVATE KEY")),
-        Err(NoPublicKey::Other(_)) => {}
+        Err(PublicKeyError::Private) => assert!(text.windows(11).any(|word| word == b"PRIVATE KEY")),
+        Err(PublicKeyError::Other(_)) => {}
     }
     if let Some(identity) = Identity::from_pem(&text) {
-        assert_eq!(public_key(&text), Err(NoPublicKey::Private));
+        assert_eq!(public_key(&text), Err(PublicKeyError::Private));
         let signature = identity.signing_key().sign(b"message");
         identity.public_key().verify_strict(b"message", &signature).expect("what it signs verifies");
     }

@@ -94,7 +94,7 @@ async fn a_stopped_peer_says_goodbye_and_returns_with_other_ports_and_job_slots(
         panic!("{gone:#?}")
     };
     assert!(reason.contains("the test says so"), "{reason}");
-    cluster.peers[1].settings.jobs = 7;
+    cluster.peers[1].settings.slots = 7;
     cluster.up(1).await;
     let back = cluster.until_usable(0, 1).await;
     assert_eq!((back.jobs, back.present), (Some(7), true));

@@ -301,7 +301,7 @@ pub fn settings(network: Network, route: Route) -> Settings {
         local: Some(anywhere),
         work: anywhere,
         status: anywhere,
-        jobs: 2,
+        slots: 2,
         discovery: Some(UdpSettings {
             network,
             ..UdpSettings::default()

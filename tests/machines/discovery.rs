@@ -199,7 +199,7 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
                     name: MachineName::default(),
                 },
                 state: OwnState {
-                    jobs: 1,
+                    slots: 1,
                     ..OwnState::default()
                 },
                 network: Network::default(),

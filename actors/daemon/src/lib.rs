@@ -12,20 +12,12 @@
 //!            └──TrustOrder──▶ StatusHandler     PeerRegistry ◀───────┘
 //! ```
 //!
-//! | module or file | holds |
-//! |---|---|
-//! | [`registry`] | the peers, with everything that is known of them |
-//! | [`status`] | the Status port: links between daemons |
-//! | [`pairing`] | people make two machines trust each other by comparing a code |
-//! | [`local`] | the Local port: this host's own runners and commands |
-//! | [`work`] | the Work port: runners of peers |
-//! | `worker` | [`serve_runner`]: the Work port alone, for the runner that started it |
-//! | `settings` | the settings of a daemon |
-//! | `start` | [`Daemon`]: from a home directory to open ports, and back |
-//! | `observer` | [`Observer`]: read access for the page |
-//! | `descriptors` | how many connections each port can afford |
-//! | `load` | the load of the system |
-//! | `event` | the events that end a daemon |
+//! A tour: [`Daemon::start`] reads a home directory, opens the ports and starts one actor for each.
+//! `local` answers this machine's own runners and commands. [`status`] keeps the links between
+//! daemons, over which trust travels. [`work`] runs the tests of trusted peers. [`registry`] combines
+//! discovery and trust to decide who is dialled, and `pairing` lets people make two machines trust each
+//! other by comparing a code. A worker ([`serve_runner`]) is the Work port alone, for the runner that
+//! started it.
 //!
 //! Threads: the main arbiter, and one each for trust, input stores, discovery's sockets and durations.
 //!
@@ -33,12 +25,20 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
-mod descriptors;
-mod event;
-mod load;
-pub mod local;
-mod observer;
-pub mod pairing;
+use std::time::SystemTime;
+
+use actix::{Addr, Message};
+use flotilla_messages::port::activity::Activities;
+use flotilla_messages::port::local::{Overview, PeerView};
+use flotilla_runtime::ActorDied;
+
+use self::local::{GetStatus, LocalHandler};
+use self::status::{GetActivities, StatusHandler};
+
+mod ports;
+
+mod local;
+mod pairing;
 pub mod registry;
 mod settings;
 mod start;
@@ -48,8 +48,55 @@ mod tests;
 pub mod work;
 mod worker;
 
-pub use event::DaemonEvent;
-pub use observer::Observer;
 pub use settings::{Route, Settings, UdpSettings};
 pub use start::{Addresses, Daemon, StartError};
 pub use worker::{RunnerAt, WorkerError, serve_runner};
+
+/// The reason why a daemon must end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DaemonEvent {
+    /// A client of the Local port asked the daemon to shut down.
+    Asked,
+    /// The actor with this name has died. The daemon cannot work without it.
+    Died(&'static str),
+}
+
+impl From<ActorDied> for DaemonEvent {
+    fn from(ActorDied(name): ActorDied) -> Self {
+        Self::Died(name)
+    }
+}
+
+/// Reads the state of a daemon, from any thread, and can give it no orders. Answers are `None` once it shuts down.
+#[derive(Clone)]
+pub struct Observer {
+    local: Addr<LocalHandler>,
+    status: Addr<StatusHandler>,
+}
+
+impl Observer {
+    /// Returns the daemon's view of itself and of all peers.
+    pub async fn status(&self) -> Option<(Overview, Vec<PeerView>)> {
+        self.local.send(GetStatus).await.ok()
+    }
+
+    /// Returns what the machines are doing, and adds that to the last hour. Neighbours report only while this is
+    /// called every few seconds.
+    pub async fn activities(&self) -> Option<Activities> {
+        self.status.send(GetActivities).await.ok()
+    }
+}
+
+/// Has the handler of a port close all links with Bye, accept no new ones, and end. The Work handler
+/// answers when nothing of any job is left, or when the wait for that times out.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+struct Stop {
+    /// The reason, shown to users at the other ends.
+    reason: String,
+}
+
+fn seconds_since_1970(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
+}

@@ -28,7 +28,7 @@ pub struct Settings {
     /// The address of the Status port, over which daemons exchange trust statements.
     pub status: SocketAddr,
     /// Number of tests that run at a time.
-    pub jobs: u16,
+    pub slots: u16,
     /// How peers are found. `None`: no peers are found, and no peer finds this daemon.
     pub discovery: Option<UdpSettings>,
     /// The policy for chains of trust.
@@ -95,17 +95,17 @@ impl Default for UdpSettings {
 }
 
 impl Default for Settings {
-    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP 9993; as many jobs
+    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP 9993; as many slots
     /// as the machine can run in parallel. Between daemons, heartbeats are sent every 3 s; a peer is suspected after 7
     /// s and lost after 12 s.
     fn default() -> Self {
         let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
-        let jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let slots = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             local: None,
             work: any(WORK_PORT),
             status: any(STATUS_PORT),
-            jobs: u16::try_from(jobs).unwrap_or(u16::MAX),
+            slots: u16::try_from(slots).unwrap_or(u16::MAX),
             discovery: Some(UdpSettings::default()),
             trust: Policy::default(),
             quotas: Quotas::default(),

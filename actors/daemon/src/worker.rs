@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use actix::{Actor, Addr, Context, Handler};
+use actix::{Actor, Addr};
 use flotilla_messages::Extent;
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{self, ByteStream, Duplex, Link, PrivateSocket, broke, greet};
@@ -30,11 +30,9 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::event::DaemonEvent;
-use super::status::OwnActivity;
-use super::work::{
-    self, ClientLoad, StopWork, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
-};
+use super::DaemonEvent;
+use super::work::{self, SweepInputs, WorkDependencies, WorkHandler, WorkSettings};
+use crate::Stop;
 
 /// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
 const LOCK_PATIENCE: Duration = Duration::from_millis(300);
@@ -95,7 +93,7 @@ pub enum WorkerError {
     Died,
 }
 
-/// Serves a runner with `jobs` tests at a time until it leaves, or until `stop` yields a reason to end. No test is left
+/// Serves a runner with this many slots until it leaves, or until `stop` yields a reason to end. No test is left
 /// running in any case. Workers that use one `store` at the same time have parts of their own in it.
 ///
 /// # Errors
@@ -103,7 +101,7 @@ pub enum WorkerError {
 pub async fn serve_runner(
     runner: RunnerAt,
     store: &Path,
-    jobs: u16,
+    slots: u16,
     settings: WorkSettings,
     stop: impl Future<Output = String>,
 ) -> Result<(), WorkerError> {
@@ -113,7 +111,7 @@ pub async fn serve_runner(
             path: store.into(),
             source,
         })?;
-    let (mut port, mut died) = WorkPort::start(&part, jobs, settings).await?;
+    let (mut port, mut died) = WorkPort::start(&part, slots, settings).await?;
     if is_sweep_due(&lock) {
         port.handler.do_send(SweepInputs);
     }
@@ -123,7 +121,7 @@ pub async fn serve_runner(
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
     // An actor that has died needs no message.
-    let _ = port.handler.send(StopWork { reason }).await;
+    let _ = port.handler.send(Stop { reason }).await;
     let _ = timeout(CLOSE_TIMEOUT, port.link.open.drained()).await;
     result
 }
@@ -172,13 +170,13 @@ struct WorkPort {
 impl WorkPort {
     async fn start(
         part: &Path,
-        jobs: u16,
+        slots: u16,
         settings: WorkSettings,
     ) -> Result<(Self, UnboundedReceiver<DaemonEvent>), WorkerError> {
         // The tests are the user's own, so any confinement will do: containers often allow none.
         let settings = WorkSettings {
             confine: Extent::Off,
-            limits: JobLimits::for_slots(jobs),
+            limits: JobLimits::for_slots(slots),
             hold_killed: HOLD_KILLED,
             ..settings
         };
@@ -191,18 +189,18 @@ impl WorkPort {
         let hello = Hello {
             confinement: Some(confinement.extent),
             name: host_name(),
-            ..Hello::of_this_build(jobs.into())
+            ..Hello::of_this_build(slots.into())
         };
         let link = Rc::new(link::Settings {
             outgoing: work::OUTGOING,
             ..link::Settings::new(hello)
         });
         let own = Identity::anonymous().fingerprint();
-        let unwatched = Unwatched.start();
+
         let dependencies = WorkDependencies {
             own,
             trusted: TrustedKeys::from_iter([own]),
-            jobs,
+            slots,
             store_paths: settings.store_paths(
                 part.join("blobs"),
                 part.join("work"),
@@ -210,12 +208,11 @@ impl WorkPort {
             ),
             settings,
             confinement: Ok(confinement),
-            dialler: None,
-            activity: unwatched.clone().recipient(),
+            daemon: None,
         };
         let (dying, died) = unbounded_channel();
         let watch = DeathWatch::new("WorkHandler", dying);
-        let handler = WorkHandler::new(None, dependencies, unwatched.recipient(), watch).start();
+        let handler = WorkHandler::new(dependencies, watch).start();
         Ok((
             Self {
                 handler,
@@ -325,25 +322,6 @@ async fn accept(path: &Path) -> io::Result<Box<dyn ByteStream>> {
             return Ok(Box::new(stream));
         }
     }
-}
-
-/// Takes the reports that a daemon would pass on to people who watch it.
-struct Unwatched;
-
-impl Actor for Unwatched {
-    type Context = Context<Self>;
-}
-
-impl Handler<ClientLoad> for Unwatched {
-    type Result = ();
-
-    fn handle(&mut self, _: ClientLoad, _: &mut Self::Context) {}
-}
-
-impl Handler<OwnActivity> for Unwatched {
-    type Result = ();
-
-    fn handle(&mut self, _: OwnActivity, _: &mut Self::Context) {}
 }
 
 #[cfg(test)]

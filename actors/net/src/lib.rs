@@ -1,11 +1,14 @@
-//! Finds peers on the network and exchanges messages with them.
+//! Finds peers on the network, decides which to trust, and exchanges messages with them.
 //!
-//! | module | holds |
-//! |---|---|
-//! | [`link`] | connections between peers: TLS with raw public keys, Hello, heartbeats, Bye |
-//! | [`membership`] | which peers are on the network: a pure state machine |
-//! | [`discovery`] | the sockets of membership, and the actor that finds peers over UDP |
-//! | [`pilot`] | how a worker of a batch system connects back to its runner |
+//! A tour, in the order in which two machines meet:
+//!
+//! 1. [`discovery`] owns the UDP sockets. It signs this machine's announcements and verifies those of
+//!    others.
+//! 2. [`membership`] decides from these datagrams which peers are present, and when to dial them.
+//! 3. [`trust`] decides which keys are trusted, from approvals and signed statements.
+//! 4. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
+//!
+//! A worker that a batch system starts finds its runner without discovery, by [`pilot`].
 //!
 //! Threads: one thread owns the UDP sockets. Links live on the arbiter that opened them.
 //!
@@ -16,11 +19,10 @@
 
 mod address;
 pub mod discovery;
-mod endpoint;
 pub mod link;
 pub mod membership;
 pub mod pilot;
 pub mod trust;
 
+pub use address::Endpoint;
 pub use address::{canonical, host_text, is_link_local};
-pub use endpoint::Endpoint;

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::timeout;
 
-use super::link::{Admission, ByteStream, SecureListener, Tls, dialled};
+use super::link::{Admission, ByteStream, End, SecureListener, Tls, dialled};
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
 
@@ -76,22 +76,18 @@ impl PilotFile {
             .iter()
             .map(SocketAddr::to_string)
             .collect();
-        let runner = runner.fingerprint().to_string();
-        let token = token.to_pem().to_string();
-        Ok((
-            listener,
-            Self {
-                addresses,
-                runner,
-                token,
-            },
-        ))
+        let file = Self {
+            addresses,
+            runner: runner.fingerprint().to_string(),
+            token: token.to_pem().to_string(),
+        };
+        Ok((listener, file))
     }
 
     /// Creates the file with mode 0600.
     ///
     /// # Errors
-    /// It exists, or cannot be written.
+    /// The file exists, or cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let text = toml::to_string(self).map_err(io::Error::other)?;
         OpenOptions::new()
@@ -119,7 +115,10 @@ impl PilotFile {
             actix_rt::spawn(async move {
                 let result = timeout(CONNECT_TIMEOUT, dial(&address, &tls)).await;
                 // Another address may have won.
-                let _ = results.send((address, result.unwrap_or_else(|_| Err("no answer".into()))));
+                let _ = results.send((
+                    address,
+                    result.unwrap_or_else(|_| Err(End::Unreachable("no answer".into()))),
+                ));
             });
         }
         drop(results);
@@ -127,12 +126,8 @@ impl PilotFile {
         while let Some((address, result)) = arrived.recv().await {
             match result {
                 Ok(stream) => return Ok((address, stream)),
-                Err(reason) => {
-                    failures.push(format!(
-                        "{address}: {}",
-                        reason.trim_start_matches("cannot connect: ")
-                    ));
-                }
+                Err(End::Unreachable(reason)) => failures.push(format!("{address}: {reason}")),
+                Err(end) => failures.push(format!("{address}: {end}")),
             }
         }
         Err(PilotError::Unreachable(failures))
@@ -168,18 +163,19 @@ fn tls(own: &Identity, other: Fingerprint) -> io::Result<Tls> {
     .map_err(io::Error::other)
 }
 
-async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, String> {
-    let mut reason = "it has no address".to_owned();
-    for found in tokio::net::lookup_host(address)
+/// Tries the addresses of a host name in turn. Returns how the last one failed if all do.
+async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, End> {
+    let found = tokio::net::lookup_host(address)
         .await
-        .map_err(|error| error.to_string())?
-    {
-        match dialled(found.into(), None, tls).await {
+        .map_err(|error| End::Unreachable(error.to_string()))?;
+    let mut last = End::Unreachable("it has no address".into());
+    for address in found {
+        match dialled(address.into(), None, tls).await {
             Ok(secured) => return Ok(secured.stream),
-            Err(end) => reason = end.to_string(),
+            Err(end) => last = end,
         }
     }
-    Err(reason)
+    Err(last)
 }
 
 /// Returns the addresses at which other machines may reach a port; loopback only if there are no others.

@@ -19,14 +19,14 @@ pub struct Durations {
     tests: usize,
     /// Counts the updates; serves as a clock.
     updates: u64,
-    most_tests: usize,
+    max_tests: usize,
 }
 
 /// The durations of one configuration.
 #[derive(Debug, Default)]
 struct DurationTable {
     means: BTreeMap<u64, Mean>,
-    /// The value of `Durations::moment` at the last update.
+    /// The value of `Durations::updates` at the last update.
     updates: u64,
 }
 
@@ -47,7 +47,7 @@ impl Default for Durations {
             configurations: BTreeMap::new(),
             tests: 0,
             updates: 0,
-            most_tests: MAX_TESTS,
+            max_tests: MAX_TESTS,
         }
     }
 }
@@ -57,7 +57,7 @@ impl Durations {
     pub fn inform(&mut self, configuration: &str, tests: &[TestDuration]) -> Changes {
         self.change(
             configuration,
-            tests.iter().map(|table| (table.test, table.millis)),
+            tests.iter().map(|test| (test.test, test.millis)),
             Mean::with,
         )
     }
@@ -71,7 +71,7 @@ impl Durations {
             means,
         } in stored
         {
-            let newer = |table: Mean, stored| if table.samples() > 0 { table } else { stored };
+            let newer = |known: Mean, stored| if known.samples() > 0 { known } else { stored };
             let restored = self.change(&configuration, means.into_iter(), newer);
             changes.full |= restored.full;
             changes.forgotten.extend(restored.forgotten);
@@ -82,34 +82,34 @@ impl Durations {
     fn change<T>(
         &mut self,
         configuration: &str,
-        table: impl Iterator<Item = (u64, T)>,
+        values: impl Iterator<Item = (u64, T)>,
         after: impl Fn(Mean, T) -> Mean,
     ) -> Changes {
         let mut changes = Changes::default();
         self.updates += 1;
-        let of_it = self.configurations.remove(configuration);
-        if of_it.is_none() && self.configurations.len() >= MAX_CONFIGURATIONS {
+        let table = self.configurations.remove(configuration);
+        if table.is_none() && self.configurations.len() >= MAX_CONFIGURATIONS {
             self.forget_oldest(&mut changes);
         }
-        let mut of_it = of_it.unwrap_or_default();
-        of_it.updates = self.updates;
-        for (test, value) in table {
-            let before = of_it.means.get(&test).copied();
+        let mut table = table.unwrap_or_default();
+        table.updates = self.updates;
+        for (test, value) in values {
+            let before = table.means.get(&test).copied();
             // A forgotten configuration may have had no tests, so this may take more than one.
             while before.is_none()
-                && self.tests >= self.most_tests
+                && self.tests >= self.max_tests
                 && self.forget_oldest(&mut changes)
             {}
-            if before.is_none() && self.tests >= self.most_tests {
+            if before.is_none() && self.tests >= self.max_tests {
                 changes.full = true;
                 continue;
             }
             self.tests += usize::from(before.is_none());
             let mean = after(before.unwrap_or_default(), value);
-            of_it.means.insert(test, mean);
+            table.means.insert(test, mean);
             changes.means.push((test, mean));
         }
-        self.configurations.insert(configuration.to_owned(), of_it);
+        self.configurations.insert(configuration.to_owned(), table);
         changes
     }
 
@@ -243,7 +243,7 @@ mod tests {
         fn never_more_is_remembered_than_there_is_room_for(
             steps in prop::collection::vec((0..70_u8, prop::collection::vec(0..40_u64, 0..30)), 1..100)
         ) {
-            let mut durations = Durations { most_tests: 50, ..Durations::default() };
+            let mut durations = Durations { max_tests: 50, ..Durations::default() };
             for (configuration, tests) in steps {
                 let tests: Vec<_> = tests.into_iter().map(|test| took(test, 1)).collect();
                 let changes = durations.inform(&configuration.to_string(), &tests);

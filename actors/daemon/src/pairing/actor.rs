@@ -1,29 +1,27 @@
 //! The actor that pairs this machine with others.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use actix::fut::wrap_future;
-use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient};
+use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_net::discovery::AddStaticPeer;
+use flotilla_net::discovery::{AddStaticPeer, Discovery};
 use flotilla_net::link::{
-    AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls,
+    AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SHUTTING_DOWN, SendMessage,
 };
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::{Command, TrustStore};
 use flotilla_runtime::shell::CoreActor;
 use flotilla_runtime::{DeathWatch, reactor_now};
 
-use super::core::{COMPARISON, Caller, Input, PairingCore};
-use super::effect::Effect;
-use super::session::Candidate;
+use super::core::{COMPARISON, Caller, Candidate, Effect, Input, PairingCore};
 use crate::DaemonEvent;
-use crate::registry::{GetPairingPeers, PeerRegistry, SetPairing};
+use crate::ports::Port;
+use crate::registry::{self, GetPairingPeers, PeerRegistry};
 
 /// How often the machines that wait to be paired are looked up.
 const LOOK: Duration = Duration::from_millis(250);
@@ -49,26 +47,35 @@ pub struct Pairing {
 pub struct PairingDependencies {
     /// This machine's fingerprint.
     pub own: Fingerprint,
-    /// The TLS configuration for the Status port, which admits any key.
-    pub tls: Tls,
-    /// The settings of links that are dialled for pairing.
-    pub settings: Rc<Settings>,
+    /// Dials links for pairing.
+    pub port: Port,
     /// The actor that keeps trust.
     pub trust: Addr<TrustStore>,
     /// The actor that knows all peers.
     pub registry: Addr<PeerRegistry>,
     /// Discovery, with the UDP port that all peers share; `None` if it is off.
-    pub discovery: Option<(Recipient<AddStaticPeer>, u16)>,
+    pub discovery: Option<(Addr<Discovery>, u16)>,
 }
 
-/// A client wants to pair this machine. Refused, with the reason, while another one does.
+/// A client wants to pair this machine.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Result<(), String>")]
+#[rtype(result = "Result<(), PairingError>")]
 pub struct BeginPairing {
     /// The client's link.
     pub client: LinkId,
     /// The machine to pair with; `None`: all that want to.
     pub with: Option<PairWith>,
+}
+
+/// Why pairing cannot begin.
+#[derive(Debug, thiserror::Error)]
+pub enum PairingError {
+    /// Another client is pairing this machine.
+    #[error("`peerd pair` is already running on this machine")]
+    Running,
+    /// There is no seed for the nonces.
+    #[error("no random numbers from the system: {0}")]
+    Random(#[from] getrandom::Error),
 }
 
 /// A client has gone. Ends the pairing that it has begun, if any.
@@ -113,7 +120,10 @@ impl Pairing {
     fn look(&mut self, context: &mut Context<Self>) {
         self.looks = self.core.is_active();
         if !self.looks {
-            return self.dependencies.registry.do_send(SetPairing(false));
+            self.dependencies
+                .registry
+                .do_send(registry::Input::Pairing(false));
+            return;
         }
         let peers = wrap_future::<_, Self>(
             self.dependencies
@@ -158,9 +168,11 @@ impl CoreActor for Pairing {
                 address,
                 expected,
             } => {
-                let PairingDependencies { tls, settings, .. } = &self.dependencies;
                 let owner = context.address().recipient();
-                let link = Link::dial(number, address, expected, tls, Rc::clone(settings), owner);
+                let link = self
+                    .dependencies
+                    .port
+                    .dial(number, address, expected, owner);
                 self.links.insert(LinkId::Dialled(number), link);
             }
             Effect::Allow(link) => {
@@ -188,11 +200,12 @@ impl CoreActor for Pairing {
                 let approved =
                     wrap_future::<_, Self>(self.dependencies.trust.send(Command::Approve(key)));
                 context.spawn(approved.map(|approved, this, context| {
-                    let approved = match approved {
-                        Ok(approved) => approved.map(drop).map_err(|error| error.to_string()),
-                        Err(_) => Err("peerd is shutting down".to_owned()),
+                    let refusal = match approved {
+                        Ok(Ok(_)) => None,
+                        Ok(Err(error)) => Some(error.to_string()),
+                        Err(_) => Some(SHUTTING_DOWN.to_owned()),
                     };
-                    this.input(Input::Approved(approved), context);
+                    this.input(Input::Approved { refusal }, context);
                 }));
             }
             Effect::Introduce(mut address) => {
@@ -242,7 +255,7 @@ impl Handler<LinkNews<StatusMessage>> for Pairing {
 }
 
 impl Handler<BeginPairing> for Pairing {
-    type Result = Result<(), String>;
+    type Result = Result<(), PairingError>;
 
     fn handle(
         &mut self,
@@ -250,18 +263,19 @@ impl Handler<BeginPairing> for Pairing {
         context: &mut Self::Context,
     ) -> Self::Result {
         if self.client.is_some() {
-            return Err("`peerd pair` is already running on this machine".to_owned());
+            return Err(PairingError::Running);
         }
         let mut seed = [0; 32];
-        getrandom::fill(&mut seed)
-            .map_err(|error| format!("no random numbers from the system: {error}"))?;
+        getrandom::fill(&mut seed)?;
         self.client = Some(client);
         self.only = match with {
             Some(PairWith::Key(key)) => Some(key),
             Some(PairWith::Address(_)) | None => None,
         };
         self.input(Input::Begin { seed, with }, context);
-        self.dependencies.registry.do_send(SetPairing(true));
+        self.dependencies
+            .registry
+            .do_send(registry::Input::Pairing(true));
         if !self.looks {
             self.look(context);
         }

@@ -7,20 +7,11 @@
 //!  links for pairing, dialled ◀──────────────────────────────────────────────┘
 //! ```
 //!
-//! | file | holds |
-//! |---|---|
-//! | `core` | whom to dial and what to send: a state machine without clock, socket or actor |
-//! | `effect` | what the core has the actor do |
-//! | `session` | what is known while `peerd pair` runs |
-//! | `actor` | [`Pairing`], the actor around the core |
-//!
 //! Invariants: without a running `peerd pair`, no link for pairing stays open. A nonce is revealed only to a machine
 //! that has committed to its own. A key is approved only after people at both machines have confirmed the code.
 
 mod actor;
 mod core;
-mod effect;
-mod session;
 #[cfg(test)]
 mod simulation;
 

@@ -10,9 +10,7 @@ use flotilla_messages::port::local::{PairWith, PairingEvent};
 use flotilla_net::link::{End, LinkId};
 use proptest::prelude::*;
 
-use super::core::{Caller, Input, PairingCore};
-use super::effect::Effect;
-use super::session::{Candidate, MAX_FAILURES};
+use super::core::{Caller, Candidate, Effect, Input, MAX_FAILURES, PairingCore};
 
 fn key(host: usize) -> Fingerprint {
     Fingerprint([host as u8 + 1; 32])
@@ -144,7 +142,8 @@ impl Network {
                 }
                 Effect::Approve(whom) => {
                     self.approved.insert((host, usize::from(whom[0]) - 1));
-                    self.wire.push_back((host, Input::Approved(Ok(()))));
+                    self.wire
+                        .push_back((host, Input::Approved { refusal: None }));
                 }
                 Effect::Allow(_) | Effect::Introduce(_) => {}
             }

@@ -3,20 +3,18 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use actix::fut::{ready, wrap_future};
+use actix::fut::wrap_future;
 use actix::{
     Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
     ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{HeardView, PeerView};
-use flotilla_messages::wire::Versions;
-use flotilla_net::discovery::{Census, Discovery, GetCensus, Notice, OwnState};
+use flotilla_net::discovery::{Census, Discovery, GetCensus, Notice};
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::{
     Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys,
 };
-use flotilla_os::unix_seconds;
 use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -27,7 +25,7 @@ use super::table::PeerRecord;
 use super::twins::replaced_but_present;
 use super::view::{Viewpoint, view};
 use crate::DaemonEvent;
-use crate::status::{BoundLinks, DialPeer, Doubt, LinkReport};
+use crate::status::{self, LinkReport};
 
 /// The time between two checks of Work ports that did not answer.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -38,34 +36,26 @@ const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The registry of all peers. Has trusted peers dialled.
 pub struct PeerRegistry {
-    own: Fingerprint,
     core: RegistryCore,
-    trusted: TrustedKeys,
-    trust: Addr<TrustStore>,
-    dial: Recipient<DialPeer>,
-    doubt: Recipient<Doubt>,
-    bound: Recipient<BoundLinks>,
+    dependencies: RegistryDependencies,
     /// The requests for the addresses of spare peers that are being dialled.
     awaited: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
-    discovery: Option<Addr<Discovery>>,
     watch: DeathWatch<DaemonEvent>,
 }
 
-/// What the registry needs to know about this machine.
-#[derive(Clone, Copy, Debug)]
-pub struct ThisMachine {
-    /// The fingerprint of its key.
+/// The parts of the daemon that a [`PeerRegistry`] uses.
+pub struct RegistryDependencies {
+    /// The fingerprint of this machine's key.
     pub own: Fingerprint,
-    /// The protocol versions that it speaks.
-    pub versions: Versions,
-    /// Its first announcement.
-    pub state: OwnState,
+    /// The keys that are trusted now.
+    pub trusted: TrustedKeys,
+    /// The actor that keeps trust.
+    pub trust: Addr<TrustStore>,
+    /// The owner of the links to other daemons.
+    pub links: Recipient<status::Input>,
+    /// The actor that finds peers; `None` if discovery is off.
+    pub discovery: Option<Addr<Discovery>>,
 }
-
-/// Discovery was started; this is its actor.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct SetDiscovery(pub Addr<Discovery>);
 
 /// Requests everything that is known about all peers.
 #[derive(Clone, Copy, Debug, Message)]
@@ -73,7 +63,7 @@ pub struct SetDiscovery(pub Addr<Discovery>);
 pub struct GetPeers;
 
 /// Everything that is known about all peers.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct PeerSnapshot {
     /// The peers, in the order of their fingerprints.
     pub peers: Vec<PeerView>,
@@ -104,63 +94,22 @@ pub struct GetPairingPeers {
     pub only: Option<Fingerprint>,
 }
 
-/// Whether `peerd pair` runs on this machine, for others to see.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct SetPairing(pub bool);
-
 /// A report from a runner that this peer did not respond as it should.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Unresponsive(pub Fingerprint);
 
-/// A report from a runner that this peer has refused its run, or has run a test of it.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct ServiceReport {
-    /// The key of the peer.
-    pub key: Fingerprint,
-    /// The reason, if it has refused.
-    pub refusal: Option<String>,
-}
-
-/// A report from a runner about the speed of this peer.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct Performance {
-    /// The key of the peer.
-    pub key: Fingerprint,
-    /// Number of tests that the peer finishes while one job slot of this machine finishes 1000.
-    pub permille: u32,
-}
-
 impl PeerRegistry {
     /// Creates a registry without any peers.
     pub fn new(
-        machine: ThisMachine,
-        trusted: TrustedKeys,
-        trust: Addr<TrustStore>,
-        dial: Recipient<DialPeer>,
-        doubt: Recipient<Doubt>,
-        bound: Recipient<BoundLinks>,
+        core: RegistryCore,
+        dependencies: RegistryDependencies,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let ThisMachine {
-            own,
-            versions,
-            state,
-        } = machine;
-        let core = RegistryCore::new(versions, state).seeded(fastrand::u64(..));
         Self {
-            own,
             core,
-            trusted,
-            trust,
-            dial,
-            doubt,
-            bound,
+            dependencies,
             awaited: Vec::new(),
-            discovery: None,
             watch,
         }
     }
@@ -173,49 +122,58 @@ impl PeerRegistry {
             .awaited
             .extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
         {
-            let _ = answer.send(
-                table
-                    .get(&key)
-                    .filter(|seen| seen.is_linked())
-                    .and_then(PeerRecord::work_address),
-            );
+            let linked = table.get(&key).filter(|seen| seen.is_linked());
+            // Whoever asked may have given up.
+            let _ = answer.send(linked.and_then(PeerRecord::work_address));
         }
     }
 
-    fn handle(&mut self, input: Input, context: &mut Context<Self>) {
+    fn input(&mut self, input: Input, context: &mut Context<Self>) {
         let mut effects = Vec::new();
-        for input in [Input::TrustedCount(self.trusted.count()), input] {
+        for input in [
+            Input::TrustedCount(self.dependencies.trusted.count()),
+            input,
+        ] {
             self.core.handle(Instant::now(), input, &mut effects);
         }
         self.answer_awaited();
         for effect in effects {
             match effect {
-                Effect::Dial { key, addresses } => self.dial.do_send(DialPeer { key, addresses }),
+                Effect::Dial { key, addresses } => self
+                    .dependencies
+                    .links
+                    .do_send(status::Input::Dial { key, addresses }),
                 Effect::Announced { issuer, serial } => {
-                    self.trust.do_send(TrustInput::Announced { issuer, serial });
+                    self.dependencies
+                        .trust
+                        .do_send(TrustInput::Announced { issuer, serial });
                 }
                 Effect::Feedback(feedback) => {
-                    if let Some(discovery) = &self.discovery {
+                    if let Some(discovery) = &self.dependencies.discovery {
                         discovery.do_send(feedback);
                     }
                 }
-                Effect::Bound(bounded) => self.bound.do_send(BoundLinks(bounded)),
+                Effect::Bound(bounded) => self
+                    .dependencies
+                    .links
+                    .do_send(status::Input::Bound(bounded)),
                 Effect::Confirm(peers) => {
-                    let asked = wrap_future::<_, Self>(self.trust.send(GetUnconfirmed(peers)));
+                    let asked =
+                        wrap_future::<_, Self>(self.dependencies.trust.send(GetUnconfirmed(peers)));
                     context.spawn(asked.map(|keys, this, context| {
-                        this.handle(Input::Unconfirmed(keys.unwrap_or_default()), context);
+                        this.input(Input::Unconfirmed(keys.unwrap_or_default()), context);
                     }));
                 }
                 Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
                 Effect::Announce(state) => {
-                    if let Some(discovery) = &self.discovery {
+                    if let Some(discovery) = &self.dependencies.discovery {
                         discovery.do_send(state);
                     }
                 }
                 Effect::Check { key, address } => {
                     let checked = wrap_future::<_, Self>(check(address));
                     context.spawn(checked.map(move |failure, this, context| {
-                        this.handle(
+                        this.input(
                             Input::Checked {
                                 key,
                                 address,
@@ -236,9 +194,9 @@ impl Actor for PeerRegistry {
     fn started(&mut self, context: &mut Self::Context) {
         // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
         context.set_mailbox_capacity(256);
-        context.run_interval(TICK, |this, context| this.handle(Input::Tick, context));
+        context.run_interval(TICK, |this, context| this.input(Input::Tick, context));
         context.run_interval(CHECK_INTERVAL, |this, context| {
-            this.handle(Input::CheckAgain, context)
+            this.input(Input::CheckAgain, context)
         });
     }
 }
@@ -251,30 +209,21 @@ async fn check(address: SocketAddr) -> Option<String> {
     }
 }
 
-impl Handler<SetDiscovery> for PeerRegistry {
-    type Result = ();
-
-    fn handle(&mut self, SetDiscovery(discovery): SetDiscovery, _: &mut Self::Context) {
-        discovery.do_send(self.core.state());
-        self.discovery = Some(discovery);
-    }
-}
-
 impl Handler<Notice> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, notice: Notice, context: &mut Self::Context) {
         match notice {
             Notice::Dial(peer) => {
-                let trusted = self.trusted.contains(peer.fingerprint);
-                self.handle(Input::Dial { peer, trusted }, context);
+                let trusted = self.dependencies.trusted.contains(peer.fingerprint);
+                self.input(Input::Dial { peer, trusted }, context);
             }
             Notice::Updated(peer) => {
-                let trusted = self.trusted.contains(peer.fingerprint);
-                self.handle(Input::Updated { peer, trusted }, context);
+                let trusted = self.dependencies.trusted.contains(peer.fingerprint);
+                self.input(Input::Updated { peer, trusted }, context);
             }
             Notice::Gone { fingerprint, why } => {
-                self.handle(
+                self.input(
                     Input::Gone {
                         key: fingerprint,
                         why,
@@ -283,9 +232,9 @@ impl Handler<Notice> for PeerRegistry {
                 );
             }
             Notice::OwnKey { boot, address } => {
-                self.handle(
+                self.input(
                     Input::OwnKey {
-                        key: self.own,
+                        key: self.dependencies.own,
                         boot,
                         address,
                     },
@@ -293,14 +242,14 @@ impl Handler<Notice> for PeerRegistry {
                 );
             }
             Notice::Missed => {
-                let Some(discovery) = &self.discovery else {
+                let Some(discovery) = &self.dependencies.discovery else {
                     return;
                 };
                 let census = wrap_future::<_, Self>(discovery.send(GetCensus));
                 // Later notices wait: a peer that appears after the census must not count as gone.
                 context.wait(census.map(|census, this, context| {
                     if let Ok(census) = census {
-                        this.handle(Input::Census(census.peers), context);
+                        this.input(Input::Census(census.peers), context);
                     }
                 }));
             }
@@ -313,7 +262,7 @@ impl Handler<Decision> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, decision: Decision, context: &mut Self::Context) {
-        self.handle(Input::Decision(decision), context);
+        self.input(Input::Decision(decision), context);
     }
 }
 
@@ -322,8 +271,8 @@ impl Handler<LinkReport> for PeerRegistry {
 
     fn handle(&mut self, report: LinkReport, context: &mut Self::Context) {
         // A check for a twin does not make this machine its own peer.
-        if !matches!(report, LinkReport::Shown { key, .. } if key == self.own) {
-            self.handle(Input::Link(report), context);
+        if !matches!(report, LinkReport::Shown { key, .. } if key == self.dependencies.own) {
+            self.input(Input::Link(report), context);
         }
     }
 }
@@ -338,45 +287,18 @@ impl Handler<Unresponsive> for PeerRegistry {
             .get(&key)
             .is_some_and(PeerRecord::is_spare)
         {
-            self.handle(Input::Needed(key), context);
+            self.input(Input::Needed(key), context);
         } else {
-            self.doubt.do_send(Doubt(key));
+            self.dependencies.links.do_send(status::Input::Doubt(key));
         }
     }
 }
 
-impl Handler<ServiceReport> for PeerRegistry {
+impl Handler<Input> for PeerRegistry {
     type Result = ();
 
-    fn handle(
-        &mut self,
-        ServiceReport { key, refusal }: ServiceReport,
-        context: &mut Self::Context,
-    ) {
-        self.handle(
-            Input::Service {
-                key,
-                time: unix_seconds(),
-                refusal,
-            },
-            context,
-        );
-    }
-}
-
-impl Handler<Performance> for PeerRegistry {
-    type Result = ();
-
-    fn handle(&mut self, Performance { key, permille }: Performance, context: &mut Self::Context) {
-        self.handle(Input::Performance { key, permille }, context);
-    }
-}
-
-impl Handler<SetPairing> for PeerRegistry {
-    type Result = ();
-
-    fn handle(&mut self, SetPairing(pairing): SetPairing, context: &mut Self::Context) {
-        self.handle(Input::Pairing(pairing), context);
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.input(input, context);
     }
 }
 
@@ -403,7 +325,7 @@ impl Handler<GetWorkAddress> for PeerRegistry {
     ) -> Self::Result {
         let (answer, answered) = oneshot::channel();
         self.awaited.push((key, answer));
-        self.handle(Input::Needed(key), context);
+        self.input(Input::Needed(key), context);
         Box::pin(async {
             tokio::time::timeout(LINK_TIMEOUT, answered)
                 .await
@@ -431,7 +353,7 @@ impl Handler<GetPairingPeers> for PeerRegistry {
             Some(only) => peer.fingerprint == only,
             None => {
                 let says_so = peer.presence.label.pairing;
-                says_so && !self.trusted.contains(peer.fingerprint)
+                says_so && !self.dependencies.trusted.contains(peer.fingerprint)
             }
         };
         heard.filter(pairing).cloned().collect()
@@ -442,8 +364,9 @@ impl Handler<GetPeers> for PeerRegistry {
     type Result = ResponseActFuture<Self, PeerSnapshot>;
 
     fn handle(&mut self, _: GetPeers, _: &mut Self::Context) -> Self::Result {
-        let standings = self.trust.send(GetStandings);
+        let standings = self.dependencies.trust.send(GetStandings);
         let census = self
+            .dependencies
             .discovery
             .as_ref()
             .map(|discovery| discovery.send(GetCensus));
@@ -455,10 +378,10 @@ impl Handler<GetPeers> for PeerRegistry {
             (standings.await, census)
         };
         Box::pin(
-            wrap_future::<_, Self>(asked).then(|(standings, census), this, _| {
+            wrap_future::<_, Self>(asked).map(|(standings, census), this, _| {
                 // If the trust store is gone, the daemon ends. Until then, no key is trusted.
                 let standings = standings.unwrap_or_default();
-                ready(this.snapshot(standings, census))
+                this.snapshot(standings, census)
             }),
         )
     }
@@ -469,7 +392,7 @@ impl PeerRegistry {
         let here = Viewpoint {
             now: reactor_now(),
             versions: self.core.versions(),
-            own: self.own,
+            own: self.dependencies.own,
             others: Some(self.core.table()),
         };
         let heard_keys = census

@@ -20,8 +20,10 @@ use flotilla_runtime::DeathWatch;
 use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{GetPeers, GetWorkAddress, PeerRegistry, Performance, ThisMachine, Unresponsive};
-use crate::status::{BoundLinks, DialPeer, Doubt, LinkReport};
+use super::{
+    GetPeers, GetWorkAddress, Input, PeerRegistry, RegistryCore, RegistryDependencies, Unresponsive,
+};
+use crate::status::{self, LinkReport};
 
 /// A message that the links received.
 #[derive(Debug, PartialEq)]
@@ -36,26 +38,17 @@ impl Actor for Links {
     type Context = Context<Self>;
 }
 
-impl Handler<DialPeer> for Links {
+impl Handler<status::Input> for Links {
     type Result = ();
 
-    fn handle(&mut self, DialPeer { key, addresses }: DialPeer, _: &mut Self::Context) {
-        let _ = self.0.send(Request::DialPeer(key, addresses));
+    fn handle(&mut self, input: status::Input, _: &mut Self::Context) {
+        let request = match input {
+            status::Input::Dial { key, addresses } => Request::DialPeer(key, addresses),
+            status::Input::Doubt(key) => Request::Doubt(key),
+            _ => return,
+        };
+        let _ = self.0.send(request);
     }
-}
-
-impl Handler<Doubt> for Links {
-    type Result = ();
-
-    fn handle(&mut self, Doubt(key): Doubt, _: &mut Self::Context) {
-        let _ = self.0.send(Request::Doubt(key));
-    }
-}
-
-impl Handler<BoundLinks> for Links {
-    type Result = ();
-
-    fn handle(&mut self, _: BoundLinks, _: &mut Self::Context) {}
 }
 
 impl Handler<TrustOrder> for Links {
@@ -107,25 +100,15 @@ impl Host {
         let approve = Command::Approve(secret().verifying_key().to_bytes());
         trust.send(approve).await.unwrap().unwrap();
         trust.send(GetStandings).await.unwrap();
-        let dial = links.clone().recipient();
-        let doubt = links.clone().recipient();
-        let state = OwnState {
-            jobs: 1,
-            ..OwnState::default()
-        };
-        let registry = registry.run(PeerRegistry::new(
-            ThisMachine {
-                own: Fingerprint([0; 32]),
-                versions: SUPPORTED_VERSIONS,
-                state,
-            },
+        let core = RegistryCore::new(SUPPORTED_VERSIONS, OwnState::new(1), 0);
+        let dependencies = RegistryDependencies {
+            own: Fingerprint([0; 32]),
             trusted,
             trust,
-            dial,
-            doubt,
-            links.recipient(),
-            watch("registry"),
-        ));
+            links: links.recipient(),
+            discovery: None,
+        };
+        let registry = registry.run(PeerRegistry::new(core, dependencies, watch("registry")));
         Self {
             registry,
             heard,
@@ -275,7 +258,7 @@ async fn reports_of_runners_reach_links_and_users() {
     host.registry.send(Unresponsive(friend())).await.unwrap();
     assert_eq!(host.heard.recv().await, Some(Request::Doubt(friend())));
     host.registry
-        .send(Performance {
+        .send(Input::Performance {
             key: friend(),
             permille: 700,
         })

@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::wire::Versions;
@@ -17,8 +18,9 @@ use super::table::{PeerRecord, RegistryTable};
 use super::twins::Twins;
 use crate::status::{FULL_MESH, LinkReport};
 
-/// What the registry receives.
-#[derive(Debug)]
+/// What the registry receives. Other actors send `Service`, `Performance` and `Pairing` to its actor.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
 pub enum Input {
     /// Discovery wants a link to this peer.
     Dial {
@@ -144,23 +146,16 @@ pub struct RegistryCore {
 }
 
 impl RegistryCore {
-    /// A registry without peers, for a daemon that speaks these versions and announces this state.
-    pub fn new(versions: Versions, state: OwnState) -> Self {
+    /// A registry without peers, for a daemon that speaks these versions and announces this state. Each
+    /// daemon needs its own `seed` for the choice of neighbours.
+    pub fn new(versions: Versions, state: OwnState, seed: u64) -> Self {
         Self {
             table: RegistryTable::default(),
             twins: Twins::default(),
             bounded: false,
-            neighbours: Neighbours::new(0),
+            neighbours: Neighbours::new(seed),
             versions,
             state,
-        }
-    }
-
-    /// Sets the seed for the choice of neighbours. Each daemon needs its own.
-    pub fn seeded(self, seed: u64) -> Self {
-        Self {
-            neighbours: Neighbours::new(seed),
-            ..self
         }
     }
 
@@ -271,6 +266,7 @@ impl RegistryCore {
         if std::mem::replace(&mut self.bounded, bounded) == bounded {
             return;
         }
+        log::debug!("links to only some of the trusted peers: {bounded}");
         effects.push(Effect::Bound(bounded));
         // Discovery offers these peers again, and the other rules apply to them.
         let unlinked = self
@@ -312,20 +308,23 @@ impl RegistryCore {
             && let Some(seen) = self.table.get(&key).filter(can_wait)
         {
             self.neighbours.offer(now, key, seen);
+            log::debug!("{key} is spare: it is dialled when a neighbour is needed");
             self.table.change(now, key, |seen| {
-                _ = seen.link.get_or_insert(LinkView::Spare)
+                seen.link.get_or_insert(LinkView::Spare);
             });
-            return effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
+            effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
+            return;
         }
         self.release(now, key);
-        effects.push(if trusted && speaks {
-            Effect::Dial { key, addresses }
+        if trusted && speaks {
+            effects.push(Effect::Dial { key, addresses });
         } else {
-            Effect::Feedback(LinkFeedback::DialFailed {
+            log::debug!("not dialling {key}: trusted: {trusted}, common protocol: {speaks}");
+            effects.push(Effect::Feedback(LinkFeedback::DialFailed {
                 fingerprint: key,
                 hopeless: true,
-            })
-        });
+            }));
+        }
     }
 
     fn seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
@@ -336,7 +335,7 @@ impl RegistryCore {
         if serial > 0 && trusted && !self.bounded {
             effects.push(Effect::Announced { issuer, serial });
         }
-        // It approves other keys now, perhaps this machine's.
+        // A peer with a new statement approves other keys now, perhaps this machine's.
         let new_serial = |seen: &PeerRecord| {
             seen.peer
                 .as_ref()
@@ -352,13 +351,13 @@ impl RegistryCore {
         }
         self.table.change(now, issuer, |seen| {
             seen.gone = None;
-            // What it reported over a link before it was restarted no longer holds.
+            // What the peer reported over a link before it was restarted no longer holds.
             let restarted = |before: &Peer| before.presence.boot != peer.presence.boot;
             if seen.peer.as_ref().is_some_and(restarted) && !seen.is_linked() {
                 seen.hello = None;
                 seen.load = None;
             }
-            // Its last link says nothing about whom it trusts now.
+            // The last link says nothing about whom the peer trusts now.
             if again && seen.is_spare() {
                 seen.hello = None;
             }
@@ -409,8 +408,10 @@ impl RegistryCore {
             }
             LinkReport::Lost(key) => {
                 self.neighbours.lost(key);
-                self.table
-                    .change(now, key, |seen| (seen.load, seen.checked) = (None, None));
+                self.table.change(now, key, |seen| {
+                    seen.load = None;
+                    seen.checked = None;
+                });
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
             // A spare peer stays usable while it is dialled.

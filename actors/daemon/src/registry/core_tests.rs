@@ -16,9 +16,10 @@ fn core() -> RegistryCore {
     RegistryCore::new(
         SUPPORTED_VERSIONS,
         OwnState {
-            jobs: 1,
+            slots: 1,
             ..OwnState::default()
         },
+        0,
     )
 }
 
@@ -208,7 +209,7 @@ fn decisions_of_trust_reach_discovery() {
         []
     );
     let announce = Effect::Announce(OwnState {
-        jobs: 1,
+        slots: 1,
         serial: 9,
         pairing: false,
     });

@@ -1,13 +1,9 @@
 //! The registry of peers: everything that the daemon knows about each of them.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `table` | what discovery, links and runners reported about each peer; bounded, without an actor |
-//! | `core` | which peers are dialled, and what discovery and trust are sent; a state machine without an actor |
-//! | `neighbours` | which peers are dialled if there are too many to link to all |
-//! | `twins` | the keys that were seen in use in two places |
-//! | `view` | how a peer is shown to users, and why it is not usable |
-//! | `actor` | [`PeerRegistry`]: combines trust and discovery, so that trusted peers are dialled |
+//! [`PeerRegistry`] combines what discovery hears with what the trust store decides, so that trusted
+//! peers are dialled. The decisions are those of [`RegistryCore`], which keeps a [`PeerRecord`] for each
+//! peer and, in a large mesh, chooses the neighbours. [`view`] words a record for users, with the reason
+//! if the peer cannot be used.
 
 mod actor;
 #[cfg(test)]
@@ -20,7 +16,7 @@ mod view;
 
 pub use actor::{
     GetHeardKey, GetPairingPeers, GetPeers, GetWorkAddress, PeerRegistry, PeerSnapshot,
-    Performance, ServiceReport, SetDiscovery, SetPairing, ThisMachine, Unresponsive,
+    RegistryDependencies, Unresponsive,
 };
 pub use core::{Effect, Input, RegistryCore};
 pub use neighbours::TICK;

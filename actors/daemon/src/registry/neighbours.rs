@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The choice of neighbours.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Neighbours {
     random: fastrand::Rng,
     /// The trusted peers without a link, each with the time from which it may be dialled.
@@ -53,15 +53,7 @@ impl Neighbours {
     pub fn new(seed: u64) -> Self {
         Self {
             random: fastrand::Rng::with_seed(seed),
-            candidates: BTreeMap::new(),
-            failing: BTreeMap::new(),
-            unconfirmed: BTreeMap::new(),
-            urgent: None,
-            needed: BTreeSet::new(),
-            dials: BTreeMap::new(),
-            chosen: BTreeSet::new(),
-            next_round: None,
-            next_look: None,
+            ..Self::default()
         }
     }
 
@@ -124,7 +116,7 @@ impl Neighbours {
     /// Returns what is known of the candidates, if it is time to compare that with the statements.
     pub fn hearsay(&mut self, now: Instant, table: &RegistryTable) -> Option<Vec<Hearsay>> {
         self.next_look.take_if(|due| *due <= now)?;
-        let of = |key| {
+        let hearsay = |key| {
             let seen = table.get(&key)?;
             Some(Hearsay {
                 key,
@@ -132,7 +124,7 @@ impl Neighbours {
                 has_accepted: seen.has_accepted(),
             })
         };
-        Some(self.ready(now).filter_map(of).collect())
+        Some(self.ready(now).filter_map(hearsay).collect())
     }
 
     /// Takes the result of that comparison. Each leads to one dial at most: one link may bring all that is missing, and
@@ -160,6 +152,7 @@ impl Neighbours {
 
     /// Returns the peers to dial now. Walks all candidates only once in a round, and while neighbours are missing.
     pub fn choose<'a>(&mut self, now: Instant, table: &'a RegistryTable) -> Vec<&'a Peer> {
+        // A dial that has not been answered in time gives up its place.
         let late = self.dials.iter().filter(|(_, end)| **end <= now);
         for key in late.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.failed(now, key);
@@ -167,9 +160,14 @@ impl Neighbours {
         if !self.candidates.is_empty() && self.next_round.is_none_or(|due| due <= now) {
             self.round(now, table);
         }
+
+        // Random candidates fill the places that neither links, dials nor other wishes will take.
         let missing =
             KEPT_DIALLED.saturating_sub(self.chosen.len() + self.dials.len() + self.needed.len());
         self.need_any(now, missing);
+
+        // There are few places for dials, so the order matters: first the peer whose statement is
+        // overdue, then those that are needed, and last the failed ones, the longest waiting first.
         let is_ready =
             |key: &&Fingerprint| self.candidates.get(key).is_some_and(|ready| *ready <= now);
         let mut retries: Vec<_> = self.failing.keys().filter(is_ready).collect();
@@ -187,7 +185,9 @@ impl Neighbours {
             if self.chosen.len().min(KEPT_DIALLED) + self.dials.len() >= MAX_DIALLED {
                 break;
             }
-            self.urgent.take_if(|urgent| *urgent == key);
+            if self.urgent == Some(key) {
+                self.urgent = None;
+            }
             self.needed.remove(&key);
             match table
                 .get(&key)
@@ -196,6 +196,7 @@ impl Neighbours {
             {
                 Some(_) if self.dials.contains_key(&key) => {}
                 Some(peer) => {
+                    log::debug!("choosing {key} as a neighbour");
                     self.dials.insert(key, now + DIAL_TIMEOUT);
                     peers.push(peer);
                 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::PeerView;
-use flotilla_net::trust::{Obstacle, Standing};
+use flotilla_net::trust::{DistrustReason, Standing};
 use flotilla_runtime::rate_limit::StrangerLog;
 
 use crate::status::Twin;
@@ -76,7 +76,7 @@ impl Twins {
             let standing = standings
                 .iter()
                 .find(|standing| standing.key == *key && !standing.barred)?;
-            let Err(how @ Obstacle::Replaced(_)) = &standing.trust else {
+            let Err(how @ DistrustReason::Replaced(_)) = &standing.trust else {
                 return None;
             };
             let old = key.short();

@@ -8,7 +8,7 @@ use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
 use flotilla_net::link::KEY_REPLACED;
 use flotilla_net::membership::Why;
-use flotilla_net::trust::{Obstacle, Revoked, Standing};
+use flotilla_net::trust::{DistrustReason, Revoked, Standing};
 use flotilla_os::date;
 
 use super::table::{PeerRecord, RegistryTable};
@@ -74,8 +74,12 @@ pub fn view(
             .as_ref()
             .and_then(|unusable| unusable.remedy.clone()),
         obstacle: unusable.map(|unusable| unusable.reason),
-        replaced: standing
-            .is_some_and(|standing| standing.trust.as_ref().is_err_and(Obstacle::is_replacement)),
+        replaced: standing.is_some_and(|standing| {
+            standing
+                .trust
+                .as_ref()
+                .is_err_and(DistrustReason::is_replacement)
+        }),
         inherits: standing.and_then(|standing| standing.inherits),
         refusal: seen.refusal.clone(),
         performance: seen.performance,
@@ -121,21 +125,21 @@ fn unusable(
     };
     match standing.map(|standing| &standing.trust) {
         Some(Ok(_)) => {}
-        Some(Err(Obstacle::Barred | Obstacle::RevokedBy(_))) => {
+        Some(Err(DistrustReason::Barred | DistrustReason::RevokedBy(_))) => {
             let known = standing.and_then(|standing| revocation(standing, from));
             return because(known.as_deref().unwrap_or("revoked"));
         }
         // Its machine may have a new key by now, and approving this one would not help.
-        None | Some(Err(Obstacle::NotApproved))
+        None | Some(Err(DistrustReason::NotApproved))
             if matches!(seen.gone, Some(Why::Goodbye | Why::Silent)) =>
         {
             return because("not trusted, and no longer on the network");
         }
-        Some(Err(obstacle)) => {
+        Some(Err(why)) => {
             let trusts_me = standing.is_some_and(|standing| standing.trusts_me.is_some());
-            return Some(untrusted(key, obstacle, trusts_me));
+            return Some(untrusted(key, why, trusts_me));
         }
-        None => return Some(untrusted(key, &Obstacle::NotApproved, false)),
+        None => return Some(untrusted(key, &DistrustReason::NotApproved, false)),
     }
     if let Some(peer) = &seen.peer {
         let (oldest, newest) = peer.presence.protocol;
@@ -212,30 +216,30 @@ fn trusted_before(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerpri
 /// The remedy if datagrams of a peer arrive, but its TCP port does not answer.
 const FIREWALL: &str = "a firewall may be blocking it";
 
-fn untrusted(key: Fingerprint, obstacle: &Obstacle, trusts_me: bool) -> Unusable {
+fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Unusable {
     let command = format!("run `peerd approve {}`", key.short());
-    match obstacle {
-        Obstacle::NotApproved if trusts_me => Unusable {
+    match why {
+        DistrustReason::NotApproved if trusts_me => Unusable {
             reason: "not trusted, but trusts this machine".to_owned(),
             remedy: Some(command),
         },
-        Obstacle::NotApproved => Unusable {
+        DistrustReason::NotApproved => Unusable {
             reason: "not trusted yet".to_owned(),
             remedy: Some(format!(
                 "run `peerd pair` on both machines, or `peerd approve {}`",
                 key.short()
             )),
         },
-        Obstacle::Replaced(_) | Obstacle::ReplacedTwice(_) => Unusable {
-            reason: obstacle.to_string(),
+        DistrustReason::Replaced(_) | DistrustReason::ReplacedTwice(_) => Unusable {
+            reason: why.to_string(),
             remedy: None,
         },
-        Obstacle::SucceedsBarred(_) => Unusable {
-            reason: format!("not trusted: {obstacle}"),
+        DistrustReason::SucceedsBarred(_) => Unusable {
+            reason: format!("not trusted: {why}"),
             remedy: None,
         },
-        Obstacle::Disputed(_) => Unusable {
-            reason: format!("not trusted: {obstacle}"),
+        DistrustReason::Disputed(_) => Unusable {
+            reason: format!("not trusted: {why}"),
             remedy: Some(format!(
                 "{command} only if `peerd fingerprint` prints that on the right machine"
             )),
@@ -251,13 +255,12 @@ fn untrusted(key: Fingerprint, obstacle: &Obstacle, trusts_me: bool) -> Unusable
 mod tests {
     use std::time::Duration;
 
-    use flotilla_messages::{Label, MachineName, Presence};
-
     use flotilla_messages::port::status::Load;
     use flotilla_messages::wire::Hello;
+    use flotilla_messages::{Label, MachineName, Presence};
+    use flotilla_net::membership::{Contact, Peer};
 
     use super::*;
-    use flotilla_net::membership::{Contact, Peer};
 
     const KEY: Fingerprint = Fingerprint([1; 32]);
     const OWN: Fingerprint = Fingerprint([2; 32]);
@@ -473,7 +476,7 @@ mod tests {
         let nobody = obstacle_of(&busy, None).unwrap();
         assert_eq!(nobody, "not trusted yet");
         let barred = Standing {
-            trust: Err(Obstacle::Barred),
+            trust: Err(DistrustReason::Barred),
             barred: true,
             ..trusted()
         };

@@ -36,14 +36,14 @@ pub fn surplus(
         .partition(|link| matches!(link, LinkId::Accepted(_)));
     let (kept, silent): (Vec<_>, Vec<_>) =
         dialled.into_iter().partition(|link| mutual.contains(link));
-    let most_silent = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
+    let max_silent = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
     let places = [
         (accepted, MAX_ACCEPTED),
         (kept, KEPT_DIALLED),
-        (silent, most_silent),
+        (silent, max_silent),
     ];
     places
         .into_iter()
-        .flat_map(|(links, most)| links.into_iter().rev().skip(most))
+        .flat_map(|(links, max)| links.into_iter().rev().skip(max))
         .collect()
 }

@@ -16,11 +16,11 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, Serial, StatusMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
-use flotilla_net::trust::TrustOrder;
+use flotilla_net::trust::{TrustInput, TrustOrder};
 use serde_bytes::ByteBuf;
 
 use super::bounds::{NO_ROOM, made_room, surplus};
-use super::effect::{Effect, Input, Twin};
+use super::effect::{Effect, Input, LinkReport, Twin};
 
 #[derive(Debug)]
 struct LiveLink {
@@ -74,14 +74,25 @@ pub struct StatusCore {
     links: BTreeMap<LinkId, LiveLink>,
     dials: BTreeMap<Fingerprint, Dial>,
     last_number: u64,
-    /// Keys for which [`Effect::LinkUp`] was emitted after the last [`Effect::LinkDown`].
+    /// Keys for which [`TrustInput::LinkUp`] was emitted after the last [`TrustInput::LinkDown`].
     up: BTreeSet<Fingerprint>,
-    /// Keys for which [`Effect::Linked`] was emitted after the last [`Effect::Lost`].
+    /// Keys for which [`LinkReport::Linked`] was emitted after the last [`LinkReport::Lost`].
     linked: BTreeSet<Fingerprint>,
     /// Lists of serials to send as soon as a link to the key is mutual.
     serials: BTreeMap<Fingerprint, Vec<Vec<Serial>>>,
     load: Load,
     bounded: bool,
+}
+
+impl LiveLink {
+    /// Returns the report that this is the link to its key.
+    fn linked(&self) -> Effect {
+        Effect::Report(LinkReport::Linked {
+            key: self.key,
+            address: self.address,
+            hello: self.hello.clone(),
+        })
+    }
 }
 
 impl StatusCore {
@@ -157,6 +168,7 @@ impl StatusCore {
     }
 
     /// Returns the number of links to trusted keys.
+    #[cfg(test)]
     pub fn count(&self) -> usize {
         self.links.values().filter(|live| !live.stranger).count()
     }
@@ -170,19 +182,16 @@ impl StatusCore {
         links.map(|(link, live)| (live.key, *link)).collect()
     }
 
-    fn of(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
+    /// Returns the links to this key that are open and trusted.
+    fn links_to(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
         self.links
             .iter()
             .filter(move |(_, live)| live.key == key && !live.stranger && !live.closing)
     }
 
     fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
-        if let Some((_, live)) = self.of(key).find(|(_, live)| live.mutual) {
-            effects.push(Effect::Linked {
-                key,
-                address: live.address,
-                hello: live.hello.clone(),
-            });
+        if let Some((_, live)) = self.mutual_links_to(key).next() {
+            effects.push(live.linked());
         } else if let Entry::Vacant(vacant) = self.dials.entry(key) {
             vacant.insert(Dial {
                 number: 0,
@@ -193,10 +202,10 @@ impl StatusCore {
             });
             if !self.try_next(key, effects) {
                 self.dials.remove(&key);
-                effects.push(Effect::Failed {
+                effects.push(Effect::Report(LinkReport::Failed {
                     key,
                     hopeless: true,
-                });
+                }));
                 return;
             }
             self.show(key, None, effects);
@@ -216,6 +225,7 @@ impl StatusCore {
         dial.number = number;
         dial.port = address.port();
         dial.up = false;
+        log::debug!("dialling {key} at {address}");
         effects.push(Effect::Connect {
             number,
             address,
@@ -229,10 +239,10 @@ impl StatusCore {
         let stranger = live.stranger;
         // With the same boot, this daemon was led to dial itself.
         if key == self.own && live.hello.boot != self.boot {
-            effects.push(Effect::Twin(Twin::Own {
+            effects.push(Effect::Report(LinkReport::Twin(Twin::Own {
                 host: live.address.ip().to_canonical(),
                 witness: None,
-            }));
+            })));
         }
         let dial = self
             .dials
@@ -264,22 +274,26 @@ impl StatusCore {
     /// Reports that the first link to a key is up, that the last one is gone, or that no mutual one is left, if that
     /// has changed. Links that are closing do not count.
     fn report_changes(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let any = self.of(key).next().is_some();
+        let any = self.links_to(key).next().is_some();
         let mutual = self.is_mutual(key);
         if any && self.up.insert(key) {
-            effects.push(Effect::LinkUp(key));
+            effects.push(Effect::Trust(TrustInput::LinkUp(key)));
         }
         if !any && self.up.remove(&key) {
             self.serials.remove(&key);
-            effects.push(Effect::LinkDown(key));
+            effects.push(Effect::Trust(TrustInput::LinkDown(key)));
         }
         if !mutual && self.linked.remove(&key) {
-            effects.push(Effect::Lost(key));
+            effects.push(Effect::Report(LinkReport::Lost(key)));
         }
     }
 
+    fn mutual_links_to(&self, key: Fingerprint) -> impl Iterator<Item = (&LinkId, &LiveLink)> {
+        self.links_to(key).filter(|(_, live)| live.mutual)
+    }
+
     fn is_mutual(&self, key: Fingerprint) -> bool {
-        self.of(key).any(|(_, live)| live.mutual)
+        self.links_to(key).any(|(_, live)| live.mutual)
     }
 
     /// Sends this machine's own statement over a link, unless it is too large for a peer that may not trust this
@@ -303,6 +317,13 @@ impl StatusCore {
         effects.push(Effect::Send { link, message });
     }
 
+    /// Returns this machine's statement if it is too large to be the first message of a link.
+    fn large_statement(&self) -> Option<ByteBuf> {
+        self.statement
+            .clone()
+            .filter(|own| !self.fits_for_strangers(own))
+    }
+
     fn fits_for_strangers(&self, statement: &ByteBuf) -> bool {
         self.lineage.len() + statement.len() <= LARGEST_TO_STRANGERS
     }
@@ -313,22 +334,23 @@ impl StatusCore {
         };
         let key = live.key;
         if !message.is_within_limits() {
-            return self.end_link(link, "a message that exceeds the limits", effects);
+            self.end_link(link, "a message that exceeds the limits", effects);
+            return;
         }
         if live.stranger {
             match message {
                 StatusMessage::TrustYouNow(bytes) => {
-                    effects.push(Effect::Statement { from: key, bytes })
+                    effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }))
                 }
                 StatusMessage::Handovers {
                     handovers,
                     statement,
                 } => {
-                    effects.push(Effect::Handovers {
+                    effects.push(Effect::Trust(TrustInput::Handovers {
                         from: key,
                         handovers,
                         statement,
-                    });
+                    }));
                 }
                 _ => {}
             }
@@ -338,7 +360,8 @@ impl StatusCore {
             } else {
                 "key not trusted"
             };
-            return self.end_link(link, reason, effects);
+            self.end_link(link, reason, effects);
+            return;
         }
         if let StatusMessage::Load(load) = message {
             live.load = load;
@@ -349,28 +372,34 @@ impl StatusCore {
         }
         match message {
             StatusMessage::TrustYouNow(bytes) | StatusMessage::Statement(bytes) => {
-                effects.push(Effect::Statement { from: key, bytes });
+                effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }));
             }
             StatusMessage::Handovers {
                 handovers,
                 statement,
             } => {
-                effects.push(Effect::Handovers {
+                effects.push(Effect::Trust(TrustInput::Handovers {
                     from: key,
                     handovers,
                     statement,
-                });
+                }));
             }
-            StatusMessage::Serials(serials) => effects.push(Effect::Listed { from: key, serials }),
+            StatusMessage::Serials(serials) => {
+                effects.push(Effect::Trust(TrustInput::Listed { from: key, serials }))
+            }
             StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
-            StatusMessage::Load(load) => effects.push(Effect::Load { key, load }),
+            StatusMessage::Load(load) => {
+                effects.push(Effect::Report(LinkReport::Load { key, load }))
+            }
             StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
             StatusMessage::Pong => self.answered(link, key, effects),
-            StatusMessage::Twin(host) => effects.push(Effect::Twin(Twin::Own {
-                host,
-                witness: Some(key),
-            })),
+            StatusMessage::Twin(host) => {
+                effects.push(Effect::Report(LinkReport::Twin(Twin::Own {
+                    host,
+                    witness: Some(key),
+                })))
+            }
             StatusMessage::Pairing(_) => {
                 self.end_link(link, "this link does not support pairing", effects)
             }
@@ -385,11 +414,7 @@ impl StatusCore {
             };
             effects.push(Effect::Send { link, message });
         }
-        if let Some(statement) = self
-            .statement
-            .clone()
-            .filter(|own| !self.fits_for_strangers(own))
-        {
+        if let Some(statement) = self.large_statement() {
             self.present(link, statement, effects);
         }
         if self.load != Load::default() {
@@ -410,16 +435,12 @@ impl StatusCore {
         }
         if let Some(live) = self.links.get(&link) {
             self.linked.insert(key);
-            effects.push(Effect::Linked {
-                key,
-                address: live.address,
-                hello: live.hello.clone(),
-            });
+            effects.push(live.linked());
         }
         let boot = self.links.get(&link).and_then(|live| live.hello.boot);
         self.keep_one(key, boot, effects);
         if self
-            .of(key)
+            .links_to(key)
             .any(|(_, live)| live.mutual && live.hello.boot != boot)
         {
             self.ping(key, effects);
@@ -438,10 +459,7 @@ impl StatusCore {
             // Whoever dials trusts this machine, and may need its statement to find other neighbours.
             if matches!(link, LinkId::Accepted(_))
                 && !mutual.contains(&link)
-                && let Some(statement) = self
-                    .statement
-                    .clone()
-                    .filter(|own| !self.fits_for_strangers(own))
+                && let Some(statement) = self.large_statement()
             {
                 self.send(link, StatusMessage::TrustYouNow(statement), effects);
             }
@@ -461,7 +479,7 @@ impl StatusCore {
             }
         }
         // The newcomer needs an introduction of its own.
-        effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
+        introduce_again(key, effects);
     }
 
     /// Handles a Pong. Two daemons that both answer after both have linked run at the same time.
@@ -477,16 +495,16 @@ impl StatusCore {
         let boot = live.hello.boot;
         let host = live.address.ip().to_canonical();
         let twin = self
-            .of(key)
+            .links_to(key)
             .find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
         let Some((other_link, other)) = twin else {
             return;
         };
         let other = other.address.ip().to_canonical();
-        effects.push(Effect::Twin(Twin::OfPeer {
+        effects.push(Effect::Report(LinkReport::Twin(Twin::OfPeer {
             key,
             hosts: [host.min(other), host.max(other)],
-        }));
+        })));
         // They may not hear each other.
         self.send(link, StatusMessage::Twin(other), effects);
         self.send(*other_link, StatusMessage::Twin(host), effects);
@@ -501,7 +519,7 @@ impl StatusCore {
 
     /// Sends a message to every daemon with this key, so that a twin cannot keep it from the other.
     fn tell(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
-        let mutual = self.of(key).filter(|(_, live)| live.mutual);
+        let mutual = self.mutual_links_to(key);
         effects.extend(mutual.map(|(link, _)| Effect::Send {
             link: *link,
             message: message.clone(),
@@ -513,7 +531,7 @@ impl StatusCore {
         let ours = self.own < key;
         let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == ours;
         let mutual: Vec<LinkId> = self
-            .of(key)
+            .links_to(key)
             .filter(|(_, live)| live.mutual && live.hello.boot == boot)
             .map(|(link, _)| *link)
             .collect();
@@ -532,88 +550,73 @@ impl StatusCore {
         }
     }
 
+    /// Handles the end of a link, or the failure of a dial that never became one.
     fn ended(&mut self, link: LinkId, end: &End, effects: &mut Vec<Effect>) {
+        // A link is known by its `LiveLink` once it is up, and by its `Dial` until it is mutual.
         let live = self.links.remove(&link);
-        let is_this = |dial: &Dial| link == LinkId::Dialled(dial.number);
-        let of_dial = || {
-            self.dials
-                .iter()
-                .find(|(_, dial)| is_this(dial))
-                .map(|(key, _)| *key)
-        };
-        let Some(key) = live.as_ref().map(|live| live.key).or_else(of_dial) else {
+        let dial = self
+            .dials
+            .iter()
+            .find(|(_, dial)| link == LinkId::Dialled(dial.number));
+        let dialled_port = dial.map(|(_, dial)| dial.port);
+        let Some(key) = live
+            .as_ref()
+            .map(|live| live.key)
+            .or(dial.map(|(key, _)| *key))
+        else {
             return;
         };
-        let dialled = self.dials.get(&key).is_some_and(is_this);
+        // Nothing was reported of a stranger that called, so nothing has to be taken back.
         let stranger = live.as_ref().is_some_and(|live| live.stranger);
-        if stranger && !dialled {
+        if stranger && dialled_port.is_none() {
             return;
         }
-        let was_mutual = live.as_ref().is_some_and(|live| live.mutual);
+
         self.report_changes(key, effects);
-        if was_mutual && self.up.contains(&key) {
-            // The peer may have closed the link before it read the last messages. Start again over the remaining link.
-            effects.extend([Effect::LinkDown(key), Effect::LinkUp(key)]);
-        }
-        let boot = live.as_ref().and_then(|live| live.hello.boot);
-        if was_mutual
-            && let Some((_, left)) = self
-                .of(key)
-                .find(|(_, left)| left.mutual && left.hello.boot != boot)
+        if let Some(ended) = &live
+            && ended.mutual
         {
-            // Work must not go to the host of the twin that has left.
-            effects.push(Effect::Linked {
-                key,
-                address: left.address,
-                hello: left.hello.clone(),
-            });
+            self.fall_back(ended, effects);
         }
-        if let Some(ended) = live.as_ref().filter(|live| live.mutual)
-            && let Some((_, left)) = self
-                .of(key)
-                .find(|(_, left)| left.mutual && left.load != ended.load)
-        {
-            // The last word may have been that of a daemon that drained before it restarted.
-            effects.push(Effect::Load {
-                key,
-                load: left.load,
-            });
-        }
+
+        // The peer's Bye says whether it has withdrawn its trust.
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
         let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);
         if replaced && !stranger {
-            effects.push(Effect::Twin(Twin::Successor { witness: key }));
+            effects.push(Effect::Report(LinkReport::Twin(Twin::Successor {
+                witness: key,
+            })));
         }
-        let cause = if revoked || replaced {
+        let mut reason = end.to_string();
+        let mut cause = if revoked || replaced {
             LinkFailure::Distrust
         } else {
             LinkFailure::Other
         };
-        let mut reason = end.to_string();
-        let mut cause = cause;
-        if dialled {
-            // The expected key answered, so this is the peer. If it refuses here, it refuses at its other addresses
-            // too.
+
+        if let Some(port) = dialled_port {
+            // A peer that proved its key and then left without a message does not trust this machine.
+            // It would refuse at its other addresses too, so these are not tried.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
-            let refused = live.is_some() && !was_mutual && bye && !made_room(end);
+            let refused = live.is_some_and(|live| !live.mutual) && bye && !made_room(end);
             if refused {
                 reason = format!("it does not trust this machine ({end})");
                 cause = LinkFailure::Distrust;
             } else if end.is_no_answer() {
-                let port = self.dials.get(&key).map_or(0, |dial| dial.port);
                 reason = format!("TCP port {port} does not answer ({end})");
                 cause = LinkFailure::Blocked;
             }
-            let mutual_left = self.is_mutual(key);
-            if !mutual_left && !refused && !stranger && self.try_next(key, effects) {
+
+            // The dial is no failure if the peer has linked from its side in the meantime.
+            let is_linked = self.is_mutual(key);
+            if !is_linked && !refused && !stranger && self.try_next(key, effects) {
                 return;
             }
             self.dials.remove(&key);
-            if !mutual_left {
-                effects.push(Effect::Failed {
-                    key,
-                    hopeless: refused || hopeless(end),
-                });
+            if !is_linked {
+                log::debug!("cannot link to {key}: {reason}");
+                let hopeless = refused || hopeless(end);
+                effects.push(Effect::Report(LinkReport::Failed { key, hopeless }));
             }
         }
         let view = if made_room(end) {
@@ -622,6 +625,27 @@ impl StatusCore {
             LinkView::Down { reason, cause }
         };
         self.show(key, Some(view), effects);
+    }
+
+    /// Lets the other links to a key, if there are any, take the place of a mutual one that has ended.
+    fn fall_back(&self, ended: &LiveLink, effects: &mut Vec<Effect>) {
+        let key = ended.key;
+        // The peer may have closed the link before it read the last messages.
+        if self.up.contains(&key) {
+            introduce_again(key, effects);
+        }
+        let others = || self.mutual_links_to(key).map(|(_, live)| live);
+        // Work must not go to the address of a twin that has left.
+        if let Some(other) = others().find(|other| other.hello.boot != ended.hello.boot) {
+            effects.push(other.linked());
+        }
+        // The last word may have been that of a daemon that drained before it restarted.
+        if let Some(other) = others().find(|other| other.load != ended.load) {
+            effects.push(Effect::Report(LinkReport::Load {
+                key,
+                load: other.load,
+            }));
+        }
     }
 
     fn order(&mut self, order: TrustOrder, effects: &mut Vec<Effect>) {
@@ -647,15 +671,16 @@ impl StatusCore {
             }
             TrustOrder::Tell { to, statement } => {
                 let message = StatusMessage::Statement(statement);
-                to.into_iter()
-                    .for_each(|key| self.tell(key, &message, effects));
+                for key in to {
+                    self.tell(key, &message, effects);
+                }
             }
             TrustOrder::Introduce { to, serials } => {
                 if self.is_mutual(to) {
-                    serials
-                        .into_iter()
-                        .for_each(|page| self.tell(to, &StatusMessage::Serials(page), effects));
-                } else if self.of(to).next().is_some() {
+                    for page in serials {
+                        self.tell(to, &StatusMessage::Serials(page), effects);
+                    }
+                } else if self.links_to(to).next().is_some() {
                     self.serials.insert(to, serials);
                 }
             }
@@ -700,7 +725,8 @@ impl StatusCore {
     fn close(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
         if let Some(dial) = self.dials.get_mut(&key) {
             dial.rest.clear();
-            if !dial.up && !std::mem::replace(&mut dial.closed, true) {
+            if !dial.up && !dial.closed {
+                dial.closed = true;
                 let number = dial.number;
                 effects.push(Effect::Close {
                     link: LinkId::Dialled(number),
@@ -708,7 +734,7 @@ impl StatusCore {
                 });
             }
         }
-        let links: Vec<LinkId> = self.of(key).map(|(link, _)| *link).collect();
+        let links: Vec<LinkId> = self.links_to(key).map(|(link, _)| *link).collect();
         for link in links {
             self.end_link(link, reason, effects);
         }
@@ -720,6 +746,7 @@ impl StatusCore {
         };
         live.closing = true;
         let key = live.key;
+        log::debug!("closing a link to {key}: {reason}");
         effects.push(Effect::Close {
             link,
             reason: reason.to_owned(),
@@ -728,10 +755,9 @@ impl StatusCore {
     }
 
     fn show(&self, key: Fingerprint, ended: Option<LinkView>, effects: &mut Vec<Effect>) {
-        let mutual = || self.of(key).filter(|(_, live)| live.mutual);
-        let view = if mutual().next().is_some() {
+        let view = if self.is_mutual(key) {
             LinkView::Up {
-                suspected: mutual().all(|(_, live)| live.suspected),
+                suspected: self.mutual_links_to(key).all(|(_, live)| live.suspected),
             }
         } else if self.dials.contains_key(&key) {
             LinkView::Dialling
@@ -740,8 +766,14 @@ impl StatusCore {
         } else {
             return;
         };
-        effects.push(Effect::Shown { key, view });
+        effects.push(Effect::Report(LinkReport::Shown { key, view }));
     }
+}
+
+/// Has the trust store treat the links to this key as new, so that it sends its list of statements.
+fn introduce_again(key: Fingerprint, effects: &mut Vec<Effect>) {
+    effects.push(Effect::Trust(TrustInput::LinkDown(key)));
+    effects.push(Effect::Trust(TrustInput::LinkUp(key)));
 }
 
 /// True if another dial soon would end in the same way.

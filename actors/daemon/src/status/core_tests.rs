@@ -6,10 +6,10 @@ use flotilla_messages::port::status::{
 };
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
-use flotilla_net::trust::TrustOrder;
+use flotilla_net::trust::{TrustInput, TrustOrder};
 
 use super::core::StatusCore;
-use super::effect::{Effect, Input, Twin};
+use super::effect::{Effect, Input, LinkReport, Twin};
 use super::simulation::{address, close_order, closed, key, statement};
 
 /// A core, with the effects of its last input.
@@ -132,10 +132,10 @@ fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same()
     assert_eq!(closes(&one.up(FIRST, Allowance::OneMessage)), [FIRST]);
     let effects = one.ended(FIRST, closed("not trusted"));
     assert!(
-        effects.contains(&Effect::Failed {
+        effects.contains(&Effect::Report(LinkReport::Failed {
             key: key(1),
             hopeless: false
-        }),
+        })),
         "{effects:?}"
     );
     assert!(
@@ -152,17 +152,28 @@ fn a_link_that_comes_up_while_another_closes_is_reported_as_new() {
     let doubted = one.input(Input::Doubt(key(1)));
     assert_eq!(closes(&doubted), [FIRST]);
     assert!(
-        doubted.ends_with(&[Effect::LinkDown(key(1)), Effect::Lost(key(1))]),
+        doubted.ends_with(&[
+            Effect::Trust(TrustInput::LinkDown(key(1))),
+            Effect::Report(LinkReport::Lost(key(1)))
+        ]),
         "{doubted:?}"
     );
     // Otherwise trust would not introduce this machine over the new link.
     assert!(
         one.up(THEIRS, Allowance::Full)
-            .contains(&Effect::LinkUp(key(1)))
+            .contains(&Effect::Trust(TrustInput::LinkUp(key(1))))
     );
     let ended = one.ended(FIRST, closed("doubt"));
-    let news = |effect: &&Effect| matches!(effect, Effect::LinkUp(_) | Effect::LinkDown(_));
-    assert_ne!(ended.iter().rfind(news), Some(&Effect::LinkDown(key(1))));
+    let news = |effect: &&Effect| {
+        matches!(
+            effect,
+            Effect::Trust(TrustInput::LinkUp(_)) | Effect::Trust(TrustInput::LinkDown(_))
+        )
+    };
+    assert_ne!(
+        ended.iter().rfind(news),
+        Some(&Effect::Trust(TrustInput::LinkDown(key(1))))
+    );
 }
 
 #[test]
@@ -174,7 +185,10 @@ fn messages_on_a_replaced_link_are_sent_again() {
     let ended = one.ended(FIRST, End::ByeByPeer("another link is in use".to_owned()));
     assert_eq!(
         ended[..2],
-        [Effect::LinkDown(key(1)), Effect::LinkUp(key(1))]
+        [
+            Effect::Trust(TrustInput::LinkDown(key(1))),
+            Effect::Trust(TrustInput::LinkUp(key(1)))
+        ]
     );
     let serials = vec![Serial {
         issuer: key(1),
@@ -204,10 +218,10 @@ fn nothing_is_sent_over_a_link_that_is_already_closing() {
     let ended = one.ended(FIRST, closed("not trusted"));
     assert_eq!(
         ended[0],
-        Effect::Failed {
+        Effect::Report(LinkReport::Failed {
             key: key(1),
             hopeless: false
-        }
+        })
     );
 }
 
@@ -222,10 +236,10 @@ fn a_stranger_may_send_only_one_statement() {
     let effects = one.says(THEIRS, StatusMessage::TrustYouNow(statement(10)));
     assert_eq!(
         effects[0],
-        Effect::Statement {
+        Effect::Trust(TrustInput::Statement {
             from: key(1),
             bytes: statement(10)
-        }
+        })
     );
     assert_eq!(closes(&effects), [THEIRS]);
     assert_eq!(
@@ -300,21 +314,21 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
     assert_eq!(
         refused[..2],
         [
-            Effect::LinkDown(key(1)),
-            Effect::Failed {
+            Effect::Trust(TrustInput::LinkDown(key(1))),
+            Effect::Report(LinkReport::Failed {
                 key: key(1),
                 hopeless: true
-            }
+            })
         ]
     );
-    let Some(Effect::Shown {
+    let Some(Effect::Report(LinkReport::Shown {
         view:
             LinkView::Down {
                 reason,
                 cause: LinkFailure::Distrust,
             },
         ..
-    }) = refused.last()
+    })) = refused.last()
     else {
         panic!("{refused:?}")
     };
@@ -327,10 +341,10 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
     );
     assert_eq!(
         cut[0],
-        Effect::Failed {
+        Effect::Report(LinkReport::Failed {
             key: key(1),
             hopeless: false
-        }
+        })
     );
 }
 
@@ -403,11 +417,9 @@ fn a_load_does_not_outlast_its_link() {
         link: THEIRS,
         end: End::Cut("reset".into()),
     });
-    assert!(
-        effects
-            .iter()
-            .any(|effect| matches!(effect, Effect::Load { load, .. } if !load.draining))
-    );
+    assert!(effects.iter().any(
+        |effect| matches!(effect, Effect::Report(LinkReport::Load{ load, .. }) if !load.draining)
+    ));
 }
 
 #[test]
@@ -420,10 +432,10 @@ fn a_busy_port_is_dialled_again_soon() {
     };
     assert_eq!(
         one.ended(FIRST, busy)[0],
-        Effect::Failed {
+        Effect::Report(LinkReport::Failed {
             key: key(1),
             hopeless: false
-        }
+        })
     );
 }
 
@@ -433,7 +445,7 @@ fn silence_is_shown_while_it_lasts() {
     one.mutual(THEIRS);
     for suspected in [true, false] {
         let view = LinkView::Up { suspected };
-        let shown = [Effect::Shown { key: key(1), view }];
+        let shown = [Effect::Report(LinkReport::Shown { key: key(1), view })];
         assert_eq!(
             one.input(Input::Silence {
                 link: THEIRS,
@@ -465,7 +477,7 @@ fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
         link,
         message: StatusMessage::Twin(host),
     };
-    let twin = Effect::Twin(Twin::OfPeer { key: key(1), hosts });
+    let twin = Effect::Report(LinkReport::Twin(Twin::OfPeer { key: key(1), hosts }));
     assert_eq!(
         one.says(THEIRS, StatusMessage::Pong),
         [twin, told(THEIRS, hosts[1]), told(second, hosts[0])]
@@ -482,7 +494,7 @@ fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
     );
     let left = one.ended(second, End::ByeByPeer(String::new()));
     assert!(left.iter().any(
-        |effect| matches!(effect, Effect::Linked { address, .. } if address.ip() == hosts[0])
+        |effect| matches!(effect, Effect::Report(LinkReport::Linked{ address, .. }) if address.ip() == hosts[0])
     ));
 }
 
@@ -496,7 +508,7 @@ fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
     };
     assert_eq!(
         one.up_as(LinkId::Accepted(2), 0, 2, Allowance::OneMessage),
-        [Effect::Twin(twin)]
+        [Effect::Report(LinkReport::Twin(twin))]
     );
 }
 
@@ -544,7 +556,7 @@ fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_giv
         .filter(|effect| matches!(effect, Effect::Close { .. }))
         .count();
     assert_eq!(one.core.count() - closed, 28);
-    assert!(!effects.contains(&Effect::Lost(key(1))));
+    assert!(!effects.contains(&Effect::Report(LinkReport::Lost(key(1)))));
     assert!(effects.contains(&Effect::Send {
         link: LinkId::Accepted(2),
         message: StatusMessage::TrustYouNow(large)

@@ -2,18 +2,19 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::LinkView;
-use flotilla_messages::port::status::{Load, Serial, StatusMessage, WatchMessage};
+use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
-use flotilla_net::trust::TrustOrder;
-use serde_bytes::ByteBuf;
+use flotilla_net::trust::{TrustInput, TrustOrder};
 
-/// An input of the core.
-#[derive(Clone, Debug)]
+/// An input of the core. Other actors send `Dial`, `Bound`, `OwnLoad` and `Doubt` to its handler.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
 pub enum Input {
-    /// Link to this key, which is trusted or our own. Answered by [`Effect::Linked`] or [`Effect::Failed`].
+    /// Link to this key, which is trusted or our own. Answered by [`LinkReport::Linked`] or [`LinkReport::Failed`].
     Dial {
         /// The key of the peer.
         key: Fingerprint,
@@ -90,29 +91,8 @@ pub enum Effect {
         /// The reason, shown to users at the other end.
         reason: String,
     },
-    /// Pass a statement on to the trust store. Nothing in it has been verified.
-    Statement {
-        /// The key of the peer that sent it.
-        from: Fingerprint,
-        /// The bytes of the statement.
-        bytes: ByteBuf,
-    },
-    /// Pass handovers on to the trust store, and then the statement. Nothing in them has been verified.
-    Handovers {
-        /// The key of the peer that sent them.
-        from: Fingerprint,
-        /// The bytes of the handovers.
-        handovers: ByteBuf,
-        /// The bytes of the statement that came with them.
-        statement: Option<ByteBuf>,
-    },
-    /// A peer lists the statements that it has.
-    Listed {
-        /// The key of the peer.
-        from: Fingerprint,
-        /// The issuers, with the serials of their statements.
-        serials: Vec<Serial>,
-    },
+    /// Pass this on to the trust store. Nothing that a peer sent has been verified.
+    Trust(TrustInput),
     /// A peer requests statements.
     Wanted {
         /// The link to answer over.
@@ -120,10 +100,16 @@ pub enum Effect {
         /// The issuers of the requested statements.
         issuers: Vec<Fingerprint>,
     },
-    /// The first link to this key is up.
-    LinkUp(Fingerprint),
-    /// The last link to this key is gone.
-    LinkDown(Fingerprint),
+    /// Report a change in the links to the registry.
+    Report(LinkReport),
+    /// A trusted peer watches this machine over this link, or is watched.
+    Watch(LinkId, WatchMessage),
+}
+
+/// A change in the links to one key.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[rtype(result = "()")]
+pub enum LinkReport {
     /// There is a link to this key, and the peer trusts this machine.
     Linked {
         /// The key of the peer.
@@ -142,7 +128,7 @@ pub enum Effect {
     },
     /// There is no longer a mutual link to this key.
     Lost(Fingerprint),
-    /// The state of the links to this key, as shown to users.
+    /// The state of the links, as shown to users.
     Shown {
         /// The key of the peer.
         key: Fingerprint,
@@ -151,8 +137,6 @@ pub enum Effect {
     },
     /// A key is in use in two places.
     Twin(Twin),
-    /// A trusted peer watches this machine over this link, or is watched.
-    Watch(LinkId, WatchMessage),
     /// A peer reports its load.
     Load {
         /// The key of the peer.

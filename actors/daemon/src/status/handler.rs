@@ -1,122 +1,58 @@
 //! The actor of the Status port.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::rc::Rc;
 
 use actix::fut::wrap_future;
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
-    MessageResult, Recipient, ResponseActFuture, ResponseFuture,
+    MessageResult, ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::{Activities, Activity};
-use flotilla_messages::port::local::LinkView;
-use flotilla_messages::port::status::{Load, StatusMessage, WatchMessage};
-use flotilla_messages::wire::Hello;
-use flotilla_net::Endpoint;
+use flotilla_messages::port::local::PortView;
+use flotilla_messages::port::status::{StatusMessage, WatchMessage};
 use flotilla_net::link::{
-    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, Occupancy, RefusedConnection,
-    SendMessage, Settings, Tls,
+    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
 };
 use flotilla_net::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
 use super::core::StatusCore;
-use super::effect::{Effect, Input, Twin};
+use super::effect::{Effect, Input};
 use super::watching::Watching;
-use crate::{DaemonEvent, Route};
+use crate::pairing::Pairing;
+use crate::ports::{GetPortView, Port, port_view};
+use crate::registry::PeerRegistry;
+use crate::{DaemonEvent, Route, Stop};
 
 /// The actor that keeps the links between daemons.
 pub struct StatusHandler {
     core: StatusCore,
     watching: Watching,
-    dialler: StatusDialler,
-    trust: Addr<TrustStore>,
-    reports: Recipient<LinkReport>,
-    /// The owner of accepted links that are for pairing.
-    pairing: Recipient<LinkNews<StatusMessage>>,
+    dependencies: StatusDependencies,
     links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
     /// `None` once the actor is stopping.
     listening: Option<Listening>,
     _watch: DeathWatch<DaemonEvent>,
 }
 
-/// The TLS configuration and the link settings for dialling other daemons.
-pub struct StatusDialler {
-    /// Admits any key; keys that are not trusted may send one message.
-    pub tls: Tls,
-    /// The settings that all links share.
-    pub settings: Rc<Settings>,
+/// The parts of the daemon that a [`StatusHandler`] uses.
+pub(crate) struct StatusDependencies {
+    /// Dials other daemons.
+    pub port: Port,
     /// Redirects connections.
     pub route: Route,
+    /// Receives what peers say about trust.
+    pub trust: Addr<TrustStore>,
+    /// Receives the reports about links.
+    pub registry: Addr<PeerRegistry>,
+    /// Takes over the accepted links that are for pairing.
+    pub pairing: Addr<Pairing>,
 }
 
-/// A change in the links to one key.
-#[derive(Clone, Debug, PartialEq, Message)]
-#[rtype(result = "()")]
-pub enum LinkReport {
-    /// There is a link to this key, and the peer trusts this machine.
-    Linked {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The address of the peer.
-        address: SocketAddr,
-        /// The peer's Hello.
-        hello: Hello,
-    },
-    /// A dial did not lead to a mutual link.
-    Failed {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// True if another attempt soon would fail as well.
-        hopeless: bool,
-    },
-    /// There is no longer a mutual link to this key.
-    Lost(Fingerprint),
-    /// The state of the links, as shown to users.
-    Shown {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The state of the links.
-        view: LinkView,
-    },
-    /// A key is in use in two places.
-    Twin(Twin),
-    /// A peer reports its load.
-    Load {
-        /// The key of the peer.
-        key: Fingerprint,
-        /// The load of the peer.
-        load: Load,
-    },
-}
-
-/// Link to this key, which is trusted; or check whether another daemon holds this machine's own.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct DialPeer {
-    /// The key of the peer.
-    pub key: Fingerprint,
-    /// The addresses to try, the most likely one first.
-    pub addresses: Vec<SocketAddr>,
-}
-
-/// Whether the number of links is bounded from now on.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct BoundLinks(pub bool);
-
-/// Check whether this peer still responds.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct Doubt(pub Fingerprint);
-
-/// The load of this machine.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct OwnLoad(pub Load);
+/// A request to the trust store that must be finished before the next message of a link is read.
+type Pending = ResponseActFuture<StatusHandler, ()>;
 
 /// The activity of this machine has changed.
 #[derive(Clone, Debug, Message)]
@@ -128,62 +64,20 @@ pub struct OwnActivity(pub Activity);
 #[rtype(result = "Activities")]
 pub struct GetActivities;
 
-/// Closes all links with Bye, accepts no new ones, and ends the actor.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct StopStatus {
-    /// The reason, shown to users at the other ends.
-    pub reason: String,
-}
-
-/// Asks for the state of a port's listener; answered by `None` once the port is closed.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Option<ListenerState>")]
-pub struct GetListenerState;
-
-/// The state of a port's listener.
-#[derive(Clone, Debug)]
-pub struct ListenerState {
-    /// The address that it listens on.
-    pub address: Endpoint,
-    /// The numbers of current connections, and of those refused so far.
-    pub occupancy: Occupancy,
-    /// The latest refusals, oldest first.
-    pub refusals: Vec<RefusedConnection>,
-}
-
-impl From<&Listening> for ListenerState {
-    fn from(listening: &Listening) -> Self {
-        let address = listening.endpoint().clone();
-        let occupancy = listening.occupancy();
-        Self {
-            address,
-            occupancy,
-            refusals: listening.refusals(),
-        }
-    }
-}
-
 impl StatusHandler {
     /// Creates the actor of this listener.
-    pub fn new(
+    pub(crate) fn new(
         own: Fingerprint,
         listening: Listening,
-        dialler: StatusDialler,
-        trust: Addr<TrustStore>,
-        reports: Recipient<LinkReport>,
-        pairing: Recipient<LinkNews<StatusMessage>>,
+        dependencies: StatusDependencies,
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
-        let core = StatusCore::new(own, dialler.settings.hello.boot);
+        let core = StatusCore::new(own, dependencies.port.settings.hello.boot);
         let listening = Some(listening);
         Self {
             core,
             watching: Watching::default(),
-            dialler,
-            trust,
-            reports,
-            pairing,
+            dependencies,
             links: BTreeMap::new(),
             listening,
             _watch: watch,
@@ -197,11 +91,8 @@ impl StatusHandler {
         self.core.handle(input, &mut effects);
         let mut pending = None;
         for effect in effects {
-            match self.perform(effect, context) {
-                None => {}
-                // One message leads to at most one request.
-                some => pending = some,
-            }
+            // One message leads to at most one request.
+            pending = self.perform(effect, context).or(pending);
         }
         pending
     }
@@ -214,19 +105,11 @@ impl StatusHandler {
                 expected,
             } => {
                 let owner = context.address().recipient();
-                let StatusDialler {
-                    tls,
-                    settings,
-                    route,
-                } = &self.dialler;
-                let link = Link::dial(
-                    number,
-                    route.lead(address),
-                    Some(expected),
-                    tls,
-                    Rc::clone(settings),
-                    owner,
-                );
+                let address = self.dependencies.route.lead(address);
+                let link = self
+                    .dependencies
+                    .port
+                    .dial(number, address, Some(expected), owner);
                 self.links.insert(LinkId::Dialled(number), link);
             }
             Effect::Send { link, message } => self.send(link, message),
@@ -235,68 +118,31 @@ impl StatusHandler {
                     link.do_send(Close { reason });
                 }
             }
-            Effect::Statement { from, bytes } => {
-                return Some(self.pass_on(TrustInput::Statement { from, bytes }));
+            // These also follow from inputs for which nobody waits.
+            Effect::Trust(input @ (TrustInput::LinkUp(_) | TrustInput::LinkDown(_))) => {
+                self.dependencies.trust.do_send(input)
             }
-            Effect::Handovers {
-                from,
-                handovers,
-                statement,
-            } => {
-                return Some(self.pass_on(TrustInput::Handovers {
-                    from,
-                    handovers,
-                    statement,
-                }));
-            }
-            Effect::Listed { from, serials } => {
-                return Some(self.pass_on(TrustInput::Listed { from, serials }));
+            Effect::Trust(input) => {
+                let handled = wrap_future(self.dependencies.trust.send(input));
+                // If the actor is gone, the daemon ends anyway.
+                return Some(Box::pin(handled.map(|_, _, _| ())));
             }
             Effect::Wanted { link, issuers } => {
-                let wanted = self.trust.send(GetStatements(issuers));
-                let messages = Box::pin(async move {
-                    let statements = wanted.await.unwrap_or_default();
-                    statements
-                        .into_iter()
-                        .map(StatusMessage::Statement)
-                        .collect()
-                });
-                return Some(Pending::Answer(link, messages));
+                let wanted =
+                    wrap_future::<_, Self>(self.dependencies.trust.send(GetStatements(issuers)));
+                return Some(Box::pin(wanted.map(move |statements, this, _| {
+                    for statement in statements.unwrap_or_default() {
+                        this.send(link, StatusMessage::Statement(statement));
+                    }
+                })));
             }
-            Effect::LinkUp(key) => self.trust.do_send(TrustInput::LinkUp(key)),
-            Effect::LinkDown(key) => self.trust.do_send(TrustInput::LinkDown(key)),
-            Effect::Linked {
-                key,
-                address,
-                hello,
-            } => {
-                self.reports.do_send(LinkReport::Linked {
-                    key,
-                    address,
-                    hello,
-                });
-            }
-            Effect::Failed { key, hopeless } => {
-                self.reports.do_send(LinkReport::Failed { key, hopeless })
-            }
-            Effect::Twin(twin) => self.reports.do_send(LinkReport::Twin(twin)),
+            Effect::Report(report) => self.dependencies.registry.do_send(report),
             Effect::Watch(link, message) => {
                 let outbox = self.watching.message(unix_seconds(), link, message);
                 self.send_watch(outbox);
             }
-            Effect::Lost(key) => self.reports.do_send(LinkReport::Lost(key)),
-            Effect::Shown { key, view } => self.reports.do_send(LinkReport::Shown { key, view }),
-            Effect::Load { key, load } => self.reports.do_send(LinkReport::Load { key, load }),
         }
         None
-    }
-
-    fn pass_on(&self, input: TrustInput) -> Pending {
-        let heard = self.trust.send(input);
-        Pending::Heard(Box::pin(async move {
-            // If the actor is gone, the daemon ends anyway.
-            let _ = heard.await;
-        }))
     }
 
     fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
@@ -311,12 +157,6 @@ impl StatusHandler {
             link.do_send(SendMessage(message));
         }
     }
-}
-
-/// A request that must be finished before the next message of a link is read.
-enum Pending {
-    Heard(ResponseFuture<()>),
-    Answer(LinkId, ResponseFuture<Vec<StatusMessage>>),
 }
 
 impl Actor for StatusHandler {
@@ -334,7 +174,8 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
         let link = news.link;
         let is_for_pairing = match &news.what {
             LinkEvent::Up(up) if up.hello.pairing && matches!(link, LinkId::Accepted(_)) => {
-                up.link.do_send(ChangeOwner(self.pairing.clone()));
+                up.link
+                    .do_send(ChangeOwner(self.dependencies.pairing.clone().recipient()));
                 true
             }
             LinkEvent::Up(_) => false,
@@ -342,11 +183,9 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
             _ => !self.links.contains_key(&link),
         };
         if is_for_pairing {
-            let passed_on = self.pairing.send(news);
-            return Box::pin(wrap_future(async {
-                // If the actor is gone, the daemon ends anyway.
-                let _ = passed_on.await;
-            }));
+            let passed_on = wrap_future(self.dependencies.pairing.send(news));
+            // If the actor is gone, the daemon ends anyway.
+            return Box::pin(passed_on.map(|_, _, _| ()));
         }
         let input = match news.what {
             LinkEvent::Up(up) => {
@@ -374,17 +213,8 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
                 Input::Ended { link, end }
             }
         };
-        match self.input(input, context) {
-            None => Box::pin(actix::fut::ready(())),
-            Some(Pending::Heard(heard)) => Box::pin(wrap_future(heard)),
-            Some(Pending::Answer(link, messages)) => Box::pin(wrap_future(messages).map(
-                move |messages: Vec<StatusMessage>, this: &mut Self, _| {
-                    for message in messages {
-                        this.send(link, message);
-                    }
-                },
-            )),
-        }
+        self.input(input, context)
+            .unwrap_or_else(|| Box::pin(actix::fut::ready(())))
     }
 }
 
@@ -396,35 +226,11 @@ impl Handler<TrustOrder> for StatusHandler {
     }
 }
 
-impl Handler<DialPeer> for StatusHandler {
+impl Handler<Input> for StatusHandler {
     type Result = ();
 
-    fn handle(&mut self, DialPeer { key, addresses }: DialPeer, context: &mut Self::Context) {
-        self.input(Input::Dial { key, addresses }, context);
-    }
-}
-
-impl Handler<BoundLinks> for StatusHandler {
-    type Result = ();
-
-    fn handle(&mut self, BoundLinks(bounded): BoundLinks, context: &mut Self::Context) {
-        self.input(Input::Bound(bounded), context);
-    }
-}
-
-impl Handler<Doubt> for StatusHandler {
-    type Result = ();
-
-    fn handle(&mut self, Doubt(key): Doubt, context: &mut Self::Context) {
-        self.input(Input::Doubt(key), context);
-    }
-}
-
-impl Handler<OwnLoad> for StatusHandler {
-    type Result = ();
-
-    fn handle(&mut self, OwnLoad(load): OwnLoad, context: &mut Self::Context) {
-        self.input(Input::OwnLoad(load), context);
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.input(input, context);
     }
 }
 
@@ -447,18 +253,18 @@ impl Handler<GetActivities> for StatusHandler {
     }
 }
 
-impl Handler<GetListenerState> for StatusHandler {
-    type Result = MessageResult<GetListenerState>;
+impl Handler<GetPortView> for StatusHandler {
+    type Result = Option<PortView>;
 
-    fn handle(&mut self, _: GetListenerState, _: &mut Self::Context) -> Self::Result {
-        MessageResult(self.listening.as_ref().map(ListenerState::from))
+    fn handle(&mut self, _: GetPortView, _: &mut Self::Context) -> Self::Result {
+        Some(port_view("Status", self.listening.as_ref()?))
     }
 }
 
-impl Handler<StopStatus> for StatusHandler {
+impl Handler<Stop> for StatusHandler {
     type Result = ();
 
-    fn handle(&mut self, StopStatus { reason }: StopStatus, context: &mut Self::Context) {
+    fn handle(&mut self, Stop { reason }: Stop, context: &mut Self::Context) {
         self.listening = None;
         for link in self.links.values() {
             link.do_send(Close {

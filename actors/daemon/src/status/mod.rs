@@ -1,12 +1,8 @@
 //! The Status port: links between daemons, over which statements of trust travel.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `core` | which links are kept, what is sent first, how messages are handled: a state machine |
-//! | `bounds` | how many links a daemon with many peers has |
-//! | `effect` | the core's inputs and effects |
-//! | `watching` | the activity of neighbours and of the last hour, for people who watch |
-//! | `handler` | [`StatusHandler`], its shell: the listener, the links, and the actors that it notifies |
+//! [`StatusCore`] decides which links are kept, what is sent first, and what a message leads to.
+//! [`StatusHandler`] is its actor: it owns the listener and the links, passes statements on to the trust
+//! store, and reports to the registry. For people who watch, it also collects the activity of neighbours.
 
 mod bounds;
 mod core;
@@ -20,8 +16,6 @@ mod watching;
 
 pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
 pub use core::StatusCore;
-pub use effect::{Effect, Input, Twin};
-pub use handler::{
-    BoundLinks, DialPeer, Doubt, GetActivities, GetListenerState, LinkReport, ListenerState,
-    OwnActivity, OwnLoad, StatusDialler, StatusHandler, StopStatus,
-};
+pub use effect::{Effect, Input, LinkReport, Twin};
+pub(crate) use handler::StatusDependencies;
+pub use handler::{GetActivities, OwnActivity, StatusHandler};

@@ -8,12 +8,12 @@ use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, StatusMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
-use flotilla_net::trust::{Obstacle, TrustOrder};
+use flotilla_net::trust::{DistrustReason, TrustInput, TrustOrder};
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
 
 use super::core::StatusCore;
-use super::effect::{Effect, Input};
+use super::effect::{Effect, Input, LinkReport};
 
 const HOSTS: usize = 3;
 
@@ -173,7 +173,7 @@ impl Network {
                 assert!(self.closing[from].insert(link), "closed twice");
                 self.close(from, link, &reason);
             }
-            Effect::LinkUp(key) => {
+            Effect::Trust(TrustInput::LinkUp(key)) => {
                 let to = host(key);
                 assert!(
                     !std::mem::replace(&mut self.said[from][to].up, true),
@@ -183,32 +183,34 @@ impl Network {
                     self.input(from, close_order(to));
                 }
             }
-            Effect::LinkDown(key) => {
+            Effect::Trust(TrustInput::LinkDown(key)) => {
                 assert!(
                     std::mem::replace(&mut self.said[from][host(key)].up, false),
                     "down before up"
                 );
             }
-            Effect::Linked { key, .. } => {
+            Effect::Report(LinkReport::Linked { key, .. }) => {
                 let said = &mut self.said[from][host(key)];
                 said.linked = true;
                 said.asked = false;
             }
-            Effect::Failed { key, .. } => self.said[from][host(key)].asked = false,
-            Effect::Lost(key) => {
+            Effect::Report(LinkReport::Failed { key, .. }) => {
+                self.said[from][host(key)].asked = false
+            }
+            Effect::Report(LinkReport::Lost(key)) => {
                 assert!(
                     std::mem::replace(&mut self.said[from][host(key)].linked, false),
                     "lost before linked"
                 );
             }
-            Effect::Shown { key, view } => self.said[from][host(key)].view = Some(view),
-            Effect::Twin(twin) => panic!("{twin:?}"),
-            Effect::Statement { .. }
-            | Effect::Handovers { .. }
-            | Effect::Listed { .. }
+            Effect::Report(LinkReport::Shown { key, view }) => {
+                self.said[from][host(key)].view = Some(view)
+            }
+            Effect::Report(LinkReport::Twin(twin)) => panic!("{twin:?}"),
+            Effect::Trust(_)
             | Effect::Wanted { .. }
             | Effect::Watch(..)
-            | Effect::Load { .. } => {}
+            | Effect::Report(LinkReport::Load { .. }) => {}
         }
     }
 
@@ -520,7 +522,7 @@ fn end(side: &mut Side, end: End) {
 pub(super) fn close_order(to: usize) -> Input {
     Input::Order(TrustOrder::Close {
         key: key(to),
-        reason: Obstacle::NotApproved,
+        reason: DistrustReason::NotApproved,
     })
 }
 

@@ -45,15 +45,17 @@ impl Watching {
         let mut outbox = Vec::new();
         match message {
             WatchMessage::Begin => {
-                outbox.extend(self.watchers.insert(link).then(|| self.tell(link)))
+                if self.watchers.insert(link) {
+                    outbox.push(self.tell(link));
+                }
             }
-            WatchMessage::End => drop(self.watchers.remove(&link)),
+            WatchMessage::End => {
+                self.watchers.remove(&link);
+            }
             WatchMessage::Activity(_) if now.abs_diff(self.last_look) > INTEREST_SECONDS => {
-                outbox.extend(
-                    self.watched
-                        .remove(&link)
-                        .map(|_| (link, WatchMessage::End)),
-                );
+                if self.watched.remove(&link).is_some() {
+                    outbox.push((link, WatchMessage::End));
+                }
             }
             WatchMessage::Activity(activity) => {
                 self.watched

@@ -25,7 +25,7 @@ use flotilla_runtime::{reactor_now, runtime};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{JobOwner, JobProcess};
 
-use super::fetch::{Dialler, FetchRequest, Fetcher, StopFetch};
+use super::fetch::{FetchRequest, Fetcher, Peers, StopFetch};
 use super::input_store::InputStore;
 use super::intake::Intake;
 use super::job::{Place, host_setup};
@@ -66,8 +66,8 @@ pub struct SessionDeps {
     pub confinement: Result<Confinement, String>,
     /// Number of tests that run at a time.
     pub jobs: NonZeroUsize,
-    /// Dials other peers. `None` in a worker.
-    pub dialler: Option<Dialler>,
+    /// Where large blobs can be fetched. `None` in a worker.
+    pub peers: Option<Peers>,
 }
 
 /// The client that a session serves.
@@ -350,7 +350,7 @@ impl CoreActor for WorkSession {
             } => {
                 let SessionDeps {
                     inputs,
-                    dialler: Some(dialler),
+                    peers: Some(peers),
                     settings,
                     ..
                 } = &self.deps
@@ -372,7 +372,7 @@ impl CoreActor for WorkSession {
                 };
                 let ended = context.address().recipient();
                 self.fetchers
-                    .push(Fetcher::start(request, dialler, inputs.clone(), ended));
+                    .push(Fetcher::start(request, peers, inputs.clone(), ended));
             }
             Effect::Prepare => self.lay_out(context),
             Effect::Demand(demand) => self

@@ -22,15 +22,14 @@ use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_net::link::{
-    Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, Settings, Tls, WaitForCapacity,
-};
+use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, WaitForCapacity};
 use flotilla_runtime::rate_limit::StrangerLog;
 use tokio::time::{Instant, timeout};
 
 use super::input_store::InputStore;
 use super::messages::FetchEnded;
 use super::store_requests::{Cut, CutOut, Fetched, GiveUp, PutFetched};
+use crate::ports::Port;
 use crate::registry::GetWorkAddress;
 
 /// The maximum time until there is room to send the next piece.
@@ -44,19 +43,28 @@ const MAX_UNSENT: usize = 2 << 20;
 /// The maximum number of peers served at a time.
 pub const MAX_SERVED: usize = 4;
 
-/// The TLS configuration and the link settings for dialling other peers.
+/// The way to the Work ports of other peers.
 #[derive(Clone)]
-pub struct Dialler {
-    /// Admits only trusted keys.
-    pub tls: Tls,
-    /// The settings of the links.
-    pub settings: Rc<Settings>,
-    /// Knows where peers are.
-    pub registry: Recipient<GetWorkAddress>,
+pub struct Peers {
+    port: Port,
     /// The address that this daemon's Work port listens on.
-    pub own: SocketAddr,
+    own: SocketAddr,
+    /// Knows where peers are.
+    registry: Recipient<GetWorkAddress>,
     /// Limits the log lines about failed fetches, by client and across jobs.
-    pub failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
+    failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
+}
+
+impl Peers {
+    /// Creates the way to the peers that `registry` knows, from the port that listens on `own`.
+    pub fn new(port: Port, own: SocketAddr, registry: Recipient<GetWorkAddress>) -> Self {
+        Self {
+            port,
+            own,
+            registry,
+            failures: Rc::default(),
+        }
+    }
 }
 
 /// Whether a client may have this address dialled by a daemon that listens on `own`. Services on loopback count on being
@@ -110,7 +118,7 @@ impl Fetcher {
     /// [`StopFetch`].
     pub fn start(
         request: FetchRequest,
-        dialler: &Dialler,
+        peers: &Peers,
         inputs: Addr<InputStore>,
         ended: Recipient<FetchEnded>,
     ) -> Addr<Self> {
@@ -122,13 +130,12 @@ impl Fetcher {
             ticket,
             patience,
         } = request;
-        let Dialler {
-            tls,
-            settings,
+        let Peers {
+            port,
             registry,
             own,
             failures,
-        } = dialler.clone();
+        } = peers.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
             context.spawn(
@@ -136,8 +143,7 @@ impl Fetcher {
                     _ if this.is_over => {}
                     Some(address) if may_dial(own, address) => {
                         let owner = context.address().recipient();
-                        this.link =
-                            Some(Link::dial(0, address, Some(holder), &tls, settings, owner));
+                        this.link = Some(port.dial(0, address, Some(holder), owner));
                     }
                     Some(_) => this.end(&format!("{holder} has a loopback address"), context),
                     None => this.end(&format!("there is no link to {holder}"), context),

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use actix::fut::{ready, wrap_future};
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
-    MessageResult, Recipient, ResponseActFuture, SyncArbiter,
+    ResponseActFuture, SyncArbiter,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobActivity, RunProgress};
-use flotilla_messages::port::local::Exclusion;
+use flotilla_messages::port::local::{Exclusion, PortView};
 use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_net::link::{
@@ -31,7 +31,7 @@ use super::actor::{
     DismissSession, GetJobActivity, ServedClient, SessionDeps, SessionInput, WorkSession,
 };
 use super::admission::AdmissionPolicy;
-use super::fetch::{self, Dialler, MAX_SERVED};
+use super::fetch::{self, MAX_SERVED, Peers};
 use super::input_store::{InputStore, StorePaths};
 use super::logbook::Logbook;
 use super::messages::{ClientLoad, NO_TICKET, SessionEvent};
@@ -41,8 +41,10 @@ use super::settings::WorkSettings;
 use super::sharing::{self, Demand, Sharing};
 use super::store_requests::StopInputStore;
 use super::upkeep::{MeasureStore, SweepInputs};
-use crate::DaemonEvent;
-use crate::status::{GetListenerState, ListenerState, OwnActivity};
+use crate::local::LocalHandler;
+use crate::ports::{GetPortView, port_view};
+use crate::status::{OwnActivity, StatusHandler};
+use crate::{DaemonEvent, Stop};
 
 /// The interval at which load and activity are read for other daemons.
 const READING_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,23 +52,33 @@ const READING_INTERVAL: Duration = Duration::from_secs(1);
 const CLEANED: Duration = Duration::from_secs(10);
 
 /// The settings and resources with which a [`WorkHandler`] serves clients.
-pub struct WorkDependencies {
+pub(crate) struct WorkDependencies {
     /// The fingerprint of this machine's key.
     pub own: Fingerprint,
     /// The keys that may have links.
     pub trusted: TrustedKeys,
     /// Number of tests that run at a time.
-    pub jobs: u16,
+    pub slots: u16,
     /// Where inputs are stored, and the limits of the store.
     pub store_paths: StorePaths,
     /// The settings of the Work port.
     pub settings: WorkSettings,
     /// How jobs are confined, or why they are refused.
     pub confinement: Result<Confinement, String>,
-    /// Dials other peers. `None` in a worker.
-    pub dialler: Option<Dialler>,
+    /// The rest of the daemon; `None` in a worker.
+    pub daemon: Option<DaemonParts>,
+}
+
+/// What the Work port of a daemon has, and that of a worker lacks.
+pub(crate) struct DaemonParts {
+    /// The listener; `None` once the actor is stopping.
+    pub listening: Option<Listening>,
+    /// Where large blobs can be fetched.
+    pub peers: Peers,
+    /// Receives the load that clients put on this machine.
+    pub local: Addr<LocalHandler>,
     /// Receives what this machine is doing.
-    pub activity: Recipient<OwnActivity>,
+    pub status: Addr<StatusHandler>,
 }
 
 /// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
@@ -80,12 +92,8 @@ pub struct WorkHandler {
     queue: ClientQueue,
     waiting: BTreeMap<LinkId, LinkedClient>,
     serving: BTreeMap<LinkId, Served>,
-    /// Receives the load that clients put on this machine.
-    load: Recipient<ClientLoad>,
     logbook: Logbook,
-    activity: Recipient<OwnActivity>,
-    /// `None` once the actor is stopping.
-    listening: Option<Listening>,
+    daemon: Option<DaemonParts>,
     /// Notifies the shutdown that the last session has ended.
     stopping: Option<oneshot::Sender<()>>,
     effects: Vec<Effect>,
@@ -138,40 +146,25 @@ pub struct Drain(pub bool);
 #[rtype(result = "Option<Duration>")]
 pub struct DrainAndEnd;
 
-/// Closes all links with Bye, accepts no new ones, and ends the actor. Answered when nothing of any job is left, or
-/// when the wait for that times out.
-#[derive(Clone, Debug, Message)]
-#[rtype(result = "()")]
-pub struct StopWork {
-    /// The reason, shown to users at the other ends.
-    pub reason: String,
-}
-
 impl WorkHandler {
-    /// Creates the actor. A worker passes no listener. Must be called in an actix `System`. Reads some of this
+    /// Creates the actor.  Must be called in an actix `System`. Reads some of this
     /// machine's libraries, which takes a few milliseconds.
-    pub fn new(
-        listening: Option<Listening>,
-        dependencies: WorkDependencies,
-        load: Recipient<ClientLoad>,
-        watch: DeathWatch<DaemonEvent>,
-    ) -> Self {
+    pub(crate) fn new(dependencies: WorkDependencies, watch: DeathWatch<DaemonEvent>) -> Self {
         let WorkDependencies {
             own,
             trusted,
-            jobs,
+            slots,
             store_paths,
             settings,
             confinement,
-            dialler,
-            activity,
+            daemon,
         } = dependencies;
         let inputs = SyncArbiter::start(1, move || InputStore::new(store_paths.clone()));
-        let threads = NonZeroUsize::new(jobs.into()).unwrap_or(NonZeroUsize::MIN);
+        let threads = NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN);
         Self {
             own,
             sharing: Sharing::new(
-                jobs,
+                slots,
                 confinement.as_ref().is_ok_and(Confinement::has_own_network),
             ),
             queue: ClientQueue::new(settings.clients),
@@ -182,15 +175,13 @@ impl WorkHandler {
                 settings: Rc::new(settings),
                 confinement,
                 jobs: threads,
-                dialler,
+                peers: daemon.as_ref().map(|daemon| daemon.peers.clone()),
             },
             served: Rc::new(()),
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
-            load,
             logbook: Logbook::default(),
-            activity,
-            listening,
+            daemon,
             stopping: None,
             effects: Vec::new(),
             watch,
@@ -290,8 +281,10 @@ impl WorkHandler {
                     );
                     this.logbook.job(link, job);
                 }
-                if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len()) {
-                    this.activity.do_send(OwnActivity(activity));
+                if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len())
+                    && let Some(daemon) = &this.daemon
+                {
+                    daemon.status.do_send(OwnActivity(activity));
                 }
             },
         ));
@@ -398,7 +391,11 @@ impl CoreActor for WorkHandler {
                 self.tell_sessions(|| session::Input::Stop(reason.clone()))
             }
             Effect::Drained => self.watch.send(DaemonEvent::Asked),
-            Effect::Load(client_load) => self.load.do_send(client_load),
+            Effect::Load(client_load) => {
+                if let Some(daemon) = &self.daemon {
+                    daemon.local.do_send(client_load);
+                }
+            }
         }
     }
 }
@@ -613,23 +610,21 @@ impl Handler<DrainAndEnd> for WorkHandler {
     }
 }
 
-impl Handler<GetListenerState> for WorkHandler {
-    type Result = MessageResult<GetListenerState>;
+impl Handler<GetPortView> for WorkHandler {
+    type Result = Option<PortView>;
 
-    fn handle(&mut self, _: GetListenerState, _: &mut Self::Context) -> Self::Result {
-        MessageResult(self.listening.as_ref().map(ListenerState::from))
+    fn handle(&mut self, _: GetPortView, _: &mut Self::Context) -> Self::Result {
+        Some(port_view("Work", self.daemon.as_ref()?.listening.as_ref()?))
     }
 }
 
-impl Handler<StopWork> for WorkHandler {
+impl Handler<Stop> for WorkHandler {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(
-        &mut self,
-        StopWork { reason }: StopWork,
-        context: &mut Self::Context,
-    ) -> Self::Result {
-        self.listening = None;
+    fn handle(&mut self, Stop { reason }: Stop, context: &mut Self::Context) -> Self::Result {
+        if let Some(daemon) = &mut self.daemon {
+            daemon.listening = None;
+        }
         self.input(Input::Stop(reason), context);
         let over = (!self.serving.is_empty()).then(|| {
             let (stopping, over) = oneshot::channel();

@@ -65,11 +65,9 @@ mod store_requests;
 mod upkeep;
 
 pub use admission::AdmissionPolicy;
-pub use fetch::Dialler;
-pub use handler::{
-    ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, StopWork, WorkDependencies,
-    WorkHandler,
-};
+pub(crate) use fetch::Peers;
+pub use handler::{ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler};
+pub(crate) use handler::{DaemonParts, WorkDependencies};
 pub use input_store::StorePaths;
 pub use job::confinement;
 pub use messages::ClientLoad;

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
+use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
@@ -25,14 +26,14 @@ use flotilla_messages::port::work::{
 };
 use flotilla_messages::{Outcome, TestName};
 
-pub use self::effect::{Effect, Input};
 use super::admission::{AdmissionPolicy, admit, confined};
 use super::messages::NO_TICKET;
 use super::pace::Pace;
 use super::patience::Patience;
 use super::referrals::{Referral, Referrals};
 use super::sharing::{Allotment, Demand};
-use flotilla_execution::executor::LeaseResult;
+
+pub use self::effect::{Effect, Input};
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.

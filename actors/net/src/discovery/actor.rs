@@ -26,11 +26,21 @@ const TELL_AGAIN: Duration = Duration::from_secs(1);
 #[rtype(result = "()")]
 pub struct OwnState {
     /// The number of tests that this host runs at a time.
-    pub jobs: u16,
+    pub slots: u16,
     /// The serial of this host's newest trust statement.
     pub serial: u64,
     /// Whether `peerd pair` runs on this host.
     pub pairing: bool,
+}
+
+impl OwnState {
+    /// Returns the state of a machine with this many slots that has just started.
+    pub fn new(slots: u16) -> Self {
+        Self {
+            slots,
+            ..Self::default()
+        }
+    }
 }
 
 /// Announced properties of this host that stay the same while it runs.
@@ -309,7 +319,7 @@ impl Discovery {
             work_port: self.announced.work_port,
             status_port: self.announced.status_port,
             unicast_port: udp_thread.unicast_port,
-            jobs: self.state.jobs,
+            jobs: self.state.slots,
             serial: self.state.serial,
             label: Label {
                 name: self.announced.name,

@@ -83,7 +83,7 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
             name: MachineName::new("alpha"),
         },
         state: OwnState {
-            jobs: 4,
+            slots: 4,
             ..OwnState::default()
         },
         network,
@@ -174,7 +174,7 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
     first
         .discovery
         .send(OwnState {
-            jobs: 9,
+            slots: 9,
             serial: 7,
             pairing: true,
         })

@@ -20,12 +20,8 @@ use serde::Serialize;
 use super::connect::{Secured, Securing, dialled};
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::{End, KEY_NOT_TRUSTED};
-use super::frame::{InboundFrame, NextRead, WireMessage};
-use super::gate::Slot;
-use super::open::Open;
-use super::outgoing::{Closing, Outgoing};
-use super::pump::pump;
-use super::records::LinkRecords;
+use super::gate::{LinkRecords, Place};
+use super::pump::{Closing, InboundFrame, NextRead, Open, Outgoing, WireMessage, pump};
 use super::tls::{Admission, Tls};
 use crate::Endpoint;
 
@@ -185,7 +181,7 @@ pub struct Link<M: WireMessage> {
     secured: Option<(VerifyingKey, Fingerprint, [u8; 32])>,
     /// The allowance of the peer's key when the handshake ended.
     allowance: Allowance,
-    slot: Option<Rc<Slot>>,
+    place: Option<Rc<Place>>,
     owner: Recipient<LinkNews<M>>,
     owner_knows: bool,
     /// The message on its way from the reader through the core to the owner.
@@ -228,7 +224,7 @@ impl<M: WireMessage> Link<M> {
         securing: Securing,
         admission: Admission,
         settings: Rc<Settings>,
-        slot: Option<Rc<Slot>>,
+        place: Option<Rc<Place>>,
         owner: Recipient<LinkNews<M>>,
     ) -> Self {
         Self {
@@ -242,7 +238,7 @@ impl<M: WireMessage> Link<M> {
             securing: Some(securing),
             secured: None,
             allowance: Allowance::OneMessage,
-            slot,
+            place,
             owner,
             owner_knows: matches!(id, LinkId::Dialled(_)),
             arriving: None,
@@ -261,7 +257,10 @@ impl<M: WireMessage> Link<M> {
             exporter,
         } = match result {
             Ok(secured) => secured,
-            Err(end) => return self.input(Input::Unsecured(end), context),
+            Err(end) => {
+                self.input(Input::Unsecured(end), context);
+                return;
+            }
         };
         let peer = Fingerprint::of(&key);
         self.secured = Some((key, peer, exporter));
@@ -273,10 +272,10 @@ impl<M: WireMessage> Link<M> {
             held,
         );
         let link = context.address();
-        match self.slot.clone() {
+        match self.place.clone() {
             // A connection that is refused below stays half-open while it is being closed.
-            Some(slot) => actix_rt::spawn(async move {
-                if let Err(end) = slot.until_evicted(pump).await {
+            Some(place) => actix_rt::spawn(async move {
+                if let Err(end) = place.until_evicted(pump).await {
                     link.do_send(InboundFrame::Broke(end));
                 }
             }),
@@ -284,16 +283,16 @@ impl<M: WireMessage> Link<M> {
         };
         let Some(allowance) = self.admission.allowance(peer) else {
             // The key was still trusted in the handshake, a moment ago.
-            return self.refuse("key not trusted".into(), context);
+            self.refuse("key not trusted".into(), context);
+            return;
         };
         self.allowance = allowance;
-        match self
-            .slot
-            .as_ref()
-            .map_or(Ok(()), |slot| slot.admit_key(peer, allowance))
+        if let Some(place) = &self.place
+            && let Err(error) = place.admit_key(peer, allowance)
         {
-            Ok(()) => self.input(Input::Secured(allowance), context),
-            Err(reason) => self.refuse(reason, context),
+            self.refuse(error.to_string(), context);
+        } else {
+            self.input(Input::Secured(allowance), context);
         }
     }
 
@@ -360,12 +359,16 @@ impl<M: WireMessage> Link<M> {
         } else {
             Closing::AtOnce
         });
+
+        // Strangers can open any number of connections, so each way in which one of them can end is
+        // logged either at debug level or through a rate limit. Only accepted links have a place.
         let stranger = self.allowance == Allowance::OneMessage;
-        match &self.slot {
+        match &self.place {
             Some(_) if end == End::Checked => log::debug!("{} ended: {end}", self.shown()),
-            Some(slot) if !self.owner_knows || (stranger && !end.in_order()) => {
+            Some(place) if !self.owner_knows || (stranger && !end.in_order()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
-                slot.gate()
+                place
+                    .gate()
                     .refused(reactor_now(), self.address.clone(), peer, end.clone());
             }
             // Anybody can make dials fail, for example by repeating a trusted peer's datagrams from another address.
@@ -389,7 +392,7 @@ impl<M: WireMessage> Link<M> {
     /// Accepted links of untrusted keys are logged at debug level only, so that they cannot fill the log. Links that
     /// this end dialled are logged at the usual level.
     fn level(&self) -> log::Level {
-        let stranger = self.allowance == Allowance::OneMessage && self.slot.is_some();
+        let stranger = self.allowance == Allowance::OneMessage && self.place.is_some();
         if stranger {
             log::Level::Debug
         } else {
@@ -549,8 +552,10 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
 
     fn handle(&mut self, frame: InboundFrame<M>, context: &mut Self::Context) -> Self::Result {
         self.take(frame, context);
-        let message = self.arriving.take().filter(|_| !self.core.is_over());
-        let Some(message) = message else {
+        if self.core.is_over() {
+            self.arriving = None;
+        }
+        let Some(message) = self.arriving.take() else {
             return Box::pin(ready(self.next()));
         };
         let news = LinkNews {
@@ -559,11 +564,11 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
         };
         let delivery = wrap_future::<_, Self>(self.owner.send(news));
         Box::pin(delivery.map(|delivered, this, context| {
-            let gone = || Input::Close("no longer served here".into());
-            this.input(
-                delivered.map_or_else(|_| gone(), |()| Input::Delivered),
-                context,
-            );
+            let input = match delivered {
+                Ok(()) => Input::Delivered,
+                Err(_) => Input::Close("no longer served here".into()),
+            };
+            this.input(input, context);
             this.next()
         }))
     }
@@ -596,12 +601,12 @@ impl<M: WireMessage> Handler<WaitForCapacity> for Link<M> {
 
     fn handle(
         &mut self,
-        WaitForCapacity(most): WaitForCapacity,
+        WaitForCapacity(max_waiting): WaitForCapacity,
         _: &mut Self::Context,
     ) -> Self::Result {
         let outgoing = Rc::clone(&self.outgoing);
         Box::pin(async move {
-            outgoing.room(most).await;
+            outgoing.room(max_waiting).await;
             outgoing.waiting()
         })
     }

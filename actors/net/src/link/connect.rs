@@ -8,17 +8,17 @@ use std::rc::Rc;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::key_from_spki;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use rustls::{AlertDescription, CertificateError, Error};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
-use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::end::End;
-use super::gate::Slot;
+use super::gate::Place;
+use super::listen::connect_unix;
 use super::tls::Tls;
-use super::unix;
 use crate::Endpoint;
 
 /// The label of a value that only the two ends of a connection can compute (RFC 8446, section 7.5).
@@ -40,46 +40,50 @@ pub struct Secured {
     pub exporter: [u8; 32],
 }
 
+impl Secured {
+    /// Takes the peer's key and the exporter value from a completed handshake.
+    fn new(stream: TlsStream<impl ByteStream + 'static>) -> Result<Self, End> {
+        let exporter = match &stream {
+            TlsStream::Client(stream) => stream
+                .get_ref()
+                .1
+                .export_keying_material([0; 32], EXPORTER, None),
+            TlsStream::Server(stream) => stream
+                .get_ref()
+                .1
+                .export_keying_material([0; 32], EXPORTER, None),
+        };
+        let Some([shown, ..]) = stream.get_ref().1.peer_certificates() else {
+            return Err(End::Insecure("the peer presented no key".into()));
+        };
+        Ok(Self {
+            key: key_from_spki(shown).map_err(|error| End::Insecure(error.to_string()))?,
+            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
+            stream: Box::new(stream),
+        })
+    }
+}
+
 /// A handshake in progress.
 pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
 
-/// Secures an accepted socket, unless it loses its slot first.
-pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, slot: Rc<Slot>) -> Securing {
+/// Secures an accepted socket, unless it loses its place first.
+pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Securing {
     let config = tls.server.clone();
     Box::pin(async move {
         let handshake = async {
             // Only to look at the first byte: larger reads bypass the buffer.
             let mut socket = BufReader::with_capacity(1, socket);
-            if socket
-                .fill_buf()
-                .await
-                .map_err(|error| insecure(&error))?
-                .is_empty()
-            {
+            if socket.fill_buf().await.map_err(insecure)?.is_empty() {
                 return Err(End::Checked);
             }
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
                 .await
-                .map_err(|error| insecure(&error))?;
-            slot.spoke();
-            begun
-                .into_stream(config)
-                .await
-                .map_err(|error| insecure(&error))
+                .map_err(insecure)?;
+            place.spoke();
+            begun.into_stream(config).await.map_err(insecure)
         };
-        let stream = slot.until_evicted(handshake).await??;
-        let (key, exporter) = {
-            let tls = stream.get_ref().1;
-            (
-                peer(tls.peer_certificates())?,
-                tls.export_keying_material([0; 32], EXPORTER, None),
-            )
-        };
-        Ok(Secured {
-            key,
-            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
-            stream: Box::new(stream),
-        })
+        Secured::new(place.until_evicted(handshake).await??.into())
     })
 }
 
@@ -91,35 +95,22 @@ pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securi
             .await
             .map_err(|error| End::Unreachable(error.to_string()))?;
         let name = ServerName::IpAddress(to.address().ip().into());
-        let stream = connector
-            .connect(name, socket)
-            .await
-            .map_err(|error| insecure(&error))?;
-        let (key, exporter) = {
-            let tls = stream.get_ref().1;
-            (
-                peer(tls.peer_certificates())?,
-                tls.export_keying_material([0; 32], EXPORTER, None),
-            )
-        };
-        let found = Fingerprint::of(&key);
+        let stream = connector.connect(name, socket).await.map_err(insecure)?;
+        let secured = Secured::new(stream.into())?;
+        let found = Fingerprint::of(&secured.key);
         if let Some(expected) = expected
             && expected != found
         {
             return Err(End::OtherKey { found, expected });
         }
-        Ok(Secured {
-            key,
-            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
-            stream: Box::new(stream),
-        })
+        Ok(secured)
     })
 }
 
 async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
     Ok(match to {
         Endpoint::Tcp(address) => prepared(TcpStream::connect(address).await?),
-        Endpoint::Unix(path) => Box::new(unix::connect(path).await?),
+        Endpoint::Unix(path) => Box::new(connect_unix(path).await?),
     })
 }
 
@@ -129,25 +120,18 @@ pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
     if let Err(error) = socket.set_nodelay(true) {
         log::debug!("cannot set TCP_NODELAY: {error}");
     }
-    #[cfg(target_os = "linux")]
+
     if let Err(error) = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(128 << 10) {
         log::debug!("cannot set TCP_NOTSENT_LOWAT: {error}");
     }
     Box::new(socket)
 }
 
-fn peer(shown: Option<&[CertificateDer<'_>]>) -> Result<VerifyingKey, End> {
-    let shown = shown
-        .and_then(|shown| shown.first())
-        .ok_or_else(|| End::Insecure("the peer presented no key".into()))?;
-    key_from_spki(shown).map_err(|error| End::Insecure(error.to_string()))
-}
-
 /// Returns the end for a failed handshake. An error that is not a TLS error comes from the network, and may be
 /// temporary.
-fn insecure(error: &io::Error) -> End {
-    if tls_error(error).is_some() {
-        End::Insecure(first_line(error))
+fn insecure(error: io::Error) -> End {
+    if tls_error(&error).is_some() {
+        End::Insecure(describe(&error))
     } else {
         End::Cut(format!("in the TLS handshake: {error}"))
     }
@@ -161,8 +145,8 @@ pub fn broke(error: &io::Error) -> End {
     match tls_error(error) {
         // With TLS 1.3 a client completes the handshake before the server has checked its key, and learns of a
         // rejection only when it reads.
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => insecure(error),
-        _ => End::Cut(first_line(error)),
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::Insecure(describe(error)),
+        _ => End::Cut(describe(error)),
     }
 }
 
@@ -170,7 +154,7 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
-fn first_line(error: &io::Error) -> String {
+fn describe(error: &io::Error) -> String {
     // rustls adds an explanation for developers.
     if error.kind() == io::ErrorKind::UnexpectedEof {
         return CLOSED_UNEXPECTEDLY.into();

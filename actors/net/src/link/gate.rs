@@ -1,8 +1,10 @@
-//! Admission at a listener: quotas, and a record of the connections that were refused.
+//! Admission at a listener: quotas, which unfinished connection gives way to a new one, and what is
+//! remembered of earlier links and refusals.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
+use std::cell::{Cell, RefCell};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::rc::Rc;
 use std::time::{Instant, SystemTime};
 
@@ -12,16 +14,26 @@ use tokio::sync::Notify;
 
 use super::core::Allowance;
 use super::end::End;
-use super::half_open::{Arrival, HalfOpen, network};
 use crate::Endpoint;
+use crate::trust::MAX_TRUSTED;
 
 /// Maximum number of refusals that are remembered.
 const REMEMBERED: usize = 32;
 
-/// Why a half-open connection had to give way.
-const EVICTED: &str = "too many unfinished connections";
-/// Why the link of an untrusted key had to give way.
-const TOO_MANY_STRANGERS: &str = "too many links of untrusted keys";
+/// Why a listener has no room for a connection. The text is sent to the peer too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QuotaError {
+    #[error("too many unfinished connections")]
+    HalfOpen,
+    #[error("there are already {0} links")]
+    Links(usize),
+    #[error("this key already has {0} links")]
+    PerKey(usize),
+    #[error("an untrusted key may have only one link")]
+    PerStranger,
+    #[error("too many links of untrusted keys")]
+    Strangers,
+}
 
 /// Quotas of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,12 +104,12 @@ struct GateCounts {
 }
 
 /// The place of one connection, released when dropped.
-pub struct Slot {
+pub struct Place {
     gate: Rc<Gate>,
     arrival: Arrival,
     familiar: bool,
     evicted: Rc<Notify>,
-    key: RefCell<Option<Fingerprint>>,
+    key: Cell<Option<Fingerprint>>,
 }
 
 impl Gate {
@@ -111,7 +123,7 @@ impl Gate {
 
     /// Admits a connection to the handshake, and evicts another one if all places are taken. Its address is `familiar`
     /// if a trusted key was linked there lately.
-    pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> Slot {
+    pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> Place {
         let half_open = &mut self.inside.borrow_mut().half_open;
         if half_open.count() >= self.quotas.half_open
             && let Some(evicted) = half_open.evict()
@@ -120,12 +132,12 @@ impl Gate {
         }
         let evicted = Rc::default();
         half_open.insert(arrival, familiar, Rc::clone(&evicted));
-        Slot {
+        Place {
             gate: Rc::clone(self),
             arrival,
             familiar,
             evicted,
-            key: RefCell::new(None),
+            key: Cell::new(None),
         }
     }
 
@@ -167,8 +179,8 @@ impl Gate {
     }
 }
 
-impl Slot {
-    /// Returns the gate that the slot belongs to.
+impl Place {
+    /// Returns the gate that the place belongs to.
     pub fn gate(&self) -> &Gate {
         &self.gate
     }
@@ -176,33 +188,28 @@ impl Slot {
     /// Counts the connection as one of this key, which it has shown. It is then no longer half-open.
     ///
     /// # Errors
-    /// A quota is used up. The text is sent to the peer too.
-    pub fn admit_key(&self, key: Fingerprint, allowance: Allowance) -> Result<(), String> {
-        let Quotas {
-            links,
-            per_key,
-            strangers,
-            ..
-        } = self.gate.quotas;
+    /// A quota is used up.
+    pub fn admit_key(&self, key: Fingerprint, allowance: Allowance) -> Result<(), QuotaError> {
+        let quotas = self.gate.quotas;
         let mut inside = self.gate.inside.borrow_mut();
-        if inside.keyed >= links {
-            return Err(format!("there are already {links} links"));
+        if inside.keyed >= quotas.links {
+            return Err(QuotaError::Links(quotas.links));
         }
         let of_key = inside.keys.get(&key).copied().unwrap_or(0);
         match allowance {
-            Allowance::Full if of_key >= per_key => {
-                return Err(format!("this key already has {of_key} links"));
-            }
-            Allowance::OneMessage if of_key > 0 => {
-                return Err("an untrusted key may have only one link".into());
-            }
-            Allowance::OneMessage if strangers == 0 => return Err(TOO_MANY_STRANGERS.into()),
+            Allowance::Full if of_key >= quotas.per_key => return Err(QuotaError::PerKey(of_key)),
+            Allowance::OneMessage if of_key > 0 => return Err(QuotaError::PerStranger),
+            Allowance::OneMessage if quotas.strangers == 0 => return Err(QuotaError::Strangers),
             _ => {}
         }
-        inside.half_open.remove(self.arrival).ok_or(EVICTED)?;
+        // The connection may have been evicted while its handshake ended.
+        inside
+            .half_open
+            .remove(self.arrival)
+            .ok_or(QuotaError::HalfOpen)?;
         inside.keyed += 1;
         if allowance == Allowance::OneMessage {
-            if inside.strangers.count() >= strangers
+            if inside.strangers.count() >= quotas.strangers
                 && let Some(evicted) = inside.strangers.evict()
             {
                 evicted.notify_one();
@@ -212,7 +219,7 @@ impl Slot {
                 .insert(self.arrival, self.familiar, Rc::clone(&self.evicted));
         }
         *inside.keys.entry(key).or_default() += 1;
-        *self.key.borrow_mut() = Some(key);
+        self.key.set(Some(key));
         Ok(())
     }
 
@@ -229,31 +236,26 @@ impl Slot {
         tokio::select! {
             biased;
             () = self.evicted.notified() => {
-                let reason = if self.key.borrow().is_some() { TOO_MANY_STRANGERS } else { EVICTED };
-                Err(End::RefusedByUs { reason: reason.to_owned() })
+                let reason = if self.key.get().is_some() { QuotaError::Strangers } else { QuotaError::HalfOpen };
+                Err(End::RefusedByUs { reason: reason.to_string() })
             }
             done = work => Ok(done),
         }
     }
 }
 
-impl Drop for Slot {
+impl Drop for Place {
     fn drop(&mut self) {
         let mut inside = self.gate.inside.borrow_mut();
         inside.half_open.remove(self.arrival);
-        if let Some(key) = self.key.borrow_mut().take() {
+        if let Some(key) = self.key.get() {
             inside.keyed -= 1;
             inside.strangers.remove(self.arrival);
-            count_down(&mut inside.keys, key);
-        }
-    }
-}
-
-fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
-    if let Some(count) = counts.get_mut(&key) {
-        *count -= 1;
-        if *count == 0 {
-            counts.remove(&key);
+            if let Some(count) = inside.keys.remove(&key)
+                && count > 1
+            {
+                inside.keys.insert(key, count - 1);
+            }
         }
     }
 }
@@ -264,11 +266,199 @@ fn source(from: &Endpoint) -> IpAddr {
     if ip.is_ipv6() { network(ip) } else { ip }
 }
 
+/// Number of places kept for each familiar address: as many as one key may have links.
+const KEPT: usize = 8;
+
+/// Identifies a half-open connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Arrival {
+    /// The address that it comes from; IPv4 as IPv4.
+    pub from: IpAddr,
+    /// Later connections have greater numbers.
+    pub number: u64,
+}
+
+/// Connections that have not proved a trusted key, each with a `T`.
+#[derive(Default)]
+pub struct HalfOpen<T> {
+    addresses: BTreeMap<IpAddr, AddressEntry<T>>,
+}
+
+#[derive(Default)]
+struct AddressEntry<T> {
+    familiar: bool,
+    /// By number; never empty.
+    connections: BTreeMap<u64, Unfinished<T>>,
+}
+
+struct Unfinished<T> {
+    silent: bool,
+    value: T,
+}
+
+impl<T: Default> HalfOpen<T> {
+    /// Returns the number of connections.
+    pub fn count(&self) -> usize {
+        self.addresses
+            .values()
+            .map(|address| address.connections.len())
+            .sum()
+    }
+
+    /// Adds a connection. Its address is `familiar` if a trusted key was linked there lately.
+    pub fn insert(&mut self, arrival: Arrival, familiar: bool, value: T) {
+        let address = self.addresses.entry(arrival.from).or_default();
+        address.familiar = familiar;
+        address.connections.insert(
+            arrival.number,
+            Unfinished {
+                silent: true,
+                value,
+            },
+        );
+    }
+
+    /// Notes that a connection has sent the first message of a handshake.
+    pub fn spoke(&mut self, arrival: Arrival) {
+        let address = self.addresses.get_mut(&arrival.from);
+        if let Some(connection) =
+            address.and_then(|address| address.connections.get_mut(&arrival.number))
+        {
+            connection.silent = false;
+        }
+    }
+
+    /// Removes a connection, if it is still there.
+    pub fn remove(&mut self, arrival: Arrival) -> Option<T> {
+        let connections = &mut self.addresses.get_mut(&arrival.from)?.connections;
+        let removed = connections.remove(&arrival.number)?;
+        if connections.is_empty() {
+            self.addresses.remove(&arrival.from);
+        }
+        Some(removed.value)
+    }
+
+    /// Removes the connection that must give way: the oldest one of the busiest address in the busiest network. Kept
+    /// places are taken only if there are no others.
+    pub fn evict(&mut self) -> Option<T> {
+        let not_kept =
+            |address: &AddressEntry<T>| !address.familiar || address.connections.len() > KEPT;
+        let from = self.busiest(not_kept).or_else(|| self.busiest(|_| true))?;
+        let connections = &self.addresses.get(&from)?.connections;
+        // Silent ones go first, so that no rate of them interrupts a handshake from the same address. That does not
+        // hold for the younger half, which may not have had the time to speak.
+        let mut older = connections.iter().take(connections.len().div_ceil(2));
+        let (&number, _) = older
+            .find(|(_, one)| one.silent)
+            .or_else(|| connections.first_key_value())?;
+        self.remove(Arrival { from, number })
+    }
+
+    /// Returns the busiest address in the busiest network; of equally busy ones, that with the oldest connection.
+    fn busiest(&self, counts: impl Fn(&AddressEntry<T>) -> bool) -> Option<IpAddr> {
+        let counted = self.addresses.iter().filter(|(_, address)| counts(address));
+        let weights: Vec<_> = counted
+            .map(|(ip, entry)| {
+                (
+                    entry.connections.len(),
+                    Reverse(entry.connections.keys().next()),
+                    *ip,
+                )
+            })
+            .collect();
+        // The addresses are sorted, so those of one network are adjacent.
+        let networks = weights.chunk_by(|(.., one), (.., other)| network(*one) == network(*other));
+        let weighed = networks.map(|all| {
+            (
+                all.iter().map(|(count, ..)| count).sum::<usize>(),
+                all.iter().max(),
+            )
+        });
+        let (_, busiest) = weighed.max()?;
+        busiest.map(|(.., ip)| *ip)
+    }
+}
+
+/// Returns the network in which one host can easily take any address: 24 bits of IPv4, 64 bits of IPv6.
+pub fn network(address: IpAddr) -> IpAddr {
+    match address {
+        IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(),
+        IpAddr::V6(ip) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).into(),
+    }
+}
+
+/// The records of all links of a program. Clones share them, so that a link on one port keeps places on the others.
+#[derive(Clone, Debug, Default)]
+pub struct LinkRecords(Rc<RefCell<SharedRecords>>);
+
+#[derive(Debug, Default)]
+struct SharedRecords {
+    accepted: u64,
+    /// For each trusted key, the address of its last link, and when that came up.
+    last_links: BTreeMap<Fingerprint, (IpAddr, Instant)>,
+    /// The same links by their address, which is looked up for every connection that a stranger opens.
+    keys_at: BTreeSet<(IpAddr, Fingerprint)>,
+    failed_dials: StrangerLog<IpAddr>,
+}
+
+impl SharedRecords {
+    fn forget(&mut self, key: Fingerprint) {
+        if let Some((address, _)) = self.last_links.remove(&key) {
+            self.keys_at.remove(&(address, key));
+        }
+    }
+}
+
+impl LinkRecords {
+    /// Returns the number of a connection that was just accepted.
+    pub(super) fn next_number(&self) -> u64 {
+        let mut records = self.0.borrow_mut();
+        records.accepted += 1;
+        records.accepted
+    }
+
+    /// Notes a link with a trusted key at this address.
+    pub(super) fn linked(&self, key: Fingerprint, address: IpAddr) {
+        let address = address.to_canonical();
+        let mut records = self.0.borrow_mut();
+        records.forget(key);
+        if records.last_links.len() >= MAX_TRUSTED
+            && let Some((&oldest, _)) = records
+                .last_links
+                .iter()
+                .min_by_key(|(_, (_, since))| since)
+        {
+            records.forget(oldest);
+        }
+        records.last_links.insert(key, (address, Instant::now()));
+        records.keys_at.insert((address, key));
+    }
+
+    /// Whether a key that is still trusted had its last link at this address.
+    pub(super) fn is_familiar(
+        &self,
+        address: IpAddr,
+        is_trusted: impl Fn(Fingerprint) -> bool,
+    ) -> bool {
+        let all_keys = (address, Fingerprint([0; 32]))..=(address, Fingerprint([u8::MAX; 32]));
+        self.0
+            .borrow()
+            .keys_at
+            .range(all_keys)
+            .any(|(_, key)| is_trusted(*key))
+    }
+
+    /// Decides on the log line for a dial that failed, like [`StrangerLog::pass`].
+    pub(super) fn dial_failed(&self, now: Instant, address: IpAddr) -> Option<String> {
+        self.0.borrow_mut().failed_dials.pass(now, address)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn slots(gate: &Rc<Gate>) -> impl FnMut() -> Slot {
+    fn slots(gate: &Rc<Gate>) -> impl FnMut() -> Place {
         let mut number = 0;
         move || {
             number += 1;
@@ -289,21 +479,21 @@ mod tests {
             strangers: 0,
             ..Quotas::default()
         });
-        let mut slot = slots(&gate);
-        let friend = slot();
+        let mut place = slots(&gate);
+        let friend = place();
         assert_eq!(
             friend.admit_key(Fingerprint([1; 32]), Allowance::Full),
             Ok(())
         );
-        let refused = slot();
+        let refused = place();
         assert!(
             refused
                 .admit_key(Fingerprint([2; 32]), Allowance::OneMessage)
                 .is_err()
         );
-        let new = slot();
-        for (slot, stays) in [(friend, true), (refused, false), (new, true)] {
-            assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
+        let new = place();
+        for (place, stays) in [(friend, true), (refused, false), (new, true)] {
+            assert_eq!(place.until_evicted(async {}).await.is_ok(), stays);
         }
     }
 
@@ -315,7 +505,7 @@ mod tests {
         });
         let mut slots = Vec::new();
         for (number, host) in (0..).zip([1, 2, 2, 2, 3]) {
-            let slot = gate.enter(
+            let place = gate.enter(
                 Arrival {
                     from: [10, 0, 0, host].into(),
                     number: u64::from(number),
@@ -323,13 +513,13 @@ mod tests {
                 false,
             );
             assert_eq!(
-                slot.admit_key(Fingerprint([number; 32]), Allowance::OneMessage),
+                place.admit_key(Fingerprint([number; 32]), Allowance::OneMessage),
                 Ok(())
             );
-            slots.push(slot);
+            slots.push(place);
         }
-        for (slot, stays) in slots.iter().zip([true, false, false, true, true]) {
-            assert_eq!(slot.until_evicted(async {}).await.is_ok(), stays);
+        for (place, stays) in slots.iter().zip([true, false, false, true, true]) {
+            assert_eq!(place.until_evicted(async {}).await.is_ok(), stays);
         }
     }
 
@@ -341,13 +531,13 @@ mod tests {
             strangers: 1,
             ..Quotas::default()
         });
-        let mut slot = slots(&gate);
+        let mut place = slots(&gate);
         let friend = Fingerprint([1; 32]);
         let stranger = Fingerprint([2; 32]);
-        let one = slot();
-        let two = slot();
-        let three = slot();
-        let four = slot();
+        let one = place();
+        let two = place();
+        let three = place();
+        let four = place();
         assert_eq!(one.admit_key(friend, Allowance::Full), Ok(()));
         assert_eq!(two.admit_key(friend, Allowance::Full), Ok(()));
         assert!(three.admit_key(friend, Allowance::Full).is_err());
@@ -362,13 +552,13 @@ mod tests {
             "they crowd out nobody"
         );
         assert!(
-            slot()
+            place()
                 .admit_key(Fingerprint([5; 32]), Allowance::Full)
                 .is_err(),
             "all places are taken"
         );
         drop(one);
-        assert_eq!(slot().admit_key(friend, Allowance::Full), Ok(()));
+        assert_eq!(place().admit_key(friend, Allowance::Full), Ok(()));
         drop((two, three, four));
         assert_eq!(gate.occupancy(), Occupancy::default());
         let inside = gate.inside.borrow();
@@ -396,5 +586,82 @@ mod tests {
             (32, 68, 99)
         );
         assert_eq!(gate.occupancy().refused, 100);
+    }
+
+    /// Returns the order in which connections from these addresses give way. `f` marks one as familiar, `s` as having
+    /// spoken.
+    fn order(connections: &[&str]) -> Vec<u64> {
+        let mut table = HalfOpen::default();
+        for (number, text) in (0..).zip(connections) {
+            let (from, marks) = text.split_once(' ').unwrap_or((text, ""));
+            let arrival = Arrival {
+                from: from.parse().unwrap(),
+                number,
+            };
+            table.insert(arrival, marks.contains('f'), number);
+            if marks.contains('s') {
+                table.spoke(arrival);
+            }
+        }
+        assert_eq!(table.count(), connections.len());
+        let order = std::iter::from_fn(|| table.evict()).collect();
+        assert!(table.addresses.is_empty());
+        order
+    }
+
+    #[test]
+    fn the_oldest_connection_of_the_busiest_network_gives_way() {
+        assert_eq!(
+            order(&["10.0.1.1", "10.0.2.3", "10.0.2.2", "10.0.2.1"]),
+            [1, 2, 0, 3]
+        );
+        assert_eq!(
+            order(&["fd00:1::1", "fd00:2::1:0:0:1", "fd00:2::2"]),
+            [1, 0, 2]
+        );
+    }
+
+    #[test]
+    fn a_busy_address_does_not_displace_its_neighbour() {
+        assert_eq!(
+            order(&["10.0.0.1", "10.0.0.2", "10.0.0.2", "10.0.0.2"]),
+            [1, 2, 0, 3]
+        );
+    }
+
+    #[test]
+    fn a_familiar_address_keeps_some_places_but_not_all() {
+        assert_eq!(
+            order(&["10.0.0.1 f", "10.0.0.1 f", "10.0.1.1", "10.0.2.1"]),
+            [2, 3, 0, 1]
+        );
+        assert_eq!(
+            order(&[&["10.0.1.1"][..], &["10.0.0.1 f"; KEPT + 2]].concat())[..4],
+            [1, 2, 0, 3]
+        );
+    }
+
+    #[test]
+    fn silent_connections_go_first_unless_they_are_new() {
+        assert_eq!(
+            order(&["10.0.0.1 s", "10.0.0.1", "10.0.0.1", "10.0.0.1"])[..2],
+            [1, 2]
+        );
+        assert_eq!(
+            order(&["10.0.0.1 s", "10.0.0.1 s", "10.0.0.1 s", "10.0.0.1"]),
+            [0, 1, 2, 3]
+        );
+    }
+
+    #[test]
+    fn an_address_is_familiar_until_its_key_moves_or_loses_trust() {
+        let records = LinkRecords::default();
+        let key = Fingerprint([1; 32]);
+        let [old, new] = [1, 2].map(|host| IpAddr::from([10, 0, 0, host]));
+        records.linked(key, old);
+        assert!(records.is_familiar(old, |_| true) && !records.is_familiar(new, |_| true));
+        records.linked(key, new);
+        assert!(records.is_familiar(new, |_| true) && !records.is_familiar(old, |_| true));
+        assert!(!records.is_familiar(new, |_| false));
     }
 }

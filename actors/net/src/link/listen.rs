@@ -1,26 +1,34 @@
 //! The listener, which accepts connections and starts a link for each.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "only this program names its sockets, in a private directory"
+)]
+
 use std::cell::Cell;
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::os::unix;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
 use flotilla_runtime::rate_limit::StrangerLog;
 use flotilla_runtime::reactor_now;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 
 use super::actor::{Link, LinkId, LinkNews, Settings};
 use super::connect::{ByteStream, Securing, accepted, prepared};
 use super::core::Allowance;
 use super::end::End;
-use super::frame::WireMessage;
-use super::gate::{Gate, Occupancy, Quotas, RefusedConnection};
-use super::half_open::Arrival;
+use super::gate::{Arrival, Gate, Occupancy, Quotas, RefusedConnection};
+use super::pump::WireMessage;
 use super::tls::Tls;
-use super::unix::PrivateSocket;
 use crate::{Endpoint, canonical};
 
 /// The wait after the system could not accept a connection.
@@ -65,7 +73,7 @@ impl Listening {
         self.endpoint.address()
     }
 
-    /// Returns the same as [`address`](Self::address), or the path of a unix socket.
+    /// Returns where the listener listens, which may be the path of a unix socket.
     pub fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }
@@ -116,7 +124,7 @@ impl SecureListener {
         tokio::task::yield_now().await;
         let (from, socket) = self.listener.next().await?;
         self.arrivals.set(self.arrivals.get() + 1);
-        let slot = self.gate.enter(
+        let place = self.gate.enter(
             Arrival {
                 from: from.address().ip(),
                 number: self.arrivals.get(),
@@ -125,7 +133,7 @@ impl SecureListener {
         );
         Ok((
             from,
-            accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(slot)),
+            accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(place)),
         ))
     }
 }
@@ -207,12 +215,12 @@ async fn accept<M: WireMessage>(
             number: settings.records.next_number(),
         };
         let is_trusted = |key| tls.admission.allowance(key) == Some(Allowance::Full);
-        let slot = Rc::new(gate.enter(
+        let place = Rc::new(gate.enter(
             arrival,
             settings.records.is_familiar(arrival.from, is_trusted),
         ));
         let id = LinkId::Accepted(arrival.number);
-        let securing = accepted(socket, &tls, Rc::clone(&slot));
+        let securing = accepted(socket, &tls, Rc::clone(&place));
         let settings = Rc::clone(&settings);
         let admission = tls.admission.clone();
         Link::new(
@@ -221,9 +229,70 @@ async fn accept<M: WireMessage>(
             securing,
             admission,
             settings,
-            Some(slot),
+            Some(place),
             owner.clone(),
         )
         .start();
     }
+}
+
+/// A listening socket of one user.
+pub struct PrivateSocket {
+    listener: UnixListener,
+    owner: u32,
+}
+
+impl PrivateSocket {
+    /// Listens at this path, replacing the file that is there. If root does so, the socket belongs to the owner of
+    /// the directory.
+    pub fn bind(path: &Path) -> io::Result<Self> {
+        match fs::remove_file(path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+        let (short, _directory) = shortened(path)?;
+        let listener = UnixListener::bind(short)?;
+        fs::set_permissions(path, Permissions::from_mode(0o600))?;
+        let mut owner = rustix::process::geteuid().as_raw();
+        if owner == 0 {
+            owner = fs::metadata(path.with_file_name("."))?.uid();
+            lchown(path, Some(owner), None)?;
+        }
+        Ok(Self { listener, owner })
+    }
+
+    /// Waits for a connection. The inner error refuses one of another user, whatever the modes of the files allow.
+    pub async fn accept(&self) -> io::Result<Result<UnixStream, End>> {
+        let (stream, _) = self.listener.accept().await?;
+        let user = stream.peer_cred()?.uid();
+        Ok(if user == self.owner || user == 0 {
+            Ok(stream)
+        } else {
+            Err(End::RefusedByUs {
+                reason: format!("user {user} does not own this socket"),
+            })
+        })
+    }
+}
+
+/// Connects to the socket at this path.
+pub async fn connect_unix(path: &Path) -> io::Result<UnixStream> {
+    let (short, _directory) = shortened(path)?;
+    UnixStream::connect(short).await
+}
+
+/// Returns a path to the same file that fits into a socket address, which holds about 100 bytes. It may lead through
+/// the returned directory, and is valid only while that is open.
+fn shortened(path: &Path) -> io::Result<(PathBuf, Option<File>)> {
+    if unix::net::SocketAddr::from_pathname(path).is_err()
+        && let Some(parent) = path.parent()
+        && let Some(name) = path.file_name()
+    {
+        let directory = File::open(parent)?;
+        let short = Path::new("/proc/self/fd")
+            .join(directory.as_raw_fd().to_string())
+            .join(name);
+        return Ok((short, Some(directory)));
+    }
+    Ok((path.to_owned(), None))
 }

@@ -16,7 +16,7 @@ use tokio::io::{
 
 use super::actor::{Link, LinkId, LinkNews, Settings};
 use super::connect::{ByteStream, Secured};
-use super::frame::WireMessage;
+use super::pump::WireMessage;
 use super::tls::Admission;
 use crate::Endpoint;
 use crate::trust::TrustedKeys;

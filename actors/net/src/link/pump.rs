@@ -1,21 +1,23 @@
 //! Moves the bytes of a link: reads frames for its actor, writes what the actor queued, and closes the stream so that
 //! the last frames arrive.
 
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix::Recipient;
+use actix::{Message, Recipient};
 use bytes::BytesMut;
-use flotilla_messages::wire::{Codec, Limits};
+use flotilla_messages::wire::{Codec, Greeting, Limits, Packet};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use super::connect::{ByteStream, CLOSED_UNEXPECTEDLY, broke};
 use super::end::End;
-use super::frame::{InboundFrame, NextRead, WireMessage};
-use super::outgoing::{Closing, Outgoing};
 
 /// Maximum time for a closed link to send what is queued, and again to wait until the peer closes.
 const LINGER: Duration = Duration::from_secs(1);
@@ -34,32 +36,37 @@ pub async fn pump<M: WireMessage, H>(
     held: H,
 ) {
     let (mut reader, mut writer) = tokio::io::split(stream);
+    // Reading and writing go on side by side. Whichever ends first, the other gets at most `LINGER`
+    // more, so that a peer that neither reads nor closes cannot keep the connection open.
     let how = {
         let mut reading = pin!(read(&mut reader, &link));
         let mut writing = pin!(write(&mut writer, &outgoing));
         tokio::select! {
-            biased;
-            written = &mut writing => match written {
-                Ok(()) => outgoing.closed().await,
-                Err(error) => {
-                    // The peer may have sent the reason why it closed.
-                    let _ = timeout(LINGER, reading).await;
-                    let _ = link.send(InboundFrame::Broke(broke(&error))).await;
-                    Closing::AtOnce
+                    biased;
+                    written = &mut writing => match written {
+                        Ok(()) => outgoing.closed().await,
+                        Err(error) => {
+                            // The peer may have sent the reason why it closed.
+                            let _ = timeout(LINGER, reading).await;
+        // An actor that has ended needs no message.
+        let _ = link.send(InboundFrame::Broke(broke(&error))).await;
+                            Closing::AtOnce
+                        }
+                    },
+                    how = closed(&outgoing) => how,
+                    () = &mut reading => {
+                        // The reader has passed the end to the actor, which now closes the link.
+                        match timeout(LINGER, &mut writing).await {
+                            Ok(Ok(())) => outgoing.closed().await,
+                            _ => Closing::AtOnce,
+                        }
+                    }
                 }
-            },
-            how = closed(&outgoing) => how,
-            () = &mut reading => {
-                // The reader has passed the end to the actor, which now closes the link.
-                match timeout(LINGER, &mut writing).await {
-                    Ok(Ok(())) => outgoing.closed().await,
-                    _ => Closing::AtOnce,
-                }
-            }
-        }
     };
-    if how == Closing::Sent {
-        let _ = timeout(LINGER, close(&mut reader, &mut writer)).await;
+    if how == Closing::Sent
+        && let Ok(Err(error)) = timeout(LINGER, close(&mut reader, &mut writer)).await
+    {
+        log::debug!("cannot close a connection in order: {error}");
     }
     drop(held);
 }
@@ -144,4 +151,129 @@ async fn more(reader: &mut (impl AsyncRead + Unpin), buffer: &mut BytesMut) -> i
     }
     buffer.reserve(BUFFER_GROWTH_BYTES);
     reader.read_buf(buffer).await
+}
+
+/// A type that can be sent on a link: anything that can be serialized and deserialized.
+pub trait WireMessage: Serialize + DeserializeOwned + Send + Unpin + 'static {}
+
+impl<T: Serialize + DeserializeOwned + Send + Unpin + 'static> WireMessage for T {}
+
+/// Input that the reader received. The reader waits for the answer before it reads on.
+#[derive(Message)]
+#[rtype(result = "NextRead")]
+pub enum InboundFrame<M: WireMessage> {
+    /// A frame of the greeting.
+    Greeting(Greeting),
+    /// A frame after the greeting.
+    Packet(Packet<M>),
+    /// Part of a frame was received.
+    Progress,
+    /// Nothing more will come: the stream has ended or failed, or its bytes are not valid frames.
+    Broke(End),
+}
+
+/// The actor's answer: what the reader must do next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, actix::MessageResponse)]
+pub enum NextRead {
+    /// Read a greeting.
+    Greeting,
+    /// Read packets within these limits.
+    Packets(Limits),
+    /// Stop reading.
+    Stop,
+}
+
+/// The queue between a link's actor, which never waits, and its writer, which waits for the peer.
+#[derive(Default)]
+pub struct Outgoing {
+    buffer: RefCell<BytesMut>,
+    /// Bytes that the writer has taken but not yet sent.
+    in_flight: Cell<usize>,
+    closing: Cell<Option<Closing>>,
+    more: Notify,
+    closed: Notify,
+    sent: Notify,
+}
+
+/// When the writer closes the connection after the queue was closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Closing {
+    /// Once everything is sent.
+    Sent,
+    /// Without waiting for queued messages.
+    AtOnce,
+}
+
+impl Outgoing {
+    /// Lets `write` append to the queue.
+    pub fn append<R>(&self, write: impl FnOnce(&mut BytesMut) -> R) -> R {
+        let result = write(&mut self.buffer.borrow_mut());
+        self.more.notify_one();
+        result
+    }
+
+    /// Returns the number of bytes that wait to be sent, including those that the writer has taken.
+    pub fn waiting(&self) -> usize {
+        self.buffer.borrow().len() + self.in_flight.get()
+    }
+
+    /// Closes the queue: nothing may be appended after that.
+    pub fn close(&self, how: Closing) {
+        self.closing.set(Some(how));
+        self.more.notify_one();
+        self.closed.notify_one();
+        self.sent.notify_waiters();
+    }
+
+    /// Returns the next bytes to send, or `None` once the queue is closed and has nothing more to send. The bytes of
+    /// the previous call count as sent.
+    pub async fn next(&self) -> Option<BytesMut> {
+        loop {
+            let bytes = self.buffer.borrow_mut().split();
+            self.in_flight.set(bytes.len());
+            self.sent.notify_waiters();
+            if !bytes.is_empty() {
+                return Some(bytes);
+            }
+            if self.closing.get().is_some() {
+                return None;
+            }
+            self.more.notified().await;
+        }
+    }
+
+    /// Waits until at most `max_waiting` bytes wait to be sent, or the queue is closed.
+    pub async fn room(&self, max_waiting: usize) {
+        while self.waiting() > max_waiting && self.closing.get().is_none() {
+            self.sent.notified().await;
+        }
+    }
+
+    /// Waits until the queue is closed. Returns how it was closed.
+    pub async fn closed(&self) -> Closing {
+        loop {
+            if let Some(how) = self.closing.get() {
+                return how;
+            }
+            self.closed.notified().await;
+        }
+    }
+}
+
+/// Counts open connections, so that a program can wait for their last frames to be sent before it
+/// exits. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub struct Open(watch::Sender<()>);
+
+impl Open {
+    /// Counts one more connection, until the result is dropped.
+    pub fn enter(&self) -> impl Sized + use<> {
+        self.0.subscribe()
+    }
+
+    /// Waits until all connections are closed. A link that is being closed takes a few seconds at
+    /// most. For a link that stays open, the wait has no limit.
+    pub async fn drained(&self) {
+        self.0.closed().await;
+    }
 }

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use ed25519_dalek::SigningKey;
 use ed25519_dalek::pkcs8::EncodePrivateKey;
+use ed25519_dalek::{SigningKey, pkcs8};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{key_from_spki, spki};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -71,7 +71,7 @@ pub struct Tls {
 pub enum TlsError {
     /// The private key cannot be converted for the TLS library.
     #[error("the identity cannot be used for TLS: {0}")]
-    Key(String),
+    Key(#[from] pkcs8::Error),
     /// The TLS library rejects the configuration.
     #[error("TLS cannot be set up: {0}")]
     Setup(#[from] Error),
@@ -84,21 +84,19 @@ impl Tls {
     /// [`TlsError`] if the TLS library rejects the key, which has not been seen with any key.
     pub fn new(identity: &SigningKey, admission: Admission) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let pkcs8 = identity
-            .to_pkcs8_der()
-            .map_err(|error| TlsError::Key(error.to_string()))?;
+        let pkcs8 = identity.to_pkcs8_der()?;
         let private = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pkcs8.as_bytes().to_vec()));
         let public = CertificateDer::from(spki(&identity.verifying_key()).to_vec());
         let private = provider.key_provider.load_private_key(private)?;
         let own = Arc::new(CertifiedKey::new(vec![public], private));
-        let judge = Arc::new(KeyJudge {
+        let verifier = Arc::new(KeyVerifier {
             provider: Arc::clone(&provider),
             admission: admission.clone(),
         });
 
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])?
-            .with_client_cert_verifier(Arc::clone(&judge) as Arc<dyn ClientCertVerifier>)
+            .with_client_cert_verifier(Arc::clone(&verifier) as Arc<dyn ClientCertVerifier>)
             .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(
                 Arc::clone(&own),
             )));
@@ -109,7 +107,7 @@ impl Tls {
         let mut client = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(judge)
+            .with_custom_certificate_verifier(verifier)
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(own)));
         client.alpn_protocols = vec![ALPN.to_vec()];
         client.resumption = Resumption::disabled();
@@ -124,13 +122,13 @@ impl Tls {
 
 /// Verifies the peer's key, both on the server and on the client.
 #[derive(Debug)]
-struct KeyJudge {
+struct KeyVerifier {
     provider: Arc<CryptoProvider>,
     admission: Admission,
 }
 
-impl KeyJudge {
-    fn judge(
+impl KeyVerifier {
+    fn verify(
         &self,
         shown: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
@@ -144,22 +142,6 @@ impl KeyJudge {
             None => Err(CertificateError::UnknownIssuer.into()),
         }
     }
-
-    fn signed(
-        &self,
-        message: &[u8],
-        shown: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let key = SubjectPublicKeyInfoDer::from(shown.as_ref());
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
-    }
-}
-
-/// The answer to TLS 1.2 signatures; support for TLS 1.2 is not even compiled in.
-fn not_tls12() -> Result<HandshakeSignatureValid, Error> {
-    Err(Error::General("TLS 1.2 is not supported".into()))
 }
 
 /// The methods that both verifier traits share: how signatures are verified.
@@ -171,7 +153,8 @@ macro_rules! signatures_of_raw_keys {
             _: &CertificateDer<'_>,
             _: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            not_tls12()
+            // Support for TLS 1.2 is not even compiled in.
+            Err(Error::General("TLS 1.2 is not supported".into()))
         }
 
         fn verify_tls13_signature(
@@ -180,7 +163,9 @@ macro_rules! signatures_of_raw_keys {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            self.signed(message, cert, dss)
+            let key = SubjectPublicKeyInfoDer::from(cert.as_ref());
+            let algorithms = &self.provider.signature_verification_algorithms;
+            verify_tls13_signature_with_raw_key(message, &key, dss, algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -193,7 +178,7 @@ macro_rules! signatures_of_raw_keys {
     };
 }
 
-impl ServerCertVerifier for KeyJudge {
+impl ServerCertVerifier for KeyVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -202,14 +187,14 @@ impl ServerCertVerifier for KeyJudge {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.judge(end_entity, intermediates)
+        self.verify(end_entity, intermediates)
             .map(|()| ServerCertVerified::assertion())
     }
 
     signatures_of_raw_keys!();
 }
 
-impl ClientCertVerifier for KeyJudge {
+impl ClientCertVerifier for KeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -220,7 +205,7 @@ impl ClientCertVerifier for KeyJudge {
         intermediates: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.judge(end_entity, intermediates)
+        self.verify(end_entity, intermediates)
             .map(|()| ClientCertVerified::assertion())
     }
 

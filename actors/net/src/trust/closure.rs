@@ -24,20 +24,20 @@ pub struct Closure {
 
 impl Closure {
     /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An approval reaches the key
-    /// that it `stands_for`, if any. Stops at `most` keys, or earlier if they have [`MEAN_APPROVALS`] times as many
+    /// that it `stands_for`, if any. Stops at `max_keys`, or earlier if they have [`MEAN_APPROVALS`] times as many
     /// approvals; the nearest keys are always among them.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
         stands_for: impl Fn(&Fingerprint) -> Option<Fingerprint>,
         depth: u32,
-        most: usize,
+        max_keys: usize,
     ) -> Self {
         let mut closure = Self::default();
         let mut spent = 0;
         let mut take = |key: &Fingerprint, step, level: &mut BTreeSet<Fingerprint>| {
-            if closure.steps.len() < most
-                && spent < most * MEAN_APPROVALS
+            if closure.steps.len() < max_keys
+                && spent < max_keys * MEAN_APPROVALS
                 && let Some(key) = stands_for(key)
                 && !closure.contains(&key)
             {
@@ -117,7 +117,7 @@ mod tests {
     }
 
     /// Searches from key 1 in the graph 1 -> 2 -> 3 -> 4 -> 1, 1 -> 4, 4 -> 5.
-    fn reach(is_excluded: &[u8], depth: u32, most: usize) -> Closure {
+    fn reach(is_excluded: &[u8], depth: u32, max_keys: usize) -> Closure {
         let edges = BTreeMap::from([
             (key(1), vec![key(2), key(4)]),
             (key(2), vec![key(3)]),
@@ -129,7 +129,7 @@ mod tests {
             |key| edges.get(key).map(Vec::as_slice),
             |k| is_excluded.iter().all(|n| key(*n) != *k).then_some(*k),
             depth,
-            most,
+            max_keys,
         )
     }
 

@@ -9,15 +9,13 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{
-    LIFETIME, MAX_APPROVALS, Revocation, SKEW, SignedStatement, Statement,
+    LIFETIME, MAX_APPROVALS, MAX_REVOCATIONS, Revocation, SKEW, SignedStatement, Statement,
 };
 
-use super::closure::Closure;
-use super::effect::{Effect, TrustRecord};
-use super::obstacle::{Obstacle, Revoked};
-use super::policy::Policy;
-use super::refusal::Refusal;
-use super::successors::Successors;
+use super::closure::{Closure, MEAN_APPROVALS};
+use super::effect::{Effect, Refusal, TrustRecord};
+use super::rotation::Successors;
+use super::standing::{DistrustReason, Revoked, WholeGraph};
 
 /// How often this machine's statement is renewed, in seconds: daily, so that six renewals in a row may fail.
 pub const RENEWAL: u64 = 24 * 60 * 60;
@@ -32,6 +30,47 @@ pub const MAX_STRANGERS: usize = 64;
 /// Minimum time in seconds between two statements issued in answer to a foreign use of this machine's key: two machines
 /// with one key must not outbid each other all day.
 const MIN_ANSWER_INTERVAL: u64 = 60 * 60;
+
+/// How far trust reaches from the keys approved here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Policy {
+    /// Whether the approvals of trusted keys count at all.
+    pub transitive: bool,
+    /// Maximum number of keys in a chain: 1 allows only keys approved here. 0 counts as 1.
+    pub depth: u32,
+}
+
+impl Default for Policy {
+    /// Chains of up to four keys.
+    fn default() -> Self {
+        Self {
+            transitive: true,
+            depth: 4,
+        }
+    }
+}
+
+impl Policy {
+    /// Returns the effective maximum depth.
+    pub(super) fn limit(self) -> u32 {
+        if self.transitive {
+            self.depth.max(1)
+        } else {
+            1
+        }
+    }
+}
+
+/// What is known of a peer without a link, apart from statements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hearsay {
+    /// The key of the peer.
+    pub key: Fingerprint,
+    /// The serial of its statement, as it has announced it.
+    pub serial: u64,
+    /// Whether an earlier link has shown that it trusts this machine.
+    pub has_accepted: bool,
+}
 
 /// The trust state as read from disk when the program starts. Signatures have been verified.
 #[derive(Clone, Debug, Default)]
@@ -96,7 +135,7 @@ pub enum Input {
 /// The state machine of one machine's trust.
 #[derive(Debug)]
 pub struct TrustCore {
-    pub(super) own: VerifyingKey,
+    own: VerifyingKey,
     pub(super) own_fingerprint: Fingerprint,
     pub(super) policy: Policy,
     pub(super) approvals: BTreeMap<Fingerprint, VerifyingKey>,
@@ -110,9 +149,9 @@ pub struct TrustCore {
     /// The replaced keys that approvals lead to, with their depth; computed together with `trusted`.
     pub(super) replaced: BTreeMap<Fingerprint, u32>,
     /// The successors of revoked and of disputed keys; computed together with `trusted`.
-    pub(super) suspects: BTreeMap<Fingerprint, Obstacle>,
+    pub(super) suspects: BTreeMap<Fingerprint, DistrustReason>,
     /// The latest revocations of this machine, the oldest first.
-    pub(super) revocations: Vec<Revocation>,
+    revocations: Vec<Revocation>,
     /// The keys that this machine or a trusted key has revoked; computed together with `trusted`.
     pub(super) revoked: BTreeMap<Fingerprint, Revoked>,
     /// This machine's latest statement.
@@ -208,6 +247,7 @@ impl TrustCore {
             }
         };
         if let Err(refusal) = accepted {
+            log::debug!("refused: {refusal}");
             effects.push(Effect::Refused(refusal));
         }
         self.apply_changes(now, effects);
@@ -245,17 +285,18 @@ impl TrustCore {
     /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the issuer of a kept
     /// statement.
     pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        let of = |statements: &BTreeMap<_, SignedStatement>| {
-            Some(statements.get(name)?.content().issuer)
-        };
         if *name == self.own_fingerprint {
             return Some(self.own);
         }
-        self.approvals
-            .get(name)
-            .copied()
-            .or_else(|| of(&self.statements))
-            .or_else(|| of(&self.strangers))
+        let approved = self.approvals.get(name).copied();
+        approved.or_else(|| Some(self.latest_statement(name)?.content().issuer))
+    }
+
+    /// Returns the latest statement of this issuer, which may be a stranger.
+    fn latest_statement(&self, issuer: &Fingerprint) -> Option<&SignedStatement> {
+        self.statements
+            .get(issuer)
+            .or_else(|| self.strangers.get(issuer))
     }
 
     /// Returns the kept statement of this issuer, which may be given to a trusted peer that requests it. Does not
@@ -278,10 +319,8 @@ impl TrustCore {
 
     /// Returns the next time, in seconds since 1970, at which something may change without any other input.
     pub fn deadline(&self, now: u64) -> Option<u64> {
-        if let Some(settled) = self
-            .settled
-            .as_ref()
-            .filter(|settled| settled.contains(&now))
+        if let Some(settled) = &self.settled
+            && settled.contains(&now)
         {
             return Some(settled.end);
         }
@@ -298,7 +337,7 @@ impl TrustCore {
                 [
                     content.issued.saturating_sub(SKEW),
                     content.expires,
-                    forgotten(statement),
+                    forgettable_at(statement),
                 ]
             });
         renewal.chain(turns).filter(|turn| *turn > now).min()
@@ -354,6 +393,7 @@ impl TrustCore {
         Ok(())
     }
 
+    /// Verifies a statement against what is known, keeps it, and passes it on to the other neighbours.
     fn statement(
         &mut self,
         now: u64,
@@ -373,11 +413,10 @@ impl TrustCore {
             return Err(Refusal::Withdrawn { key: issuer, how });
         }
         statement.check_time(now).map_err(Refusal::Time)?;
-        let held = self
-            .statements
-            .get(&issuer)
-            .or_else(|| self.strangers.get(&issuer));
-        if let Some(held) = held {
+
+        // Serials only grow. Otherwise anybody could replay an old statement, and so bring back an
+        // approval that its issuer has withdrawn.
+        if let Some(held) = self.latest_statement(&issuer) {
             let held_serial = held.content().serial;
             if held.bytes() == statement.bytes() {
                 return Ok(());
@@ -393,27 +432,37 @@ impl TrustCore {
                 });
             }
         }
+
+        // Even if the statement changes nothing now, its expiry may.
         if let Some(settled) = &mut self.settled {
             settled.end = settled.end.min(statement.content().expires);
         }
-        if self.trusted.contains(&issuer) || self.statements.contains_key(&issuer) {
-            let to: Vec<_> = self
-                .live
-                .iter()
-                .copied()
-                .filter(|key| *key != issuer && Some(*key) != from)
-                .collect();
-            let changes_chains = !self.changes_no_chain(now, &statement);
-            self.keep(statement.clone(), effects);
-            if changes_chains || self.excess_approvals() > 0 {
-                self.settled = None;
-            }
-            if self.trusted.contains(&issuer) && !to.is_empty() {
-                effects.push(Effect::Push { to, statement });
-            }
-            return Ok(());
+
+        // The statements of a key that was trusted once are still kept, so that its newest one counts
+        // if the key is trusted again.
+        let is_trusted = self.trusted.contains(&issuer);
+        if !is_trusted && !self.statements.contains_key(&issuer) {
+            return self.stranger(issuer, statement, effects);
         }
-        self.stranger(issuer, statement, effects)
+
+        log::debug!("keeping statement {serial} of {issuer}");
+        // Most statements are renewals. Searching the graph for each would take too long in a large mesh.
+        let changes_chains = !self.changes_no_chain(now, &statement);
+        self.keep(statement.clone(), effects);
+        if changes_chains || self.excess_approvals() > 0 {
+            self.settled = None;
+        }
+
+        let to: Vec<_> = self
+            .live
+            .iter()
+            .copied()
+            .filter(|key| *key != issuer && Some(*key) != from)
+            .collect();
+        if is_trusted && !to.is_empty() {
+            effects.push(Effect::Push { to, statement });
+        }
+        Ok(())
     }
 
     /// Records, in memory only, that an untrusted key trusts this machine. Nothing else in the statement counts.
@@ -490,6 +539,7 @@ impl TrustCore {
     ) {
         let newer = self.held_serial(&issuer).is_none_or(|held| serial > held);
         if newer && self.trusted.contains(&issuer) {
+            log::debug!("requesting statement {serial} of {issuer}");
             effects.push(Effect::Fetch { issuer, from });
         }
     }
@@ -498,7 +548,7 @@ impl TrustCore {
         if !self.trusted.contains(&key) {
             effects.push(Effect::Close {
                 key,
-                reason: self.obstacle(&self.whole(now), &key),
+                reason: self.distrust_reason(&self.whole_graph(now), &key),
             });
         } else if self.live.insert(key) {
             effects.push(Effect::Introduce(key));
@@ -508,8 +558,10 @@ impl TrustCore {
     /// Applies the consequences of everything that has changed since the last call, including the passing of time.
     /// Returns at once if nothing has changed, so that neither hints nor refused inputs cause a search of the graph.
     fn apply_changes(&mut self, now: u64, effects: &mut Vec<Effect>) {
-        // Starts anew at `now`: what was accepted since may not be valid yet if the clock goes back.
-        if let Some(settled) = self.settled.take().filter(|settled| settled.contains(&now)) {
+        // The range starts anew at `now`: what was accepted since may not be valid yet if the clock goes back.
+        if let Some(settled) = self.settled.take()
+            && settled.contains(&now)
+        {
             self.settled = Some(now..settled.end);
             return;
         }
@@ -518,10 +570,14 @@ impl TrustCore {
         }
         self.strangers
             .retain(|_, statement| now < statement.content().expires);
+
+        // Trust is never updated in place: it is computed from scratch, so that nothing survives the
+        // approval that it rested on. A stranger's statement counts as soon as its issuer is trusted,
+        // and may lead to further strangers, so the search is repeated until it finds none.
         let before = std::mem::take(&mut self.trusted);
         loop {
             self.trusted = self.closure(now, self.policy.limit());
-            // A statement received from a stranger counts as soon as its issuer is trusted.
+
             let Some(key) = self
                 .strangers
                 .keys()
@@ -535,18 +591,21 @@ impl TrustCore {
             }
         }
         self.find_withdrawn(now);
+
+        // Losses come before gains, so that the links of a stolen key close first. Explaining a loss
+        // takes a second search, which is spared if there is none.
         let lost: Vec<_> = before
             .keys()
             .copied()
             .filter(|key| !self.trusted.contains(key))
             .collect();
         let whole = if lost.is_empty() {
-            Default::default()
+            WholeGraph::default()
         } else {
-            self.whole(now)
+            self.whole_graph(now)
         };
         for key in &lost {
-            let reason = self.obstacle(&whole, key);
+            let reason = self.distrust_reason(&whole, key);
             effects.push(Effect::Distrust {
                 key: *key,
                 reason: reason.clone(),
@@ -569,6 +628,7 @@ impl TrustCore {
                 });
             }
         }
+
         self.forget(now, effects);
         self.shed(now, self.excess_approvals(), effects);
         self.settled = self.deadline(now).map(|end| now..end);
@@ -650,7 +710,7 @@ impl TrustCore {
     fn forget(&mut self, now: u64, effects: &mut Vec<Effect>) {
         let trusted = &self.trusted;
         self.statements.retain(|issuer, statement| {
-            let kept = trusted.contains(issuer) || now < forgotten(statement);
+            let kept = trusted.contains(issuer) || now < forgettable_at(statement);
             if !kept {
                 effects.push(Effect::Store(TrustRecord::NoStatement(*issuer)));
             }
@@ -667,6 +727,226 @@ impl TrustCore {
 
 /// Returns the time, in seconds since 1970, after which no machine accepts an earlier statement of the same issuer,
 /// even if the issuer's clock was wrong within reason.
-fn forgotten(statement: &SignedStatement) -> u64 {
+fn forgettable_at(statement: &SignedStatement) -> u64 {
     statement.content().expires.saturating_add(LIFETIME + SKEW)
+}
+
+// Which statements are news, and which are missing. With thousands of keys, most change nothing.
+impl TrustCore {
+    /// Whether exactly this statement is kept, so that it need not be verified again.
+    pub fn holds(&self, bytes: &[u8]) -> bool {
+        let held = SignedStatement::claimed_issuer(bytes).and_then(|issuer| self.held(&issuer));
+        held.is_some_and(|held| held.bytes() == bytes)
+    }
+
+    /// Returns those trusted peers whose announced statement is missing, or of which nothing says that they trust this
+    /// machine. Each comes with the length of its chain.
+    pub fn unconfirmed(&self, now: u64, peers: &[Hearsay]) -> Vec<(u32, Fingerprint)> {
+        let trusting = self.trusting_keys(now);
+        let unconfirmed = peers.iter().filter(|peer| {
+            let is_missing = self
+                .held(&peer.key)
+                .is_none_or(|held| held.content().serial < peer.serial);
+            is_missing || !(peer.has_accepted || trusting.contains(&peer.key))
+        });
+        unconfirmed
+            .filter_map(|peer| Some((self.trusted.depth(&peer.key)?, peer.key)))
+            .collect()
+    }
+
+    /// Whether it is certain that keeping this valid statement leaves all chains and revocations as they are: it is a renewal, or the
+    /// first one of its issuer and approves only keys that are at least as near.
+    pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
+        let issuer = statement.issuer();
+        let approvals = &statement.content().approvals;
+        let Some(depth) = self.trusted.depth(&issuer) else {
+            return false;
+        };
+        let revoked_before = self
+            .held(&issuer)
+            .map_or(&[][..], |held| &held.content().revocations);
+        if revoked_before != statement.content().revocations {
+            return false;
+        }
+        let is_as_near = |key| self.trusted.depth(key).is_some_and(|other| other <= depth);
+        let is_own =
+            |key: &Fingerprint| *key == self.own_fingerprint && !self.successors.is_replaced(key);
+        match self.approved_by(now, &issuer) {
+            Some(before) => before == approvals,
+            None => approvals.iter().all(|key| is_as_near(key) || is_own(key)),
+        }
+    }
+}
+
+// The size of all kept statements is bounded: the most keys, each with the most approvals, would
+// take 330 MB.
+impl TrustCore {
+    /// Returns how many approvals must go for the kept statements to fit.
+    fn excess_approvals(&self) -> usize {
+        let kept: usize = self
+            .statements
+            .values()
+            .map(|kept| kept.content().approvals.len())
+            .sum();
+        (kept + 1).saturating_sub(MAX_TRUSTED * MEAN_APPROVALS)
+    }
+
+    /// Drops statements that do not count, the largest first, until this many approvals are gone. The search for
+    /// trusted keys bounds those that count.
+    pub(super) fn shed(&mut self, now: u64, mut approvals: usize, effects: &mut Vec<Effect>) {
+        let unused = self
+            .statements
+            .iter()
+            .filter(|(key, kept)| !self.trusts(key) || kept.check_time(now).is_err());
+        let mut unused: Vec<_> = unused
+            .map(|(key, kept)| (kept.content().approvals.len(), *key))
+            .collect();
+        unused.sort_unstable();
+        while approvals > 0
+            && let Some((size, key)) = unused.pop()
+        {
+            approvals = approvals.saturating_sub(size);
+            self.statements.remove(&key);
+            effects.push(Effect::Store(TrustRecord::NoStatement(key)));
+        }
+    }
+}
+
+// Another machine's revocation bars nothing here: otherwise one stolen key could shut all others
+// out. It is shown, so that nobody approves a stolen key again without knowing.
+impl TrustCore {
+    /// Returns the revocations that this machine has published last, under its key or a former one, and that still hold.
+    fn published_revocations(&self) -> Vec<Revocation> {
+        let former = self
+            .lineage
+            .iter()
+            .rev()
+            .find_map(|handover| self.held(&handover.old()));
+        let Some(last) = self.issued().or(former.map(SignedStatement::content)) else {
+            return Vec::new();
+        };
+        last.revocations
+            .iter()
+            .copied()
+            .filter(|revocation| self.barred.contains(&revocation.key))
+            .collect()
+    }
+
+    /// Adds a key to the revocations that this machine publishes. The oldest one makes room for it.
+    fn note_revocation(&mut self, key: Fingerprint, time: u64) {
+        if self.revocations.iter().any(|known| known.key == key) {
+            return;
+        }
+        if self.revocations.len() == MAX_REVOCATIONS {
+            self.revocations.remove(0);
+        }
+        self.revocations.push(Revocation { key, time });
+        self.settled = None;
+    }
+
+    /// Computes the revoked keys. This machine's own revocations come first.
+    fn find_revoked(&self) -> BTreeMap<Fingerprint, Revoked> {
+        let others = self
+            .trusted()
+            .filter_map(|key| Some((*key, &self.held(key)?.content().revocations)));
+        let mut revoked = BTreeMap::new();
+        for (by, revocations) in [(self.own_fingerprint, &self.revocations)]
+            .into_iter()
+            .chain(others)
+        {
+            for &Revocation { key, time } in revocations {
+                revoked.entry(key).or_insert(Revoked { by, time });
+            }
+            // Each of these keys is listed as a peer, and a trusted key can make them up.
+            if revoked.len() >= MAX_TRUSTED {
+                break;
+            }
+        }
+        revoked
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::handover::Handover;
+    use flotilla_messages::statement::Statement;
+
+    use super::*;
+    use crate::trust::simulation::{Host, NOW, name, says, secret};
+    use crate::trust::{DistrustReason, Effect, Input};
+
+    /// Returns a statement in which `issuer` approves these keys and has revoked another one.
+    fn revoking(issuer: u8, approvals: &[u8], revoked: u8) -> SignedStatement {
+        let revocations = vec![Revocation {
+            key: name(revoked),
+            time: NOW,
+        }];
+        let plain = says(issuer, 2, NOW, approvals).content().clone();
+        Statement {
+            revocations,
+            ..plain
+        }
+        .sign(&secret(issuer))
+        .unwrap()
+    }
+
+    #[test]
+    fn the_revocation_of_a_trusted_key_is_shown_but_bars_nothing() {
+        let mut host = Host::with_chain();
+        host.statement(NOW, revoking(1, &[2], 3));
+        assert_eq!(
+            host.core.revoked[&name(3)],
+            Revoked {
+                by: name(1),
+                time: NOW
+            }
+        );
+        assert_eq!(host.trusted(), [1, 2, 3]);
+    }
+
+    #[test]
+    fn the_revocation_of_a_stranger_is_ignored() {
+        let mut host = Host::with_chain();
+        host.statement(NOW, revoking(5, &[0], 1));
+        host.hear(NOW, Input::Approve(secret(6).verifying_key()));
+        assert!(host.core.revoked.is_empty());
+    }
+
+    #[test]
+    fn neither_a_revoked_key_nor_its_successor_is_recommended() {
+        let mut host = Host::with_chain();
+        let handover = Handover::sign(&secret(2), &secret(4));
+        host.hear(
+            NOW,
+            Input::Handover {
+                from: name(1),
+                handover,
+            },
+        );
+        let effects = host.statement(NOW, revoking(1, &[], 2));
+        assert!(effects.contains(&Effect::Distrust {
+            key: name(4),
+            reason: DistrustReason::SucceedsBarred(name(2))
+        }));
+
+        let mut host = Host::with_chain();
+        host.statement(NOW, revoking(1, &[2], 5));
+        assert_eq!(host.statement(NOW, says(5, 1, NOW, &[0])), []);
+    }
+
+    #[test]
+    fn the_latest_revocations_are_published() {
+        let mut host = Host::with_chain();
+        for n in 10..50 {
+            host.hear(NOW, Input::Revoke(name(n)));
+        }
+        let published = host
+            .core
+            .issued()
+            .unwrap()
+            .revocations
+            .iter()
+            .map(|revocation| revocation.key);
+        assert!(published.eq((18..50).map(name)));
+    }
 }

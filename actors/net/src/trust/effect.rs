@@ -1,12 +1,17 @@
-//! The decisions of the trust core.
+//! The decisions of the trust core: records for the disk, orders for links, and refusals.
 
+use std::collections::BTreeSet;
+
+use actix::Message;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::Handover;
-use flotilla_messages::statement::{SignedStatement, Statement};
+use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
+use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, StatementError};
+use serde_bytes::ByteBuf;
 
-use super::obstacle::Obstacle;
-use super::refusal::Refusal;
+use super::core::TrustCore;
+use super::standing::DistrustReason;
 
 /// One change of the state on disk. Replaying all of them restores the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,14 +51,14 @@ pub enum Effect {
         /// The key that lost trust.
         key: Fingerprint,
         /// Why the key is not trusted.
-        reason: Obstacle,
+        reason: DistrustReason,
     },
     /// Close the links to this key.
     Close {
         /// The key whose links must close.
         key: Fingerprint,
         /// Why the key is not trusted.
-        reason: Obstacle,
+        reason: DistrustReason,
     },
     /// Send this statement to these peers, which have live links.
     Push {
@@ -77,4 +82,148 @@ pub enum Effect {
     TrustedBy(Fingerprint),
     /// An input was not accepted; to be logged, or reported to the sender of the command.
     Refused(Refusal),
+}
+
+/// Why a command or a peer's message was not accepted. The input has no effect, with these exceptions:
+/// [`Stranger`](Self::Stranger) may drop an earlier statement of the issuer, [`OwnKeyElsewhere`](Self::OwnKeyElsewhere)
+/// raises this machine's serial, and [`NoSerialLeft`](Self::NoSerialLeft) prevents only the publication of a change.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// This machine's own key can be neither approved nor barred.
+    #[error("{0} is this machine's own key")]
+    OwnKey(Fingerprint),
+    /// A weak key, whose signatures anyone can forge.
+    #[error("{0} is a weak key: anyone can forge its signatures")]
+    WeakKey(Fingerprint),
+    /// This machine's statement has no room for another approval.
+    #[error(
+        "{MAX_APPROVALS} keys are already approved here; approve a machine that approves the others"
+    )]
+    TooManyApprovals,
+    /// The issuer is not trusted, and its statement does not approve this machine.
+    #[error("{0} is not trusted; its statement is ignored")]
+    Stranger(Fingerprint),
+    /// The issuer was revoked here.
+    #[error("{0} was revoked here; its statement is ignored")]
+    Barred(Fingerprint),
+    /// The key has signed a handover: it can neither be approved nor approve others.
+    #[error("{key} is no longer valid: it was {how}")]
+    Withdrawn {
+        /// The old key.
+        key: Fingerprint,
+        /// What has replaced it.
+        how: DistrustReason,
+    },
+    /// The statement has expired or is not valid yet.
+    #[error(transparent)]
+    Time(StatementError),
+    /// A newer statement of the same issuer is known already.
+    #[error("the statement of {issuer} has serial {serial}; {held} is known already")]
+    Older {
+        /// The key that issues the statement.
+        issuer: Fingerprint,
+        /// The serial of the refused statement.
+        serial: u64,
+        /// The serial of the known statement.
+        held: u64,
+    },
+    /// The issuer signed two statements with one serial: its key is in use on two machines, or it is dishonest.
+    #[error(
+        "{issuer} has signed two statements with serial {serial}: is its key used on two machines?"
+    )]
+    TwoWithOneSerial {
+        /// The key that issues the statement.
+        issuer: Fingerprint,
+        /// The serial of both statements.
+        serial: u64,
+    },
+    /// Another machine signs with this machine's key, or this machine's data come from an old backup.
+    #[error(
+        "received statement {serial} with this machine's key, but not from this machine: is the key also used elsewhere?"
+    )]
+    OwnKeyElsewhere {
+        /// The serial of the foreign statement.
+        serial: u64,
+    },
+    /// No higher serial is left for the next statement.
+    #[error("this machine's key has no serials left; create a new identity")]
+    NoSerialLeft,
+}
+
+/// An instruction for links, sent to their owner.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub enum TrustOrder {
+    /// This is this machine's statement from now on: send it to all peers, and first on every new link.
+    Own(ByteBuf),
+    /// These handovers lead to this machine's key: present them first on every new link.
+    Lineage(ByteBuf),
+    /// The known handovers have changed.
+    Handovers {
+        /// All of them, for peers that link from now on.
+        all: ByteBuf,
+        /// Those that the linked peers have not been sent.
+        new: ByteBuf,
+        /// The old keys of all of them.
+        replaced: BTreeSet<Fingerprint>,
+    },
+    /// Send this statement to these peers.
+    Tell {
+        /// The keys of the receivers.
+        to: Vec<Fingerprint>,
+        /// The exact bytes of the statement.
+        statement: ByteBuf,
+    },
+    /// Send the list of known statements to this peer.
+    Introduce {
+        /// The key of the receiver.
+        to: Fingerprint,
+        /// The issuers with their serials, divided into messages of at most [`MAX_ISSUERS`].
+        serials: Vec<Vec<Serial>>,
+    },
+    /// Request this issuer's statement.
+    Ask {
+        /// The key that issues the statement.
+        issuer: Fingerprint,
+        /// The peer to send the request to; `None` for any peer.
+        from: Option<Fingerprint>,
+    },
+    /// Close the links to this key.
+    Close {
+        /// The key whose links must close.
+        key: Fingerprint,
+        /// Why the key is not trusted.
+        reason: DistrustReason,
+    },
+}
+
+impl TrustOrder {
+    /// Returns the order for an effect of this core, if links alone carry it out.
+    pub fn from_effect(effect: &Effect, core: &TrustCore) -> Option<Self> {
+        Some(match effect {
+            Effect::Close { key, reason } => Self::Close {
+                key: *key,
+                reason: reason.clone(),
+            },
+            Effect::Push { to, statement } => Self::Tell {
+                to: to.clone(),
+                statement: ByteBuf::from(statement.bytes()),
+            },
+            Effect::Introduce(to) => {
+                let all: Vec<Serial> = core
+                    .serials()
+                    .map(|(issuer, serial)| Serial { issuer, serial })
+                    .collect();
+                Self::Introduce {
+                    to: *to,
+                    serials: all.chunks(MAX_ISSUERS).map(<[Serial]>::to_vec).collect(),
+                }
+            }
+            Effect::Fetch { issuer, from } => Self::Ask {
+                issuer: *issuer,
+                from: *from,
+            },
+            _ => return None,
+        })
+    }
 }

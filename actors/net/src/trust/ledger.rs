@@ -4,9 +4,8 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::SignedStatement;
 
-use super::core::{Input, TrustCore};
+use super::core::{Input, Policy, TrustCore};
 use super::effect::{Effect, TrustRecord};
-use super::policy::Policy;
 use crate::trust::identity::{Contents, Home, HomeError, Identity};
 
 /// A machine's trust, with every change written to disk. The holder must keep others from changing the directory in the
@@ -45,25 +44,21 @@ impl Ledger {
         let identity = home.identity()?;
         let Contents { state, warnings } = home.contents(&identity)?;
         let own = identity.fingerprint();
-        let own_ones = state
+        let published = state
             .statements
             .iter()
-            .filter(|statement| statement.issuer() == own);
-        let published = own_ones
-            .max_by_key(|statement| statement.content().serial)
+            .find(|statement| statement.issuer() == own)
             .cloned();
         let mut core = TrustCore::new(identity.public_key(), policy, state);
         core.compute_trusted(now);
-        Ok((
-            Self {
-                home: home.clone(),
-                identity,
-                core,
-                published,
-                unsaved: Vec::new(),
-            },
-            warnings,
-        ))
+        let ledger = Self {
+            home: home.clone(),
+            identity,
+            core,
+            published,
+            unsaved: Vec::new(),
+        };
+        Ok((ledger, warnings))
     }
 
     /// Returns the core, which knows which keys are trusted, and why others are not.

@@ -8,11 +8,9 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, SKEW, SignedStatement, Statement, StatementError};
 use proptest::prelude::*;
 
-use super::core::{Input, MAX_STRANGERS, RENEWAL, State, TrustCore};
-use super::effect::{Effect, TrustRecord};
-use super::obstacle::Obstacle;
-use super::policy::Policy;
-use super::refusal::Refusal;
+use super::core::{Input, MAX_STRANGERS, Policy, RENEWAL, State, TrustCore};
+use super::effect::{Effect, Refusal, TrustRecord};
+use super::standing::DistrustReason;
 
 pub(super) const NOW: u64 = 1_700_000_000;
 const HOUR: u64 = 60 * 60;
@@ -203,7 +201,7 @@ fn a_withdrawal_takes_back_all_that_hung_on_it_and_closes_its_links() {
     for n in [2, 3] {
         assert!(effects.contains(&Effect::Close {
             key: name(n),
-            reason: Obstacle::NotApproved
+            reason: DistrustReason::NotApproved
         }));
     }
     assert_eq!(host.live, BTreeSet::from([name(1)]));
@@ -230,7 +228,7 @@ fn a_revoked_key_is_barred_however_it_is_reached_until_it_is_approved_again() {
         effects,
         [Effect::Close {
             key: name(2),
-            reason: Obstacle::Barred
+            reason: DistrustReason::Barred
         }]
     );
     host.hear(NOW, Input::Approve(secret(2).verifying_key()));
@@ -322,7 +320,7 @@ fn trust_ends_with_the_statement_it_rests_on() {
     assert!(
         effects.contains(&Effect::Close {
             key: name(3),
-            reason: Obstacle::Stale(name(2))
+            reason: DistrustReason::Stale(name(2))
         }),
         "{effects:?}"
     );
@@ -426,9 +424,12 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
     };
     assert_eq!(
         with(true, 2),
-        (vec![1, 2], Some(Obstacle::TooDeep { keys: 3, limit: 2 }))
+        (
+            vec![1, 2],
+            Some(DistrustReason::TooDeep { keys: 3, limit: 2 })
+        )
     );
-    assert_eq!(with(false, 9), (vec![1], Some(Obstacle::ChainsOff)));
+    assert_eq!(with(false, 9), (vec![1], Some(DistrustReason::ChainsOff)));
     assert_eq!(with(true, 3), (vec![1, 2, 3], None));
 }
 
@@ -453,7 +454,7 @@ fn strangers_can_only_say_that_they_trust_this_machine() {
             .find(|standing| standing.key == name(n))
             .unwrap()
     };
-    assert_eq!(of(5).trust, Err(Obstacle::NotApproved));
+    assert_eq!(of(5).trust, Err(DistrustReason::NotApproved));
     assert_eq!(of(5).trusts_me, Some(vec![name(0)]));
     assert_eq!(of(2).trusts_me, None);
     host.hear(NOW, Input::Approve(secret(5).verifying_key()));

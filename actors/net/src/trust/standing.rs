@@ -7,7 +7,6 @@ use flotilla_messages::Fingerprint;
 
 use super::closure::Closure;
 use super::core::{MAX_TRUSTED, TrustCore};
-use super::obstacle::{Obstacle, Revoked};
 
 /// The state of trust between this machine and one peer, as far as statements show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +15,7 @@ pub struct Standing {
     pub key: Fingerprint,
     /// The chain through which the peer is trusted, a key approved here first and the peer last; or why it is not
     /// trusted.
-    pub trust: Result<Vec<Fingerprint>, Obstacle>,
+    pub trust: Result<Vec<Fingerprint>, DistrustReason>,
     /// The chain through which the peer trusts this machine: a key approved by the peer first, this machine last.
     /// `None` if no known statement says so. The peer may still bar this machine or limit the depth, which is not known
     /// here.
@@ -48,7 +47,7 @@ impl TrustCore {
                 .chain(self.statements.keys())
                 .chain(self.strangers.keys()),
         );
-        let whole = self.whole(now);
+        let whole = self.whole_graph(now);
         keys.extend(whole.reached.keys());
         keys.extend(
             self.replaced
@@ -57,14 +56,14 @@ impl TrustCore {
                 .chain(self.revoked.keys()),
         );
         keys.remove(&self.own_fingerprint);
-        let backwards = self.backwards(now);
+        let backwards = self.trusting_keys(now);
         keys.into_iter()
             .map(|key| Standing {
                 key,
                 trust: self
                     .trusted
                     .chain(&key)
-                    .ok_or_else(|| self.obstacle(&whole, &key)),
+                    .ok_or_else(|| self.distrust_reason(&whole, &key)),
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
                 revoked: self.revoked.get(&key).copied(),
@@ -74,7 +73,7 @@ impl TrustCore {
     }
 
     /// Computes which keys only the policy or the time excludes.
-    pub(super) fn whole(&self, now: u64) -> WholeGraph {
+    pub(super) fn whole_graph(&self, now: u64) -> WholeGraph {
         let is_stale = |key: &Fingerprint| {
             self.held(key)
                 .is_some_and(|held| held.check_time(now).is_err())
@@ -87,36 +86,38 @@ impl TrustCore {
     }
 
     /// Returns why this key is not trusted, given that it is not.
-    pub(super) fn obstacle(&self, whole: &WholeGraph, key: &Fingerprint) -> Obstacle {
-        if let Some(obstacle) = self.withdrawal(key) {
-            return obstacle;
+    pub(super) fn distrust_reason(&self, whole: &WholeGraph, key: &Fingerprint) -> DistrustReason {
+        if let Some(reason) = self.withdrawal(key) {
+            return reason;
         }
         if self.barred.contains(key) {
-            return Obstacle::Barred;
+            return DistrustReason::Barred;
         }
         if let Some(revoked) = self.revoked.get(key) {
-            return Obstacle::RevokedBy(revoked.by);
+            return DistrustReason::RevokedBy(revoked.by);
         }
-        if let Some(obstacle) = self.suspects.get(key) {
-            return obstacle.clone();
+        if let Some(reason) = self.suspects.get(key) {
+            return reason.clone();
         }
         if let Some(keys) = whole.reached.depth(key) {
             let limit = self.policy.limit();
             return if self.policy.transitive {
-                Obstacle::TooDeep { keys, limit }
+                DistrustReason::TooDeep { keys, limit }
             } else {
-                Obstacle::ChainsOff
+                DistrustReason::ChainsOff
             };
         }
         let stale = whole
             .stale
             .iter()
             .find(|issuer| self.held(issuer).is_some_and(|held| held.approves(key)));
-        stale.map_or(Obstacle::NotApproved, |issuer| Obstacle::Stale(*issuer))
+        stale.map_or(DistrustReason::NotApproved, |issuer| {
+            DistrustReason::Stale(*issuer)
+        })
     }
 
     /// Computes which keys trust this machine: the same search, from this machine's key and along approvals in reverse.
-    pub(super) fn backwards(&self, now: u64) -> Closure {
+    pub(super) fn trusting_keys(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
             if statement.check_time(now).is_ok() && !self.successors.is_replaced(issuer) {
@@ -150,5 +151,61 @@ impl TrustCore {
                 .chain([self.own_fingerprint])
                 .collect(),
         )
+    }
+}
+
+/// Who has revoked a key, and when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Revoked {
+    /// This machine's key, or a trusted one.
+    pub by: Fingerprint,
+    /// Seconds since 1970, by the clock of that machine.
+    pub time: u64,
+}
+
+/// Why a key is not trusted. The text is shown to users.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DistrustReason {
+    /// The key was revoked here.
+    #[error("revoked")]
+    Barred,
+    /// The key was revoked by this trusted key.
+    #[error("revoked by {}", .0.short())]
+    RevokedBy(Fingerprint),
+    /// The key has handed over to this one.
+    #[error("replaced by {}", .0.short())]
+    Replaced(Fingerprint),
+    /// The key has handed over to both of these.
+    #[error("replaced by both {} and {}, so it was copied", .0[0].short(), .0[1].short())]
+    ReplacedTwice([Fingerprint; 2]),
+    /// The key is one of two successors of this key.
+    #[error("one of two keys that claim to replace {}", .0.short())]
+    Disputed(Fingerprint),
+    /// The key is a successor of this key, which was revoked here or by a trusted key.
+    #[error("replaces {}, which was revoked", .0.short())]
+    SucceedsBarred(Fingerprint),
+    /// The key is reached only by a chain, and chains are off.
+    #[error("approved only by a trusted key, and trust.transitive is off")]
+    ChainsOff,
+    /// The key is reached only by a chain that is too long.
+    #[error("its chain of approvals has {keys} keys, and the limit is {limit}")]
+    TooDeep {
+        /// The number of keys in the chain.
+        keys: u32,
+        /// Maximum number of keys in a chain.
+        limit: u32,
+    },
+    /// The key is approved by this trusted key, whose statement is not valid now.
+    #[error("approved by {0}, whose statement is not valid now")]
+    Stale(Fingerprint),
+    /// No trusted key approves the key.
+    #[error("not approved by any trusted key")]
+    NotApproved,
+}
+
+impl DistrustReason {
+    /// Whether the key has handed over, so that no approval can bring it back.
+    pub fn is_replacement(&self) -> bool {
+        matches!(self, Self::Replaced(_) | Self::ReplacedTwice(_))
     }
 }

@@ -17,14 +17,11 @@ use flotilla_runtime::shell::{Timed, Timer, run_later};
 use flotilla_runtime::{Watched, reactor_now};
 use serde_bytes::ByteBuf;
 
-use super::core::{Input, MAX_TRUSTED};
-use super::effect::Effect;
+use super::core::{Hearsay, Input, MAX_TRUSTED};
+use super::effect::{Effect, Refusal, TrustOrder};
+use super::identity::HomeError;
 use super::ledger::{Handled, Ledger};
-use super::news::Hearsay;
-use super::obstacle::Obstacle;
-use super::order::TrustOrder;
-use super::refusal::Refusal;
-use super::standing::Standing;
+use super::standing::{DistrustReason, Standing};
 use crate::trust::TrustedKeys;
 
 /// Maximum time between two checks of the clock, which may have been set.
@@ -109,7 +106,7 @@ pub enum CommandError {
 }
 
 /// What links receive that concerns trust. Answered once the consequences are on disk.
-#[derive(Message)]
+#[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "()")]
 pub enum TrustInput {
     /// A statement was received from this key; nothing in it has been checked.
@@ -184,7 +181,7 @@ pub struct Standings {
 pub struct StopTrustStore;
 
 impl TrustStore {
-    /// Creates the actor for this ledger. Fills `trusted` at once; `orders` and `decisions` receive their first
+    /// Creates the actor for this ledger. `trusted` must hold the keys that the ledger trusts. `orders` and `decisions` receive their first
     /// messages when the actor starts.
     pub fn new(
         ledger: Ledger,
@@ -193,7 +190,6 @@ impl TrustStore {
         decisions: Vec<Recipient<Decision>>,
         watched: Watched,
     ) -> Self {
-        trusted.replace(ledger.core().trusted().copied());
         Self {
             ledger,
             trusted,
@@ -221,14 +217,38 @@ impl TrustStore {
                 other => self.perform(other),
             }
         }
-        match &handled.unsaved {
-            Some(error) => self.set_unsaved_reason(error.to_string()),
+        if let Some(error) = &handled.unsaved {
+            self.set_unsaved_reason(error);
+        } else if !self.ledger.has_unsaved() {
             // A later record of the same file has replaced the one that could not be written.
-            None if !self.ledger.has_unsaved() => self.unsaved_reason = None,
-            None => {}
+            self.unsaved_reason = None;
         }
         self.set_timer(context);
         (handled, refusal)
+    }
+
+    /// Handles an input that no user waits for, and logs a refusal as caused by this peer.
+    fn input_from(&mut self, from: Option<Fingerprint>, input: Input, context: &mut Context<Self>) {
+        let (_, refusal) = self.input(input, context);
+        if let Some(refusal) = refusal {
+            self.refused(from, &refusal);
+        }
+    }
+
+    /// Verifies a statement that came over the link of this key, and handles it.
+    fn statement(&mut self, from: Fingerprint, bytes: &[u8], context: &mut Context<Self>) {
+        // Each neighbour sends a copy. Copies must not use up the pace of their issuer.
+        if self.ledger.core().holds(bytes) {
+            return;
+        }
+        match SignedStatement::open(bytes) {
+            Ok(statement) if self.in_pace(statement.issuer()) => {
+                let from = Some(from);
+                self.input_from(from, Input::Statement { from, statement }, context);
+            }
+            Ok(statement) => self.ask_later(from, statement.issuer(), context),
+            Err(error) => self.refused(Some(from), &error),
+        }
     }
 
     /// Carries out an effect with `do_send`, which has no limit: the recipients belong to this daemon, and links wait
@@ -236,17 +256,17 @@ impl TrustStore {
     fn perform(&mut self, effect: &Effect) {
         match effect {
             Effect::Trust { key, chain } => {
-                match chain.as_slice() {
-                    [through @ .., _] if !through.is_empty() => {
-                        log::info!(target: "trust", "now trusted: {key}, through {}", joined(through));
-                    }
-                    _ => match self.ledger.core().inherits(key) {
-                        Some(old) => {
-                            log::info!(target: "trust", "now trusted: {key}, in place of {old}")
-                        }
-                        None => log::info!(target: "trust", "now trusted: {key}, approved here"),
-                    },
-                }
+                let how = if let [through @ .., _] = chain.as_slice()
+                    && !through.is_empty()
+                {
+                    let names: Vec<_> = through.iter().map(ToString::to_string).collect();
+                    format!("through {}", names.join(", "))
+                } else if let Some(old) = self.ledger.core().inherits(key) {
+                    format!("in place of {old}")
+                } else {
+                    "approved here".to_owned()
+                };
+                log::info!(target: "trust", "now trusted: {key}, {how}");
                 self.trusted.insert(*key);
                 self.decide(Decision::Trusted(*key));
             }
@@ -272,7 +292,7 @@ impl TrustStore {
                 }
             }
             other => {
-                if let Some(order) = TrustOrder::of(other, self.ledger.core()) {
+                if let Some(order) = TrustOrder::from_effect(other, self.ledger.core()) {
                     self.orders.do_send(order);
                 }
             }
@@ -297,27 +317,21 @@ impl TrustStore {
         context: &mut Context<Self>,
     ) -> Result<(), HandoverError> {
         for bytes in bytes.chunks(HANDOVER_SIZE) {
-            if self
+            if !self
                 .ledger
                 .core()
                 .wants_handover(from, Handover::claimed(bytes)?)
             {
-                let before = self.ledger.core().takeover_warning();
-                self.input(
-                    Input::Handover {
-                        from,
-                        handover: Handover::open(bytes)?,
-                    },
-                    context,
-                );
-                if let Some(warning) = self
-                    .ledger
-                    .core()
-                    .takeover_warning()
-                    .filter(|now| before.as_ref() != Some(now))
-                {
-                    log::warn!(target: "trust", "{warning}");
-                }
+                continue;
+            }
+            let handover = Handover::open(bytes)?;
+            let before = self.ledger.core().takeover_warning();
+            self.input(Input::Handover { from, handover }, context);
+            let after = self.ledger.core().takeover_warning();
+            if after != before
+                && let Some(warning) = after
+            {
+                log::warn!(target: "trust", "{warning}");
             }
         }
         Ok(())
@@ -338,7 +352,8 @@ impl TrustStore {
         }
     }
 
-    fn set_unsaved_reason(&mut self, why: String) {
+    fn set_unsaved_reason(&mut self, error: &HomeError) {
+        let why = error.to_string();
         if self.unsaved_reason.as_ref() != Some(&why) {
             log::error!(target: "trust", "{why}; the change is lost if peerd stops before it is saved");
         }
@@ -386,24 +401,6 @@ impl TrustStore {
             });
         });
     }
-
-    fn tick(&mut self, context: &mut Context<Self>) {
-        if self.ledger.has_unsaved() {
-            match self.ledger.save() {
-                Ok(published) => {
-                    log::info!(target: "trust", "saved the pending changes");
-                    if let Some(statement) = published {
-                        self.tell_own(&statement);
-                    }
-                }
-                Err(error) => self.set_unsaved_reason(error.to_string()),
-            }
-        }
-        let (_, refusal) = self.input(Input::Tick, context);
-        if let Some(refusal) = refusal {
-            self.refused(None, &refusal);
-        }
-    }
 }
 
 impl Timed for TrustStore {
@@ -414,21 +411,29 @@ impl Timed for TrustStore {
     fn due(&self) -> Option<Instant> {
         let now = unix_seconds();
         let due = self.ledger.core().deadline(now);
-        let wait = due.map_or(CLOCK_CHECK, |due| {
-            Duration::from_secs(due.saturating_sub(now)).min(CLOCK_CHECK)
-        });
-        Some(
-            reactor_now()
-                + if self.ledger.has_unsaved() {
-                    wait.min(SAVE_RETRY)
-                } else {
-                    wait
-                },
-        )
+
+        let max_wait = if self.ledger.has_unsaved() {
+            SAVE_RETRY
+        } else {
+            CLOCK_CHECK
+        };
+        let wait = due.map_or(max_wait, |due| Duration::from_secs(due.saturating_sub(now)));
+        Some(reactor_now() + wait.min(max_wait))
     }
 
     fn on_time(&mut self, context: &mut Context<Self>) {
-        self.tick(context);
+        if self.ledger.has_unsaved() {
+            match self.ledger.save() {
+                Ok(published) => {
+                    log::info!(target: "trust", "saved the pending changes");
+                    if let Some(statement) = published {
+                        self.tell_own(&statement);
+                    }
+                }
+                Err(error) => self.set_unsaved_reason(&error),
+            }
+        }
+        self.input_from(None, Input::Tick, context);
     }
 }
 
@@ -447,7 +452,7 @@ impl Actor for TrustStore {
         if let Some(statement) = self.ledger.published().cloned() {
             self.tell_own(&statement);
         }
-        self.tick(context);
+        self.on_time(context);
     }
 }
 
@@ -480,21 +485,24 @@ impl Handler<Command> for TrustStore {
         Ok(CommandOutcome {
             changed: handled.changed,
             key,
-            follows: follows(&handled.effects, &key),
+            follows: consequences(&handled.effects, &key),
         })
     }
 }
 
 /// Returns what these effects mean for keys other than `but`.
-pub fn follows(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
-    let of = |effect: &Effect| match effect {
+pub fn consequences(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
+    let consequence = |effect: &Effect| match effect {
         Effect::Trust { key, .. } if key != but => Some(Consequence {
             key: *key,
             lost: None,
             suspect: false,
         }),
         Effect::Distrust { key, reason } if key != but => {
-            let suspect = matches!(reason, Obstacle::SucceedsBarred(_) | Obstacle::RevokedBy(_));
+            let suspect = matches!(
+                reason,
+                DistrustReason::SucceedsBarred(_) | DistrustReason::RevokedBy(_)
+            );
             Some(Consequence {
                 key: *key,
                 lost: Some(reason.to_string()),
@@ -503,7 +511,7 @@ pub fn follows(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
         }
         _ => None,
     };
-    effects.iter().filter_map(of).collect()
+    effects.iter().filter_map(consequence).collect()
 }
 
 fn approving(key: VerifyingKey) -> (Fingerprint, Input) {
@@ -513,51 +521,32 @@ fn approving(key: VerifyingKey) -> (Fingerprint, Input) {
 impl Handler<TrustInput> for TrustStore {
     type Result = ();
 
-    fn handle(&mut self, heard: TrustInput, context: &mut Self::Context) {
-        let (from, input) = match heard {
-            // Each neighbour sends a copy. Copies must not use up the pace of their issuer.
-            TrustInput::Statement { bytes, .. } if self.ledger.core().holds(&bytes) => return,
-            TrustInput::Statement { from, bytes } => match SignedStatement::open(&bytes) {
-                Ok(statement) if !self.in_pace(statement.issuer()) => {
-                    return self.ask_later(from, statement.issuer(), context);
-                }
-                Ok(statement) => (
-                    Some(from),
-                    Input::Statement {
-                        from: Some(from),
-                        statement,
-                    },
-                ),
-                Err(error) => return self.refused(Some(from), &error),
-            },
+    fn handle(&mut self, input: TrustInput, context: &mut Self::Context) {
+        match input {
+            TrustInput::Statement { from, bytes } => self.statement(from, &bytes, context),
             TrustInput::Handovers {
                 from,
                 handovers,
                 statement,
             } => {
-                match (self.handovers(from, &handovers, context), statement) {
-                    (Err(error), _) => self.refused(Some(from), &error),
-                    (Ok(()), Some(bytes)) => {
-                        self.handle(TrustInput::Statement { from, bytes }, context)
-                    }
-                    (Ok(()), None) => {}
+                if let Err(error) = self.handovers(from, &handovers, context) {
+                    self.refused(Some(from), &error);
+                } else if let Some(bytes) = statement {
+                    self.statement(from, &bytes, context);
                 }
-                return;
             }
             TrustInput::Listed { from, serials } => {
                 let serials = serials
                     .into_iter()
                     .map(|Serial { issuer, serial }| (issuer, serial))
                     .collect();
-                (Some(from), Input::Listed { from, serials })
+                self.input_from(Some(from), Input::Listed { from, serials }, context);
             }
-            TrustInput::Announced { issuer, serial } => (None, Input::Announced { issuer, serial }),
-            TrustInput::LinkUp(key) => (None, Input::LinkUp(key)),
-            TrustInput::LinkDown(key) => (None, Input::LinkDown(key)),
-        };
-        let (_, refusal) = self.input(input, context);
-        if let Some(refusal) = refusal {
-            self.refused(from, &refusal);
+            TrustInput::Announced { issuer, serial } => {
+                self.input_from(None, Input::Announced { issuer, serial }, context)
+            }
+            TrustInput::LinkUp(key) => self.input_from(None, Input::LinkUp(key), context),
+            TrustInput::LinkDown(key) => self.input_from(None, Input::LinkDown(key), context),
         }
     }
 }
@@ -621,12 +610,4 @@ impl Handler<StopTrustStore> for TrustStore {
     fn handle(&mut self, _: StopTrustStore, context: &mut Self::Context) {
         context.stop();
     }
-}
-
-fn joined(names: &[Fingerprint]) -> String {
-    names
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_daemon::registry::{self, Viewpoint, view};
-use flotilla_daemon::status::{self, LinkReport};
+use flotilla_daemon::status::{self};
 use flotilla_daemon::work::queue;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
@@ -14,6 +14,7 @@ use flotilla_messages::{Datagram, DatagramKind, Presence};
 use flotilla_net::discovery::OwnState;
 use flotilla_net::link::{Admission, LinkId, SHUTTING_DOWN};
 use flotilla_net::membership::{self, Destination, Way};
+use flotilla_net::trust::TrustInput;
 use flotilla_net::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
 
 use super::network::Listener;
@@ -100,9 +101,10 @@ impl Daemon {
             registry: registry::RegistryCore::new(
                 hello.versions,
                 OwnState {
-                    jobs,
+                    slots: jobs,
                     ..OwnState::default()
                 },
+                0,
             ),
             status: status::StatusCore::new(own, hello.boot),
             links: BTreeMap::new(),
@@ -216,7 +218,11 @@ impl Daemon {
 
     fn announce(&mut self, room: &mut Room, to: Destination, kind: DatagramKind, interval: u16) {
         self.sequence += 1;
-        let OwnState { jobs, serial, .. } = self.registry.state();
+        let OwnState {
+            slots: jobs,
+            serial,
+            ..
+        } = self.registry.state();
         let presence = Presence {
             boot: self.pid as u64,
             sequence: self.sequence,
@@ -309,8 +315,7 @@ impl Daemon {
         if room.machine().listener.is_none() {
             return;
         }
-        let report =
-            |room: &mut Room, report| room.post(Step::Registry(registry::Input::Link(report)));
+
         for effect in effects(|out| self.status.handle(input, out)) {
             match effect {
                 Connect {
@@ -326,7 +331,7 @@ impl Daemon {
                 }
                 Send { link, message } => room.send(self.links[&link], News::Status(message)),
                 Close { link, reason } => room.close(self.links[&link], reason),
-                Statement { from, bytes } => {
+                Trust(TrustInput::Statement { from, bytes }) => {
                     match room
                         .statements
                         .iter()
@@ -345,9 +350,9 @@ impl Daemon {
                         ),
                     }
                 }
-                Handovers { .. } => unreachable!("no key is rotated"),
+                Trust(TrustInput::Handovers { .. }) => unreachable!("no key is rotated"),
                 Watch(..) => unreachable!("nobody watches"),
-                Listed { from, serials } => {
+                Trust(TrustInput::Listed { from, serials }) => {
                     let serials = serials
                         .into_iter()
                         .map(|listed| (listed.issuer, listed.serial))
@@ -363,25 +368,14 @@ impl Daemon {
                         room.send(self.links[&link], News::Status(message));
                     }
                 }
-                LinkUp(key) => room.post(Step::Trust(trust::Input::LinkUp(key))),
-                LinkDown(key) => room.post(Step::Trust(trust::Input::LinkDown(key))),
-                Linked {
-                    key,
-                    address,
-                    hello,
-                } => report(
-                    room,
-                    LinkReport::Linked {
-                        key,
-                        address,
-                        hello,
-                    },
-                ),
-                Failed { key, hopeless } => report(room, LinkReport::Failed { key, hopeless }),
-                Lost(key) => report(room, LinkReport::Lost(key)),
-                Shown { key, view } => report(room, LinkReport::Shown { key, view }),
-                Twin(twin) => report(room, LinkReport::Twin(twin)),
-                Load { key, load } => report(room, LinkReport::Load { key, load }),
+                Trust(TrustInput::LinkUp(key)) => room.post(Step::Trust(trust::Input::LinkUp(key))),
+                Trust(TrustInput::LinkDown(key)) => {
+                    room.post(Step::Trust(trust::Input::LinkDown(key)))
+                }
+                Report(report) => room.post(Step::Registry(registry::Input::Link(report))),
+                Trust(TrustInput::Announced { .. }) => {
+                    unreachable!("only the registry hears datagrams")
+                }
             }
         }
     }
@@ -416,7 +410,7 @@ impl Daemon {
                     room.post(Step::Queue(queue::Input::Distrusted(key)));
                 }
                 other => {
-                    if let Some(order) = TrustOrder::of(&other, &self.trust) {
+                    if let Some(order) = TrustOrder::from_effect(&other, &self.trust) {
                         room.post(Step::Status(status::Input::Order(order)));
                     }
                 }

@@ -12,6 +12,7 @@ use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_messages::{Fingerprint, Label, Presence};
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{self, Destination};
+use flotilla_net::trust::TrustInput;
 use flotilla_net::trust::{self, Decision, Policy, State, TrustOrder};
 
 /// An input of one of the cores.
@@ -59,7 +60,7 @@ impl Node {
             capacity: UdpSettings::default().capacity,
         };
         let own = OwnState {
-            jobs: 4,
+            slots: 4,
             serial: published.content().serial,
             pairing: false,
         };
@@ -74,7 +75,7 @@ impl Node {
                 now,
                 fastrand::Rng::with_seed(seed),
             ),
-            registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own).seeded(seed),
+            registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own, seed),
             trust,
             status: status::StatusCore::new(name, None),
             inputs: [
@@ -140,7 +141,11 @@ impl Node {
                 to, kind, interval, ..
             } => {
                 self.sequence += 1;
-                let OwnState { jobs, serial, .. } = self.registry.state();
+                let OwnState {
+                    slots: jobs,
+                    serial,
+                    ..
+                } = self.registry.state();
                 let presence = Presence {
                     boot: 1,
                     sequence: self.sequence,
@@ -181,17 +186,19 @@ impl Node {
 
     fn of_status(&mut self, effect: status::Effect) -> Option<Input> {
         use status::Effect;
-        let report = |report| Input::Registry(registry::Input::Link(report));
+
         Some(match effect {
-            Effect::Statement { bytes, .. } if self.trust.holds(&bytes) => return None,
-            Effect::Statement { from, bytes } => {
+            Effect::Trust(TrustInput::Statement { bytes, .. }) if self.trust.holds(&bytes) => {
+                return None;
+            }
+            Effect::Trust(TrustInput::Statement { from, bytes }) => {
                 let statement = SignedStatement::open(&bytes).ok()?;
                 Input::Trust(trust::Input::Statement {
                     from: Some(from),
                     statement,
                 })
             }
-            Effect::Listed { from, serials } => {
+            Effect::Trust(TrustInput::Listed { from, serials }) => {
                 let serials = serials
                     .iter()
                     .map(|listed| (listed.issuer, listed.serial))
@@ -211,28 +218,15 @@ impl Node {
                 }
                 return None;
             }
-            Effect::LinkUp(key) => Input::Trust(trust::Input::LinkUp(key)),
-            Effect::LinkDown(key) => Input::Trust(trust::Input::LinkDown(key)),
-            Effect::Linked {
-                key,
-                address,
-                hello,
-            } => report(LinkReport::Linked {
-                key,
-                address,
-                hello,
-            }),
-            Effect::Failed { key, hopeless } => report(LinkReport::Failed { key, hopeless }),
-            Effect::Lost(key) => report(LinkReport::Lost(key)),
-            Effect::Shown { key, view } => report(LinkReport::Shown { key, view }),
+            Effect::Trust(TrustInput::LinkUp(key)) => Input::Trust(trust::Input::LinkUp(key)),
+            Effect::Trust(TrustInput::LinkDown(key)) => Input::Trust(trust::Input::LinkDown(key)),
+            Effect::Report(LinkReport::Twin(_) | LinkReport::Load { .. }) => return None,
+            Effect::Report(report) => Input::Registry(registry::Input::Link(report)),
             Effect::Connect { .. } | Effect::Send { .. } | Effect::Close { .. } => {
                 self.outputs.push(Output::Link(effect));
                 return None;
             }
-            Effect::Handovers { .. }
-            | Effect::Twin(_)
-            | Effect::Watch(..)
-            | Effect::Load { .. } => {
+            Effect::Trust(_) | Effect::Watch(..) => {
                 return None;
             }
         })
@@ -250,7 +244,7 @@ impl Node {
             }
             Effect::Trust { key, .. } => self.decide(Decision::Trusted(key)),
             Effect::Distrust { key, .. } => self.decide(Decision::Distrusted(key)),
-            other => order(TrustOrder::of(&other, &self.trust)?),
+            other => order(TrustOrder::from_effect(&other, &self.trust)?),
         })
     }
 

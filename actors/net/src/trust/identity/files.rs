@@ -9,7 +9,12 @@ use flotilla_os::{Draft, WriteRoot};
 use rustix::fs::OFlags;
 use zeroize::Zeroizing;
 
-use super::error::HomeError;
+use super::HomeError;
+
+/// The mode of files that only the owner may read.
+pub const PRIVATE: u32 = 0o600;
+/// The mode of files that others may read.
+pub const PUBLIC: u32 = 0o644;
 
 /// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further by the umask.
 pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
@@ -113,8 +118,13 @@ pub fn open(path: &Path, follow: bool) -> Result<File, HomeError> {
     }
 }
 
-/// Reads an open file of at most `limit` bytes. The bytes are wiped when dropped, because they may be a private key.
-pub fn read(file: &File, path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, HomeError> {
+/// Reads a regular file of at most `limit` bytes; follows a symbolic link only if `follow` is true.
+pub fn read(path: &Path, follow: bool, limit: usize) -> Result<Zeroizing<Vec<u8>>, HomeError> {
+    read_open(&open(path, follow)?, path, limit)
+}
+
+/// Reads an open file. The bytes are wiped when dropped, because they may be a private key.
+fn read_open(file: &File, path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, HomeError> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(limit + 1));
     let read = file.take(limit as u64 + 1).read_to_end(&mut bytes);
     read.map_err(HomeError::io("read", path))?;
@@ -143,7 +153,7 @@ pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, Hom
             mode,
         });
     }
-    read(&file, path, limit)
+    read_open(&file, path, limit)
 }
 
 /// Writes a draft through to the disk, and calls `finish` to put it in its place.

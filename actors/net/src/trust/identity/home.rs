@@ -16,6 +16,8 @@
 //! | `trusted/<fingerprint>.handover` | the handover by which this key was replaced; two if it is disputed |
 //! | `barred/<fingerprint>` | a key revoked here; its PEM form if the key is known, otherwise empty |
 
+use std::error::Error;
+use std::fmt::Display;
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -26,15 +28,9 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::handover::{HANDOVER_SIZE, Handover, MAX_PRESENTED};
 use flotilla_messages::statement::{MAX_APPROVALS, MAX_BYTES, SignedStatement};
 
-use super::error::HomeError;
-use super::files;
-use super::key::{Identity, public_pem, read_public};
+use super::files::{PRIVATE, PUBLIC};
+use super::{HomeError, Identity, files, public_pem, read_public};
 use crate::trust::{State, TrustRecord};
-
-/// The mode of files that only the owner may read.
-const PRIVATE: u32 = 0o600;
-/// The mode of files that others may read.
-const PUBLIC: u32 = 0o644;
 
 /// A home directory, which may not exist yet.
 #[derive(Clone, Debug)]
@@ -140,15 +136,11 @@ impl Home {
             }
         }
         let key_file = self.key_file();
-        let created = if key_file.symlink_metadata().is_ok() {
-            false
-        } else {
-            files::create(
-                &key_file,
-                Identity::generate()?.to_pem().as_bytes(),
-                PRIVATE,
-            )?
-        };
+        let mut created = false;
+        if key_file.symlink_metadata().is_err() {
+            let pem = Identity::generate()?.to_pem();
+            created = files::create(&key_file, pem.as_bytes(), PRIVATE)?;
+        }
         // Reads the key back, because the file on disk counts: another setup may have created it.
         let identity = Identity::read(&key_file)?;
         self.write_public_key(&identity)?;
@@ -211,10 +203,13 @@ impl Home {
             Vec::new()
         };
         // An interrupted rotation leaves a handover to a key that was never saved. Nobody must learn of it.
-        while lineage
-            .pop_if(|last| last.successor() != identity.fingerprint())
-            .is_some()
-        {}
+        let leads_here = |handover: &Handover| handover.successor() == identity.fingerprint();
+        lineage.truncate(
+            lineage
+                .iter()
+                .rposition(leads_here)
+                .map_or(0, |last| last + 1),
+        );
         Ok(lineage)
     }
 
@@ -341,11 +336,15 @@ impl Home {
     /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it. Likewise when a
     /// handover is damaged: skipping it would bring the old key back.
     pub fn contents(&self, identity: &Identity) -> Result<Contents, HomeError> {
-        let mut contents = Contents {
-            state: State::default(),
-            warnings: Vec::new(),
+        let mut state = State {
+            lineage: self.lineage(identity)?,
+            ..State::default()
         };
-        contents.state.lineage = self.lineage(identity)?;
+        let mut warnings = Vec::new();
+        let mut ignore = |path: &Path, why: &dyn Display| {
+            warnings.push(format!("ignoring {}: {why}", path.display()))
+        };
+
         let trusted = self.root.join("trusted");
         for name in files::names(&trusted)? {
             let path = trusted.join(&name);
@@ -355,45 +354,38 @@ impl Home {
             match parts {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
-                Some((key, "pem")) => contents.state.approvals.push(approval(&path, key)?),
-                Some((_, "handover")) => contents.state.handovers.extend(handovers(&path)?),
+                Some((key, "pem")) => state.approvals.push(named_key(&path, key)?),
+                Some((_, "handover")) => state.handovers.extend(handovers(&path)?),
+                // A statement that is skipped can be fetched from its issuer again.
                 Some((issuer, "statement")) => match statement(&path, issuer) {
-                    Ok(statement) => contents.state.statements.push(statement),
-                    Err(why) => contents.warnings.push(why),
+                    Ok(statement) => state.statements.push(statement),
+                    Err(error) => ignore(&path, &error),
                 },
-                _ => {
-                    let why = "its name is not a fingerprint; add keys with `peerd approve`";
-                    contents
-                        .warnings
-                        .push(format!("ignoring {}: {why}", path.display()));
-                }
+                _ => ignore(
+                    &path,
+                    &"its name is not a fingerprint; add keys with `peerd approve`",
+                ),
             }
         }
-        if contents.state.approvals.len() > MAX_APPROVALS {
+        if state.approvals.len() > MAX_APPROVALS {
             return Err(HomeError::TooMany(trusted));
         }
+
         let barred = self.root.join("barred");
         for name in files::names(&barred)? {
             match exact(&name) {
-                Some(key) => contents.state.barred.push(key),
+                Some(key) => state.barred.push(key),
                 None if name.starts_with('.') => {}
-                None => {
-                    let path = barred.join(&name);
-                    contents.warnings.push(format!(
-                        "ignoring {}: its name is not a fingerprint",
-                        path.display()
-                    ));
-                }
+                None => ignore(&barred.join(&name), &"its name is not a fingerprint"),
             }
         }
-        Ok(contents)
+        Ok(Contents { state, warnings })
     }
 
     /// Returns the key that was revoked here under this fingerprint, if it was known then.
     pub fn barred_key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        read_public(&self.barred_file(name), false)
-            .ok()
-            .filter(|key| Fingerprint::of(key) == *name)
+        // The file is empty if the key was not known.
+        named_key(&self.barred_file(name), *name).ok()
     }
 
     /// Makes one change; it is on disk when this returns. The caller must hold the [`lock`](Self::lock).
@@ -409,10 +401,8 @@ impl Home {
             ),
             TrustRecord::NoApproval(key) => files::remove(&self.trusted_file(key)),
             TrustRecord::Bar(name) => {
-                let key = read_public(&self.trusted_file(name), false).ok();
-                let pem = key
-                    .filter(|key| Fingerprint::of(key) == *name)
-                    .map(|key| public_pem(&key));
+                // A key can be barred without ever having been approved.
+                let pem = named_key(&self.trusted_file(name), *name).map(|key| public_pem(&key));
                 files::replace(
                     &self.barred_file(name),
                     pem.unwrap_or_default().as_bytes(),
@@ -445,8 +435,8 @@ fn exact(name: &str) -> Option<Fingerprint> {
         .filter(|key: &Fingerprint| key.to_string() == name)
 }
 
-/// Reads an approval, `trusted/<fingerprint>.pem`.
-fn approval(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
+/// Reads a file that must hold the public key with this fingerprint.
+fn named_key(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, false)?;
     let found = Fingerprint::of(&key);
     if found == name {
@@ -459,29 +449,18 @@ fn approval(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
     }
 }
 
-/// Reads `trusted/<fingerprint>.statement`. The error is a line for the log: a skipped statement can be fetched from
-/// its issuer again.
-fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, String> {
-    let passed_over = |why: &dyn std::fmt::Display| format!("ignoring {}: {why}", path.display());
-    let file = files::open(path, false).map_err(|error| passed_over(&error))?;
-    let bytes = files::read(&file, path, MAX_BYTES).map_err(|error| passed_over(&error))?;
-    let statement = SignedStatement::open(&bytes).map_err(|error| passed_over(&error))?;
+/// Reads `trusted/<fingerprint>.statement`.
+fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, Box<dyn Error>> {
+    let statement = SignedStatement::open(&files::read(path, false, MAX_BYTES)?)?;
     if statement.issuer() != issuer {
-        return Err(passed_over(&format_args!(
-            "its issuer is {}",
-            statement.issuer()
-        )));
+        return Err(format!("its issuer is {}", statement.issuer()).into());
     }
     Ok(statement)
 }
 
 /// Reads a file of handovers.
 fn handovers(path: &Path) -> Result<Vec<Handover>, HomeError> {
-    let bytes = files::read(
-        &files::open(path, false)?,
-        path,
-        MAX_PRESENTED * HANDOVER_SIZE,
-    )?;
+    let bytes = files::read(path, false, MAX_PRESENTED * HANDOVER_SIZE)?;
     let handovers: Result<_, _> = bytes.chunks(HANDOVER_SIZE).map(Handover::open).collect();
     handovers.map_err(|error| HomeError::io("read", path)(std::io::Error::other(error)))
 }

@@ -1,27 +1,297 @@
 //! This machine's key, and its state of trust on disk.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `key` | [`Identity`]: the private key; reads and writes keys as PEM |
-//! | `home` | [`Home`]: the directory with the identity, approvals, bars and statements |
-//! | `running` | [`Claim`]: which daemon runs in a home directory, and where it listens |
-//! | `files` | atomic file operations: temporary name, fsync, rename |
-//! | `error` | [`HomeError`], [`NoPublicKey`] |
+//! A [`Home`] is the directory with the private key ([`Identity`]), approvals, bars and statements.
+//! A daemon holds a [`Claim`] to it while it runs. Every file is written under a temporary name and
+//! then renamed, so it is complete or absent whenever the machine stops.
 
 #![allow(
     clippy::disallowed_methods,
     reason = "the home is private, which this module checks"
 )]
 
-mod error;
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
+use ed25519_dalek::pkcs8::{
+    DecodePrivateKey, DecodePublicKey, EncodePrivateKey, EncodePublicKey, KeypairBytes,
+};
+use ed25519_dalek::{SigningKey, VerifyingKey};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::fingerprint::{KeyError, MIN_DIGITS_TO_APPROVE};
+use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, StatementError};
+use zeroize::Zeroizing;
+
 mod files;
 mod home;
-mod key;
 mod running;
 #[cfg(test)]
 mod tests;
 
-pub use error::{HomeError, NoPublicKey};
 pub use home::{Contents, Home, Lock};
-pub use key::{Identity, public_key, public_key_file};
 pub use running::{Claim, ClaimError, Ports};
+
+/// Maximum size of a key file in bytes: thirty times the size of a key, to allow for comments around it.
+const MAX_KEY_BYTES: usize = 4096;
+
+/// The private key of this machine. Wiped from memory when dropped.
+pub struct Identity {
+    key: SigningKey,
+}
+
+impl Identity {
+    /// Generates a new key from the system's randomness.
+    pub(crate) fn generate() -> Result<Self, HomeError> {
+        let mut secret = Zeroizing::new([0; 32]);
+        getrandom::fill(secret.as_mut_slice()).map_err(HomeError::Random)?;
+        Ok(Self {
+            key: SigningKey::from_bytes(&secret),
+        })
+    }
+
+    /// Returns the identity of both ends of a link to a worker. Its key is public and proves nothing: the stream is
+    /// private, and the process at its other end is trusted.
+    pub fn anonymous() -> Self {
+        Self {
+            key: SigningKey::from_bytes(b"flotilla: this key is no secret."),
+        }
+    }
+
+    /// Reads a private key file, which other users must not be able to read.
+    fn read(path: &Path) -> Result<Self, HomeError> {
+        let text = match files::read_private(path, MAX_KEY_BYTES) {
+            Err(error) if error.is_not_found() => {
+                return Err(HomeError::NoIdentity(path.to_owned()));
+            }
+            read => read?,
+        };
+        Self::from_pem(&text).ok_or_else(|| HomeError::NoPrivateKey(path.to_owned()))
+    }
+
+    /// Reads the text of a key file: an unencrypted Ed25519 private key in PKCS#8 PEM form. `None` for anything else.
+    pub fn from_pem(text: &[u8]) -> Option<Self> {
+        let pem = std::str::from_utf8(text).ok()?;
+        SigningKey::from_pkcs8_pem(pem).ok().map(|key| Self { key })
+    }
+
+    /// Returns the key in PKCS#8 PEM form without the public key (RFC 5958, version 1), which every openssl reads and
+    /// writes.
+    pub(crate) fn to_pem(&self) -> Zeroizing<String> {
+        let bytes = KeypairBytes {
+            secret_key: self.key.to_bytes(),
+            public_key: None,
+        };
+        // This encodes 48 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
+        bytes.to_pkcs8_pem(LineEnding::LF).unwrap_or_default()
+    }
+
+    /// Returns the private key, for signing.
+    pub fn signing_key(&self) -> &SigningKey {
+        &self.key
+    }
+
+    /// Returns the public key.
+    pub fn public_key(&self) -> VerifyingKey {
+        self.key.verifying_key()
+    }
+
+    /// Returns the fingerprint of the public key.
+    pub fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::of(&self.public_key())
+    }
+
+    /// Signs a statement of this machine.
+    ///
+    /// # Errors
+    /// [`HomeError::Statement`] when the issuer is another key, or when there are too many approvals.
+    pub fn sign(&self, statement: Statement) -> Result<SignedStatement, HomeError> {
+        Ok(statement.sign(&self.key)?)
+    }
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Identity({})", self.fingerprint())
+    }
+}
+
+/// Reads the file of another machine's public key: SubjectPublicKeyInfo in PEM form, as `openssl pkey -pubout` writes
+/// it.
+///
+/// # Errors
+/// [`HomeError`] when the file cannot be read, is larger than 4 KiB, or is anything else. A private key has an error of
+/// its own, and so has a file whose name contains the fingerprint of another key.
+pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
+    let key = read_public(path, true)?;
+    let found = Fingerprint::of(&key);
+    // People compare the name, not the content.
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_ascii_lowercase();
+    let is_other = |digits: &str| {
+        digits.len() >= MIN_DIGITS_TO_APPROVE && !found.to_string().starts_with(digits)
+    };
+    if name
+        .split(|char: char| !char.is_ascii_hexdigit())
+        .any(is_other)
+    {
+        return Err(HomeError::OtherKey {
+            path: path.to_owned(),
+            key: found,
+        });
+    }
+    Ok(key)
+}
+
+/// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is true. Files that we
+/// wrote ourselves are never links.
+fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
+    let text = files::read(path, follow, MAX_KEY_BYTES)?;
+    public_key(&text).map_err(|error| match error {
+        PublicKeyError::Private => HomeError::PrivateKeyGiven(path.to_owned()),
+        PublicKeyError::Other(why) => HomeError::NoPublicKey {
+            path: path.to_owned(),
+            why,
+        },
+    })
+}
+
+/// Parses the text of a public key file.
+///
+/// # Errors
+/// [`PublicKeyError`] for anything except the SubjectPublicKeyInfo of one Ed25519 key in PEM form.
+pub fn public_key(text: &[u8]) -> Result<VerifyingKey, PublicKeyError> {
+    let pem = std::str::from_utf8(text).map_err(|_| KeyError::Malformed)?;
+    if pem.contains("PRIVATE KEY-----") {
+        return Err(PublicKeyError::Private);
+    }
+    let key = VerifyingKey::from_public_key_pem(pem).map_err(|_| KeyError::Malformed)?;
+    if key.is_weak() {
+        Err(KeyError::Weak.into())
+    } else {
+        Ok(key)
+    }
+}
+
+/// Returns a public key as SubjectPublicKeyInfo in PEM form.
+fn public_pem(key: &VerifyingKey) -> String {
+    // This encodes 44 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
+    key.to_public_key_pem(LineEnding::LF).unwrap_or_default()
+}
+
+/// Why the home directory, or a key file that a user named, cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum HomeError {
+    /// The operating system reports an error.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    Io {
+        /// The operation that failed, as a verb.
+        doing: &'static str,
+        /// The file or directory that it was tried on.
+        path: PathBuf,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// There is no identity yet.
+    #[error("cannot read {}: there is no identity yet; create one with `peerd setup`", .0.display())]
+    NoIdentity(PathBuf),
+    /// The private key is accessible to other users.
+    #[error("cannot use {}: its mode {mode:04o} lets others read it; if nobody has, run `chmod 600` on it", path.display())]
+    Exposed {
+        /// The key file.
+        path: PathBuf,
+        /// The permission bits of the file.
+        mode: u32,
+    },
+    /// Other users can write to the directory, so they could add approvals or replace the key.
+    #[error("cannot use {}: its mode {mode:04o} lets others write to it; run `chmod go-w` on it", path.display())]
+    Writable {
+        /// The directory.
+        path: PathBuf,
+        /// The permission bits of the directory.
+        mode: u32,
+    },
+    /// The private key belongs to another user.
+    #[error("cannot use {}: it belongs to another user", .0.display())]
+    OtherOwner(PathBuf),
+    /// A symbolic link, a directory or a pipe.
+    #[error("cannot use {}: not a regular file", .0.display())]
+    NotAFile(PathBuf),
+    /// The file is larger than any valid one.
+    #[error("cannot use {}: it has more than {limit} bytes", path.display())]
+    TooLarge {
+        /// The file.
+        path: PathBuf,
+        /// Maximum size of such a file, in bytes.
+        limit: usize,
+    },
+    /// The identity file does not contain an unencrypted Ed25519 private key.
+    #[error("cannot use {}: not an unencrypted Ed25519 private key in PKCS#8 PEM form", .0.display())]
+    NoPrivateKey(PathBuf),
+    /// The file does not contain a valid public key.
+    #[error("cannot use {}: {why} in PEM form", path.display())]
+    NoPublicKey {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with the content.
+        why: KeyError,
+    },
+    /// The file contains a private key instead of a public one.
+    #[error("cannot use {}: this is a private key, which must stay with its owner; use the other machine's trusted/FINGERPRINT.pem", .0.display())]
+    PrivateKeyGiven(PathBuf),
+    /// The fingerprint in the file name is not the fingerprint of the key in the file.
+    #[error("cannot use {}: it holds the key {key}", path.display())]
+    OtherKey {
+        /// The file.
+        path: PathBuf,
+        /// The fingerprint of the key in the file.
+        key: Fingerprint,
+    },
+    /// The file for a daemon's ports has some other content.
+    #[error("cannot use {}: not written by a daemon: {why}", path.display())]
+    NoPorts {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with the content.
+        why: String,
+    },
+    /// There are more approvals than a statement can hold.
+    #[error("cannot use {}: it approves more than {MAX_APPROVALS} keys", .0.display())]
+    TooMany(PathBuf),
+    /// The statement cannot be signed.
+    #[error("cannot sign: {0}")]
+    Statement(#[from] StatementError),
+    /// The system provides no randomness for a key.
+    #[error("cannot create a key: {0}")]
+    Random(#[source] getrandom::Error),
+}
+
+/// Why a text is not a public key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PublicKeyError {
+    /// The text contains a private key, which its owner must keep secret.
+    #[error("a private key")]
+    Private,
+    /// The text is something else.
+    #[error(transparent)]
+    Other(#[from] KeyError),
+}
+
+impl HomeError {
+    /// Whether the error only says that a file does not exist.
+    fn is_not_found(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    }
+
+    /// Returns a closure for `map_err` that adds the operation and the path to a system error.
+    fn io(doing: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |source| Self::Io {
+            doing,
+            path,
+            source,
+        }
+    }
+}

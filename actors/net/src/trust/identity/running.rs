@@ -14,13 +14,11 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
-use super::error::HomeError;
-use super::files;
+use super::files::PUBLIC;
 use super::home::{Home, Lock};
+use super::{HomeError, files};
 use crate::Endpoint;
 
-/// The mode of files that others may read.
-const PUBLIC: u32 = 0o644;
 /// Maximum size of the ports file in bytes; four addresses take less.
 const MAX_BYTES: usize = 4096;
 
@@ -148,11 +146,8 @@ impl Home {
     pub fn running(&self, _lock: &Lock) -> Result<Option<u32>, HomeError> {
         let pid_file = self.pid_file();
         let file = match files::open(&pid_file, false) {
-            Ok(file) => file,
-            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
+            Err(error) if error.is_not_found() => return Ok(None),
+            opened => opened?,
         };
         match file.try_lock_shared() {
             Ok(()) => Ok(None),
@@ -192,14 +187,10 @@ impl Home {
     /// [`HomeError`] when the file cannot be read, or has a content that no daemon writes.
     pub fn ports(&self) -> Result<Option<Ports>, HomeError> {
         let path = self.ports_file();
-        let file = match files::open(&path, false) {
-            Ok(file) => file,
-            Err(HomeError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-                return Ok(None);
-            }
-            Err(error) => return Err(error),
+        let bytes = match files::read(&path, false, MAX_BYTES) {
+            Err(error) if error.is_not_found() => return Ok(None),
+            read => read?,
         };
-        let bytes = files::read(&file, &path, MAX_BYTES)?;
         match toml::from_slice(&bytes) {
             Ok(ports) => Ok(Some(ports)),
             Err(error) => Err(HomeError::NoPorts {
@@ -221,22 +212,21 @@ impl Claim {
     /// # Errors
     /// [`HomeError`] when the file cannot be written.
     pub fn publish(&self, ports: &Ports) -> Result<(), HomeError> {
-        let text = toml::to_string(ports).map_err(|error| {
-            HomeError::io("write", &self.ports_file)(io::Error::new(
-                io::ErrorKind::InvalidData,
-                error,
-            ))
-        })?;
+        let text = toml::to_string(ports)
+            .map_err(io::Error::other)
+            .map_err(HomeError::io("write", &self.ports_file))?;
         files::replace(&self.ports_file, text.as_bytes(), PUBLIC)
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        // The next daemon notices files that cannot be removed as stale.
-        let _ = fs::remove_file(&self.ports_file);
-        let _ = fs::remove_file(&self.socket);
-        let _ = fs::remove_file(&self.pid_file);
+        for path in [&self.ports_file, &self.socket, &self.pid_file] {
+            // The next daemon recognizes a file that stays as stale.
+            if let Err(error) = fs::remove_file(path) {
+                log::debug!("cannot remove {}: {error}", path.display());
+            }
+        }
     }
 }
 

@@ -11,8 +11,7 @@ use flotilla_messages::fingerprint::KeyError;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::statement::Statement;
 
-use super::key::public_pem;
-use super::*;
+use super::{public_pem, *};
 use crate::trust::TrustRecord;
 
 const NOW: u64 = 1_700_000_000;
@@ -263,7 +262,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
         if kind == "RSA" || kind == "P-256" {
             let older = output("openssl", &["pkey", "-in", &private, "-traditional"]).unwrap();
             let given = public_key(older.as_bytes());
-            assert_eq!(given, Err(NoPublicKey::Private), "{kind}: {older}");
+            assert_eq!(given, Err(PublicKeyError::Private), "{kind}: {older}");
         }
     }
     // A certificate is not a public key either, even if it contains one of the right kind.

@@ -5,13 +5,11 @@ use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::LIFETIME;
 use proptest::prelude::*;
 
-use super::core::{Input, TrustCore};
-use super::effect::{Effect, TrustRecord};
-use super::obstacle::Obstacle;
-use super::policy::Policy;
-use super::refusal::Refusal;
-use super::simulation::{Host, NOW, name, refusals, says, secret};
-use super::successors::MAX_REPLACED;
+use crate::trust::core::{Input, Policy, TrustCore};
+use crate::trust::effect::{Effect, Refusal, TrustRecord};
+use crate::trust::rotation::MAX_REPLACED;
+use crate::trust::simulation::{Host, NOW, name, refusals, says, secret};
+use crate::trust::standing::DistrustReason;
 
 fn relayed(from: u8, old: u8, new: u8) -> Input {
     Input::Handover {
@@ -66,7 +64,7 @@ fn no_serial_no_approval_and_no_time_brings_the_old_key_back() {
     rotate(&mut host, 1, 4);
     let refusal = Refusal::Withdrawn {
         key: name(1),
-        how: Obstacle::Replaced(name(4)),
+        how: DistrustReason::Replaced(name(4)),
     };
     assert_eq!(
         refusals(&host.statement(NOW, says(1, u64::MAX, NOW, &[7]))),
@@ -105,10 +103,10 @@ fn all_successors_of_a_disputed_or_revoked_key_are_shown_as_such() {
             .err()
     };
     for key in [4, 7] {
-        assert_eq!(why(&host, key), Some(Obstacle::Disputed(name(1))));
+        assert_eq!(why(&host, key), Some(DistrustReason::Disputed(name(1))));
     }
     host.hear(NOW, Input::Revoke(name(1)));
-    assert_eq!(why(&host, 7), Some(Obstacle::SucceedsBarred(name(1))));
+    assert_eq!(why(&host, 7), Some(DistrustReason::SucceedsBarred(name(1))));
     assert!(why(&host, 1).unwrap().is_replacement());
 }
 

@@ -1,0 +1,127 @@
+//! How busy this machine is: the slots that its own user has claimed, the tests of clients from other
+//! machines, and the system's load average.
+
+use std::collections::BTreeMap;
+
+use flotilla_messages::port::status::Load;
+use flotilla_net::link::LinkId;
+
+use crate::work::ClientLoad;
+
+/// The claims of this machine's runners; each lasts as long as the runner's link. Owner and guests
+/// together never use more slots than there are.
+#[derive(Debug)]
+pub struct Claims {
+    slots: u16,
+    by_link: BTreeMap<LinkId, u16>,
+}
+
+impl Claims {
+    /// Creates the claims of a machine with this many slots, none of them claimed.
+    pub fn new(slots: u16) -> Self {
+        Self {
+            slots,
+            by_link: BTreeMap::new(),
+        }
+    }
+
+    /// Replaces the claim of this link. Returns the number of slots granted, which is less than
+    /// `wanted` if not enough are free.
+    pub fn claim(&mut self, link: LinkId, wanted: u16) -> u16 {
+        self.release(link);
+        let granted = wanted.min(self.slots - self.claimed());
+        log::debug!("a runner claims {wanted} slots and gets {granted}");
+        self.by_link.insert(link, granted);
+        granted
+    }
+
+    /// Releases the claim of a link. Returns whether it had one.
+    pub fn release(&mut self, link: LinkId) -> bool {
+        self.by_link.remove(&link).is_some()
+    }
+
+    /// Returns the number of claimed slots, which is at most the number of slots.
+    pub fn claimed(&self) -> u16 {
+        self.by_link.values().sum()
+    }
+
+    /// Returns the load with these clients, and with this load average in hundredths.
+    pub fn load(&self, clients: ClientLoad, average: Option<u32>) -> Load {
+        Load {
+            running: clients.running,
+            claimed: self.claimed(),
+            waiting: clients.clients,
+            // Rounded down to tenths, because every change is sent to other daemons.
+            average: average.map(|average| average / 10 * 10),
+            draining: clients.draining,
+        }
+    }
+}
+
+/// Returns the one-minute load average in hundredths; `None` where the system does not provide it.
+#[allow(clippy::disallowed_methods, reason = "the file is the kernel's")]
+pub fn average() -> Option<u32> {
+    parse(&std::fs::read_to_string("/proc/loadavg").ok()?)
+}
+
+fn parse(text: &str) -> Option<u32> {
+    let average: f32 = text.split_ascii_whitespace().next()?.parse().ok()?;
+    // A cast from float to integer saturates.
+    Some((average * 100.0).round() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn the_first_number_is_the_average_of_a_minute() {
+        assert_eq!(parse("0.52 0.58 0.59 1/467 12345\n"), Some(52));
+        assert_eq!(parse(""), None);
+        assert_eq!(parse("x"), None);
+    }
+
+    #[test]
+    fn the_load_has_the_newest_numbers_and_a_rounded_average() {
+        let mut claims = Claims::new(8);
+        claims.claim(LinkId::Accepted(1), 6);
+        claims.claim(LinkId::Accepted(1), 3);
+        let clients = ClientLoad {
+            running: 4,
+            clients: 2,
+            draining: true,
+        };
+        let expected = Load {
+            running: 4,
+            claimed: 3,
+            waiting: 2,
+            average: Some(120),
+            draining: true,
+        };
+        assert_eq!(claims.load(clients, Some(129)), expected);
+    }
+
+    proptest! {
+        #[test]
+        fn never_more_is_claimed_than_there_is(slots in 0..20_u16, steps in prop::collection::vec((0..4_u64, 0..30_u16, any::<bool>()), 0..40)) {
+            let mut claims = Claims::new(slots);
+            for (link, wanted, release) in steps {
+                let link = LinkId::Accepted(link);
+                if release {
+                    claims.release(link);
+                } else {
+                    let granted = claims.claim(link, wanted);
+                    prop_assert!(granted <= wanted);
+                    prop_assert!(granted == wanted || claims.claimed() == slots, "what is free is given");
+                }
+                prop_assert!(claims.claimed() <= slots);
+            }
+            for link in 0..4 {
+                claims.release(LinkId::Accepted(link));
+            }
+            prop_assert_eq!(claims.claimed(), 0);
+        }
+    }
+}
