@@ -61,7 +61,7 @@ pub struct Presence {
     pub work_port: u16,
     /// The TCP port of the sender's Status port.
     pub status_port: u16,
-    /// A UDP port that the sender shares with no other process: unicast to the port shared by the peers of one host
+    /// A UDP port that the sender shares with no other process: unicast to the port shared by the peers of one machine
     /// reaches only one of them.
     pub unicast_port: u16,
     /// Number of tests the sender runs at a time.
@@ -113,7 +113,7 @@ impl Presence {
     pub fn sign(&self, kind: DatagramKind, key: &SigningKey) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(DATAGRAM_SIZE);
         bytes.extend(MAGIC);
-        bytes.extend([VERSION, code_of(kind)]);
+        bytes.extend([VERSION, kind_code(kind)]);
         bytes.extend(key.verifying_key().to_bytes());
         bytes.extend(self.boot.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
@@ -157,7 +157,7 @@ impl Datagram {
             at: MAGIC.len() + 1,
         };
         let [code] = reader.take();
-        let kind = kind_of(code).ok_or(DatagramError::Field("kind"))?;
+        let kind = kind_from_code(code).ok_or(DatagramError::Field("kind"))?;
         let issuer = reader.take();
         let presence = Presence {
             boot: u64::from_be_bytes(reader.take()),
@@ -213,7 +213,7 @@ fn check(presence: &Presence) -> Result<(), DatagramError> {
     }
 }
 
-fn code_of(kind: DatagramKind) -> u8 {
+fn kind_code(kind: DatagramKind) -> u8 {
     match kind {
         DatagramKind::Announce => 1,
         DatagramKind::Reply => 2,
@@ -221,7 +221,7 @@ fn code_of(kind: DatagramKind) -> u8 {
     }
 }
 
-fn kind_of(code: u8) -> Option<DatagramKind> {
+fn kind_from_code(code: u8) -> Option<DatagramKind> {
     match code {
         1 => Some(DatagramKind::Announce),
         2 => Some(DatagramKind::Reply),

@@ -8,9 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
 use crate::name::TestName;
-use crate::outcome::{Outcome, Output, Verdict};
+use crate::outcome::{Outcome, Output, Verdict, Warmth};
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
-use crate::warm::Warmth;
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
 /// conclusion; reporters only show them.
@@ -282,7 +281,7 @@ impl TestReport {
 pub enum Shortcut {
     /// The action cache of a Remote Execution server.
     Cached,
-    /// A [warm engine](crate::warm).
+    /// A [warm engine](crate::WarmRun).
     Warm,
 }
 

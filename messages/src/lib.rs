@@ -48,12 +48,11 @@ pub mod shell_words;
 pub mod statement;
 pub mod ticket;
 pub mod untrusted;
-pub mod warm;
 pub mod wire;
 
 pub use case::{
     Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
-    Supplied, TestCase, TestContent, Trial,
+    Supplied, TestCase, TestContent, Trial, WarmRun,
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
@@ -72,7 +71,7 @@ pub use listing::{
     Cases, Entry, ListCommand, ListOutput, ListRunner, Skip, SkippedTest, TestGroup, Unrunnable,
 };
 pub use name::TestName;
-pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict};
+pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};
 pub use pairing::{Label, MachineName};
 pub use progress::{Moment, Progress};
 pub use recipe::{Part, Recipe, RecipeError};
@@ -81,4 +80,3 @@ pub use run::{
     Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason, Summary,
 };
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
-pub use warm::{WarmRun, Warmth};

@@ -6,8 +6,6 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::warm::Warmth;
-
 /// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
 const SIGABRT: i32 = 6;
 
@@ -283,6 +281,15 @@ pub struct Output {
     /// Set if the test has passed in a warm engine, unless a check agreed with that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmth: Option<Warmth>,
+}
+
+/// How a warm engine was involved in an output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Warmth {
+    /// The output comes from a warm engine.
+    Warm,
+    /// The test passed in a warm engine, but not in the process that this output is from.
+    Refuted,
 }
 
 /// The maximum length of [`Output::left_behind`].

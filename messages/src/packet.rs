@@ -16,7 +16,7 @@ use crate::ExecSettings;
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::inputs::Digest;
 use crate::untrusted::{NAME, untrusted_text};
-use crate::wire::body;
+use crate::wire::{CborError, from_cbor, to_cbor};
 
 /// Domain separation: prevents a packet's signature from being valid for anything else signed by the same key.
 const DOMAIN: &[u8] = b"flotilla work packet v1\0";
@@ -173,7 +173,7 @@ pub enum PacketError {
     Signature,
     /// The signed bytes are not a [`WorkPacket`].
     #[error("a work packet that cannot be read: {0}")]
-    Body(String),
+    Body(#[from] CborError),
     /// Too many environment variables.
     #[error("a work packet with {0} variables, more than {MAX_VARIABLES}")]
     TooMany(usize),
@@ -204,7 +204,7 @@ impl WorkPacket {
     /// # Errors
     /// [`PacketError`] when the packet exceeds [`MAX_BYTES`].
     pub fn sign(&self, key: &SigningKey) -> Result<Vec<u8>, PacketError> {
-        let body = body::write(self).map_err(PacketError::Body)?;
+        let body = to_cbor(self)?;
         let signature = key.sign(&[DOMAIN, &body].concat());
         let bytes = [
             key.verifying_key().as_bytes().as_slice(),
@@ -238,7 +238,7 @@ impl SignedPacket {
         let key = key_from_bytes(key)?;
         key.verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
             .map_err(|_| PacketError::Signature)?;
-        let content: WorkPacket = body::read(body).map_err(PacketError::Body)?;
+        let content: WorkPacket = from_cbor(body)?;
         if content.env.len() > MAX_VARIABLES {
             return Err(PacketError::TooMany(content.env.len()));
         }
@@ -316,7 +316,7 @@ mod tests {
             SignedPacket::open(&bytes),
             Err(PacketError::Signature)
         ));
-        let body = body::write(&packet()).unwrap();
+        let body = to_cbor(&packet()).unwrap();
         let signature = key(1).sign(&[b"flotilla statement v1\0".as_slice(), &body].concat());
         let bytes = [
             key(1).verifying_key().as_bytes().as_slice(),

@@ -14,8 +14,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use super::digest::Digest;
-use super::{Reader, Truncated};
+use super::{Digest, Reader, Truncated};
 
 /// The maximum number of entries in a directory.
 pub const MAX_ENTRIES: usize = 65_536;

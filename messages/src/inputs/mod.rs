@@ -5,12 +5,16 @@
 //! are read, sizes are checked before anything is allocated, and [`survey()`] limits the size of the unfolded tree,
 //! because one small directory named a thousand times is a large tree.
 
-mod digest;
 mod directory;
 mod pack;
 mod survey;
 
-pub use digest::{Digest, DigestError, Hasher};
+use std::cmp::Ordering;
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
 pub use directory::{
     Directory, DirectoryEntry, DirectoryError, EntryKind, FileMode, MAX_DIRECTORY_SIZE,
     MAX_ENTRIES, MAX_NAME_SIZE, MAX_TARGET_SIZE, Name, NameError, Target, TargetError,
@@ -69,5 +73,127 @@ impl<'a> Reader<'a> {
     /// A big-endian number.
     fn u64(&mut self) -> Result<u64, Truncated> {
         self.array().map(u64::from_be_bytes)
+    }
+}
+
+/// Hexadecimal digits of a digest.
+const DIGITS: usize = 2 * Digest::SIZE;
+
+/// The BLAKE3 digest of a blob's bytes, by which the blob is named everywhere.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Digest(#[serde(with = "serde_bytes")] pub [u8; Self::SIZE]);
+
+/// A text that is not a digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a digest is 64 lower-case hexadecimal digits")]
+pub struct DigestError;
+
+impl Digest {
+    /// The size of a digest in bytes.
+    pub const SIZE: usize = 32;
+
+    /// The digest of these bytes.
+    pub fn of(bytes: &[u8]) -> Self {
+        Self(*blake3::hash(bytes).as_bytes())
+    }
+}
+
+/// The order of the bytes, without a call of `memcmp`: trees keep tens of thousands of digests in ordered maps.
+impl Ord for Digest {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let start = |digest: &Self| digest.0.first_chunk().copied().map(u64::from_be_bytes);
+        start(self)
+            .cmp(&start(other))
+            .then_with(|| self.0.cmp(&other.0))
+    }
+}
+
+impl PartialOrd for Digest {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Computes a digest incrementally.
+#[derive(Clone, Debug, Default)]
+pub struct Hasher(blake3::Hasher);
+
+impl Hasher {
+    /// A hasher that has read no bytes yet.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Appends bytes.
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    /// The digest of all bytes so far.
+    pub fn digest(&self) -> Digest {
+        Digest(*self.0.finalize().as_bytes())
+    }
+}
+
+impl fmt::Display for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+impl fmt::Debug for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl FromStr for Digest {
+    type Err = DigestError;
+
+    /// Accepts exactly what [`Display`](fmt::Display) writes, so that a digest has only one name on disk.
+    fn from_str(text: &str) -> Result<Self, DigestError> {
+        let value = |digit: u8| match digit {
+            b'0'..=b'9' => Ok(digit - b'0'),
+            b'a'..=b'f' => Ok(digit - b'a' + 10),
+            _ => Err(DigestError),
+        };
+        let digits: &[u8; DIGITS] = text.as_bytes().try_into().map_err(|_| DigestError)?;
+        let mut bytes = [0; Self::SIZE];
+        for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
+            *byte = (value(pair[0])? << 4) | value(pair[1])?;
+        }
+        Ok(Self(bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_is_blake3() {
+        let empty = "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262";
+        assert_eq!(Digest::of(b"").to_string(), empty);
+        assert_eq!(empty.parse(), Ok(Digest::of(b"")));
+    }
+
+    #[test]
+    fn a_digest_has_one_text() {
+        let text = Digest::of(b"x").to_string();
+        assert!(text.to_uppercase().parse::<Digest>().is_err());
+        assert!(text[1..].parse::<Digest>().is_err());
+        assert!(format!("{text}0").parse::<Digest>().is_err());
+        assert!("é".repeat(32).parse::<Digest>().is_err());
+    }
+
+    #[test]
+    fn bytes_in_pieces_have_the_digest_of_the_whole() {
+        let mut hasher = Hasher::new();
+        hasher.update(b"ab");
+        hasher.update(b"c");
+        assert_eq!(hasher.digest(), Digest::of(b"abc"));
     }
 }

@@ -18,8 +18,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::digest::Digest;
-use super::{Reader, Truncated};
+use super::{Digest, Reader, Truncated};
 
 /// The maximum size of an unpacked pack in bytes, including the headers of its parts.
 pub const MAX_PACK_SIZE: usize = 1 << 20;

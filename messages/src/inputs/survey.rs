@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::digest::Digest;
+use super::Digest;
 use super::directory::{Directory, DirectoryError, EntryKind};
 
 /// Limits on the unfolded tree: every occurrence of a directory or file counts, even if one blob represents them all.

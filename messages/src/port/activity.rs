@@ -40,7 +40,7 @@ pub struct Activity {
 /// Numbers of tests on one machine. Each attempt counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestTally {
-    /// Tests of clients that wait for a job slot.
+    /// Tests of clients that wait for a slot.
     pub queued: u32,
     /// Tests that are running.
     pub running: u32,
@@ -77,7 +77,7 @@ pub struct JobActivity {
     pub subject: Subject,
     /// How far the job is.
     pub stage: JobStage,
-    /// Its tests.
+    /// The job's tests.
     pub tests: TestTally,
 }
 
@@ -88,7 +88,7 @@ pub enum JobStage {
     Receiving,
     /// The workspace and the job process are being made ready.
     Preparing,
-    /// It takes tests.
+    /// The job takes tests.
     Working,
     /// What is left of it is being removed.
     Ending,
@@ -99,7 +99,7 @@ pub enum JobStage {
 pub struct RunProgress {
     /// What it tests.
     pub subject: Subject,
-    /// Its duration so far.
+    /// The duration of the run so far.
     pub seconds: u64,
     /// Number of its tests, once all are listed.
     pub total: Option<u64>,
@@ -107,7 +107,7 @@ pub struct RunProgress {
     pub finished: u64,
     /// Number of unexpected ones.
     pub unexpected: u64,
-    /// Its tests on its own machine.
+    /// The run's tests on its own machine.
     pub here: TestTally,
 }
 
@@ -131,7 +131,7 @@ pub struct Sample {
     pub rate: f32,
     /// Tests that are running.
     pub running: f32,
-    /// Tests that wait for a job slot.
+    /// Tests that wait for a slot.
     pub queued: f32,
 }
 

@@ -88,10 +88,10 @@ pub enum Question {
     UpdatePerformance {
         /// The peer's fingerprint.
         peer: Fingerprint,
-        /// Number of tests it finishes while one job slot of this machine finishes 1000.
+        /// Number of tests it finishes while one slot of this machine finishes 1000.
         permille: u32,
     },
-    /// Reserve this many job slots of this machine until this link ends; 0 releases them. Replaces an earlier claim.
+    /// Reserve this many slots of this machine until this link ends; 0 releases them. Replaces an earlier claim.
     ClaimSlots {
         /// Number of slots to reserve.
         slots: u16,
@@ -142,7 +142,7 @@ pub struct Exclusion {
 }
 
 impl Exclusion {
-    /// Returns that of a test; `None` if it may run beside any others. `isolated`: it gets a network namespace.
+    /// Returns what a test excludes; `None` if it may run beside any others. `isolated`: it gets a network namespace.
     pub fn of(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
         let max_heavy = case.heavy.then_some(max_heavy);
         let serial = case.serial && !isolated;
@@ -167,11 +167,11 @@ pub enum PairWith {
 /// A machine during pairing. Only its fingerprint identifies it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PairedMachine {
-    /// Its fingerprint; `None` if it has not been reached yet.
+    /// The peer's fingerprint; `None` if it has not been reached yet.
     pub key: Option<Fingerprint>,
     /// What it calls itself.
     pub name: Option<String>,
-    /// Its address, without a port.
+    /// The peer's address, without a port.
     pub address: String,
 }
 
@@ -295,7 +295,7 @@ pub struct Overview {
     pub pid: u32,
     /// The version of its software.
     pub software: String,
-    /// Its operating system and architecture.
+    /// The machine's operating system and architecture.
     pub platform: String,
     /// When it started, in seconds since 1970.
     pub since: u64,
@@ -303,7 +303,7 @@ pub struct Overview {
     pub jobs: u16,
     /// How busy it is.
     pub load: Load,
-    /// Its TCP ports.
+    /// The machine's TCP ports.
     pub ports: Vec<PortView>,
     /// Statistics of discovery; `None` if discovery is off.
     pub discovery: Option<HeardView>,
@@ -433,7 +433,7 @@ pub struct PeerView {
     pub link: LinkView,
     /// Why it cannot be used; `None` if it can be. Reads well after its name.
     pub obstacle: Option<String>,
-    /// Its speed as reported by runners, see [`Question::UpdatePerformance`].
+    /// The machine's speed as reported by runners, see [`Question::UpdatePerformance`].
     pub performance: Option<u32>,
     /// What it calls itself.
     pub name: Option<String>,

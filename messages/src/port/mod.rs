@@ -1,12 +1,8 @@
-//! The messages of the TCP ports after Hello, one file per port.
+//! The messages of the TCP ports after Hello.
 //!
-//! | file | port | between |
-//! |---|---|---|
-//! | `local` | Local | a runner or the `peerd` command, and the daemon of the same host |
-//! | `status` | Status | daemons: trust statements and load |
-//! | `work` | Work | a runner, and the daemon of a peer |
-//!
-//! `activity` has what both Local and Status say about the work of machines.
+//! On the [`local`] port, a runner or the `peerd` command talks to the daemon of its own machine. On the [`status`] port,
+//! daemons tell each other whom they trust and how busy they are. On the [`work`] port, a runner has its tests run by a
+//! peer. The first two both describe the work of machines as an [`activity`].
 //!
 //! Every list is paged or has a limit that its reader checks, because a message may come from a hostile program.
 

@@ -51,7 +51,7 @@ pub enum StatusMessage {
     Ping,
     /// The sender still runs.
     Pong,
-    /// The sender has a link to another daemon with the receiver's key, on this host.
+    /// The sender has a link to another daemon with the receiver's key, on the machine with this address.
     Twin(IpAddr),
     /// A message between machines that are being paired.
     Pairing(PairingMessage),
@@ -75,7 +75,7 @@ pub enum WatchMessage {
 pub struct Serial {
     /// The key that issued it.
     pub issuer: Fingerprint,
-    /// Its serial.
+    /// The serial of the statement.
     pub serial: u64,
 }
 
@@ -84,7 +84,7 @@ pub struct Serial {
 pub struct Load {
     /// Number of tests running now, for any client.
     pub running: u16,
-    /// Number of job slots claimed by the machine's own user.
+    /// Number of slots claimed by the machine's own user.
     pub claimed: u16,
     /// Number of clients that are served or wait.
     pub waiting: u16,

@@ -87,7 +87,7 @@ pub enum WorkMessage {
     Pack(Pack),
     /// Peer to client: from now on, accept this many leases at a time.
     Ready {
-        /// The peer's job slots, plus what a round trip needs.
+        /// The peer's slots, plus what a round trip needs.
         credit: u32,
     },
     /// Client to peer: run these tests, in this order.
@@ -131,12 +131,12 @@ pub enum WorkMessage {
     Share(Share),
 }
 
-/// Who uses the job slots of a peer.
+/// Who uses the slots of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
     /// Number of clients that are ready for tests, including this one. Each has an equal part of `slots`.
     pub clients: u16,
-    /// Number of job slots for all of them.
+    /// Number of slots for all of them.
     pub slots: u16,
     /// Whether the peer's own user runs tests too.
     pub local_run: bool,
@@ -195,7 +195,7 @@ pub enum RemoteEnding {
     Failed {
         /// FAIL or CRASH.
         outcome: Outcome,
-        /// The obstacle, as text for users.
+        /// The reason, as text for users.
         reason: String,
     },
     /// The client withdrew the lease, or the peer returns it after sending a credit of 0.
@@ -203,7 +203,7 @@ pub enum RemoteEnding {
     /// The peer could not run the test because of a local problem (full disk, no memory, exec format error): no
     /// verdict.
     Unable {
-        /// The obstacle, as text for users.
+        /// The reason, as text for users.
         reason: String,
     },
 }

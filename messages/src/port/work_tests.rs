@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::wire::body;
+use crate::wire::{from_cbor, to_cbor};
 use crate::{Captured, Exit, Expectation, Memory, Program};
 
 /// One message of each kind, and one news item of each kind.
@@ -142,9 +142,9 @@ fn each_message_has_the_bytes_of_protocol_version_1() {
     let lines: Vec<_> = VERSION_1.lines().collect();
     assert_eq!(lines.len(), messages.len());
     for (message, line) in messages.iter().zip(lines) {
-        let bytes = body::write(message).unwrap();
+        let bytes = to_cbor(message).unwrap();
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, line, "{message:?}");
-        assert_eq!(body::read::<WorkMessage>(&bytes).as_ref(), Ok(message));
+        assert_eq!(&from_cbor::<WorkMessage>(&bytes).unwrap(), message);
     }
 }

@@ -1,10 +1,10 @@
-//! The codec of all frames. Only this file uses `snap`, and only this file and `body` use `serde_cbor`.
+//! The codec of all frames. Only this file uses `snap`.
 
 use bytes::{Buf, BufMut, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::body::untrusted;
+use super::{CborError, from_cbor};
 
 /// Snappy unpacks at most 64 bytes from every 3, so a valid body is at most 22 times as large as its compressed form.
 const MAX_EXPANSION: usize = 22;
@@ -45,8 +45,11 @@ pub struct Codec {
 pub enum EncodeError {
     /// The message has no CBOR form.
     #[error("the message cannot be encoded: {0}")]
-    Cbor(String),
-    /// It is larger than the receiver would accept.
+    Cbor(#[from] CborError),
+    /// The message is too large for snappy.
+    #[error("the message cannot be encoded: {0}")]
+    Snappy(#[from] snap::Error),
+    /// The message is larger than the receiver would accept.
     #[error("the message has {size} bytes, more than the limit of {limit}")]
     TooLarge {
         /// The size in bytes.
@@ -75,7 +78,7 @@ pub enum DecodeError {
     Snappy(#[from] snap::Error),
     /// The body is not the CBOR form of a message.
     #[error("the frame holds no message: {0}")]
-    Cbor(String),
+    Cbor(#[from] CborError),
 }
 
 impl Codec {
@@ -102,12 +105,9 @@ impl Codec {
         out: &mut BytesMut,
     ) -> Result<(), EncodeError> {
         self.body.clear();
-        serde_cbor::to_writer(&mut self.body, message)
-            .map_err(|e| EncodeError::Cbor(e.to_string()))?;
+        serde_cbor::to_writer(&mut self.body, message).map_err(CborError)?;
         within(self.body.len(), self.limits.body)?;
-        let packed = snap::raw::Encoder::new()
-            .compress_vec(&self.body)
-            .map_err(|e| EncodeError::Cbor(e.to_string()))?;
+        let packed = snap::raw::Encoder::new().compress_vec(&self.body)?;
         let length = packed.len();
         within(length, self.limits.wire)?;
         out.reserve(LENGTH_SIZE + length);
@@ -142,6 +142,8 @@ impl Codec {
         let Some(packed) = input.get(LENGTH_SIZE..LENGTH_SIZE + length) else {
             return Ok(None);
         };
+        // The unpacked size is the sender's claim, and the buffer is made that large before anything is unpacked. A claim
+        // beyond what snappy can pack into this frame is refused, so that a few bytes cannot reserve megabytes.
         let size = snap::raw::decompress_len(packed)?;
         let limit = self.limits.body.min(MAX_EXPANSION * length + 64);
         if size > limit {
@@ -149,8 +151,7 @@ impl Codec {
         }
         self.body.resize(size, 0);
         let size = snap::raw::Decoder::new().decompress(packed, &mut self.body)?;
-        let message = serde_cbor::from_slice(&self.body[..size])
-            .map_err(|e| DecodeError::Cbor(untrusted(&e)))?;
+        let message = from_cbor(&self.body[..size])?;
         input.advance(LENGTH_SIZE + length);
         self.shrink();
         Ok(Some(message))

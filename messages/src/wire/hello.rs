@@ -80,16 +80,16 @@ pub struct Hello {
     pub versions: Versions,
     /// The version of its software.
     pub software: String,
-    /// Its operating system, as [`std::env::consts::OS`].
+    /// The sender's operating system, as [`std::env::consts::OS`].
     pub os: String,
-    /// Its processor architecture, as [`std::env::consts::ARCH`].
+    /// The sender's processor architecture, as [`std::env::consts::ARCH`].
     pub arch: String,
     /// Number of tests it runs at a time; 0 for a peer that only sends tests to others.
     pub jobs: u32,
     /// The [boot](crate::Presence::boot) of a daemon, which tells two daemons with one key apart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<u64>,
-    /// Its name; may be empty.
+    /// The sender's name; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// At the end that dialled: whether the link is for pairing.

@@ -1,9 +1,31 @@
 //! Frames on every TCP port: a big-endian u32 length, then snappy(CBOR(message)); and the messages common to all
 //! links.
 
-pub(crate) mod body;
 mod codec;
 mod hello;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::untrusted::{SHORT, untrusted_text};
+
 pub use codec::{Codec, DecodeError, EncodeError, Limits};
 pub use hello::{Greeting, Hello, Magic, Packet, Refused, SUPPORTED_VERSIONS, Versions};
+
+/// A message has no CBOR form, or bytes are not that of a message.
+///
+/// The words of serde may quote bytes of another machine ("unknown variant ..."). So they are shown sanitized, and the
+/// original is not offered as a source.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", untrusted_text(.0.to_string(), SHORT))]
+pub struct CborError(serde_cbor::Error);
+
+/// Encodes a message without a frame and without compression, as it is signed.
+pub(crate) fn to_cbor<T: Serialize>(message: &T) -> Result<Vec<u8>, CborError> {
+    serde_cbor::to_vec(message).map_err(CborError)
+}
+
+/// Decodes a message from all of these bytes. The caller must have limited their size.
+pub(crate) fn from_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CborError> {
+    serde_cbor::from_slice(bytes).map_err(CborError)
+}

@@ -1,5 +1,5 @@
 //! A process that serves a slot for many tests: a [fork server](super::ForkServer), or a
-//! [warm engine](flotilla_messages::warm).
+//! [warm engine](flotilla_messages::WarmRun).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,9 +12,9 @@ use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, SystemTime};
 
+use flotilla_messages::case::warm_answer;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::warm::answer;
-use flotilla_messages::{Captured, Exit, Memory, Output, Warmth};
+use flotilla_messages::{Captured, Exit, Output, Warmth};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::launch::{Launch, Launcher};
@@ -146,7 +146,7 @@ impl Worker {
             Stream::new(err, limits.cap, &mut long_err),
         ];
         let age = || clock.now().saturating_duration_since(begun);
-        while answer(streams[0].whole()?, number).is_none() {
+        while warm_answer(streams[0].whole()?, number).is_none() {
             let rest = limits.timeout.checked_sub(age())?;
             let ready = wait(engine.socket.as_fd(), switch, &streams, Some(rest)).ok()?;
             if ready.switch && switch.stage() > StopStage::Run {
@@ -176,18 +176,15 @@ impl Worker {
             &mut streams,
             &mut self.buffer,
         );
-        let (stdout, code) = answer(streams[0].whole()?, number)?;
+        let (stdout, code) = warm_answer(streams[0].whole()?, number)?;
         Some(Output {
             exit: Exit::Code(code),
-            timed_out: false,
             stdout: Captured::whole(stdout),
             stderr: Captured::whole(streams[1].whole()?),
             duration,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
             started: Some(started),
-            cached: false,
             warmth: Some(Warmth::Warm),
+            ..Output::default()
         })
     }
 }

@@ -243,7 +243,7 @@ prop_compose! {
         let left_behind = Vec::from_iter(left.map(|name| LeftBehind { name, pid: 7 }));
         let memory = Memory { max_rss, max_vms };
         let started = started.map(|since| SystemTime::UNIX_EPOCH + since);
-        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, cached: false, warmth: None }
+        Output { exit, timed_out, stdout, stderr, duration, memory, left_behind, started, ..Output::default() }
     }
 }
 
