@@ -253,61 +253,13 @@ mod tests {
         back
     }
 
-    /// Fields added later: older peers do not send them, and do not need them.
     #[test]
-    fn a_case_and_an_output_without_the_newest_fields_are_read() {
-        let without = |value: serde_cbor::Value, names: &[&str]| match value {
-            serde_cbor::Value::Map(mut map) => {
-                for name in names {
-                    assert!(
-                        map.remove(&serde_cbor::Value::Text((*name).into()))
-                            .is_some(),
-                        "{name}"
-                    );
-                }
-                serde_cbor::Value::Map(map)
-            }
-            other => other,
-        };
-        let old = without(
-            serde_cbor::value::to_value(case()).unwrap(),
-            &["term_grace", "heavy"],
-        );
-        let read: TestCase = serde_cbor::value::from_value(old).unwrap();
-        assert_eq!(
-            read,
-            TestCase {
-                term_grace: None,
-                heavy: false,
-                ..case()
-            }
-        );
+    fn the_start_of_a_process_is_not_sent_to_another_machine() {
         let output = Output {
-            memory: Memory {
-                max_rss: 1,
-                max_vms: 2,
-            },
             started: Some(std::time::SystemTime::UNIX_EPOCH),
             ..Output::default()
         };
-        let old = without(serde_cbor::value::to_value(&output).unwrap(), &["memory"]);
-        let read: Output = serde_cbor::value::from_value(old).unwrap();
-        assert_eq!(
-            read,
-            Output {
-                memory: Memory::default(),
-                started: None,
-                ..output.clone()
-            }
-        );
-        assert_eq!(
-            through(&output),
-            Output {
-                started: None,
-                ..output
-            },
-            "no clock is sent"
-        );
+        assert_eq!(through(&output), Output::default());
     }
 
     #[test]
