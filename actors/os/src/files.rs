@@ -53,6 +53,12 @@ impl From<&Metadata> for FileStamp {
 #[derive(Debug)]
 pub struct Directory(OwnedFd);
 
+impl From<File> for Directory {
+    fn from(opened: File) -> Self {
+        Self(opened.into())
+    }
+}
+
 impl Directory {
     /// Opens a directory, following links.
     ///

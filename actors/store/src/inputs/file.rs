@@ -2,13 +2,10 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
-use std::os::fd::BorrowedFd;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use flotilla_messages::inputs::{Digest, Hasher};
-use flotilla_os::nanoseconds;
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
+use flotilla_os::files::{Directory, FileStamp, open_unfollowed};
 
 use super::error::ScanError;
 
@@ -19,89 +16,43 @@ pub(super) const BUFFER: usize = 128 << 10;
 /// The maximum size in bytes of files whose content is kept.
 pub(super) const SMALL: u64 = 64 << 10;
 
-/// The values by which a change of a file is detected without reading it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stat {
-    pub dev: u64,
-    pub ino: u64,
-    pub size: u64,
-    /// The last change of the content, in nanoseconds since the epoch. Anybody may set it.
-    pub mtime: i64,
-    /// The last change of anything, in nanoseconds since the epoch. Nobody can set it.
-    pub ctime: i64,
-    pub mode: u32,
-}
-
-impl Stat {
-    pub(super) fn of(meta: &Metadata) -> Self {
-        Self {
-            dev: meta.dev(),
-            ino: meta.ino(),
-            size: meta.size(),
-            mtime: nanoseconds(meta.mtime(), meta.mtime_nsec()),
-            ctime: nanoseconds(meta.ctime(), meta.ctime_nsec()),
-            mode: meta.mode(),
-        }
-    }
-
-    /// Returns `None` if it is no regular file.
-    #[allow(
-        clippy::unnecessary_cast,
-        reason = "the types of these fields differ between architectures"
-    )]
-    fn of_regular(stat: &rustix::fs::Stat) -> Option<Self> {
-        (FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile).then(|| Self {
-            dev: stat.st_dev as u64,
-            ino: stat.st_ino as u64,
-            size: stat.st_size as u64,
-            mtime: nanoseconds(stat.st_mtime as i64, stat.st_mtime_nsec as i64),
-            ctime: nanoseconds(stat.st_ctime as i64, stat.st_ctime_nsec as i64),
-            mode: stat.st_mode as u32,
-        })
-    }
-}
-
 /// Where a file is. In an open directory, the kernel need not walk the whole path again for each file.
 #[derive(Clone, Copy)]
 pub(super) struct Location<'a> {
-    pub directory: BorrowedFd<'a>,
-    /// The path from that directory.
+    pub directory: Option<&'a Directory>,
+    /// The path from that directory, or else from the working directory.
     pub name: &'a Path,
     /// The whole path, for errors.
     pub path: &'a Path,
 }
 
 impl<'a> Location<'a> {
-    pub(super) fn of(path: &'a Path) -> Self {
+    pub(super) fn new(path: &'a Path) -> Self {
         Self {
-            directory: CWD,
+            directory: None,
             name: path,
             path,
         }
     }
 
-    /// Returns the metadata if it is a regular file. A link is not followed.
-    pub(super) fn stat(self) -> io::Result<Option<Stat>> {
-        Ok(Stat::of_regular(&rustix::fs::statat(
-            self.directory,
-            self.name,
-            AtFlags::SYMLINK_NOFOLLOW,
-        )?))
+    /// Returns the stamp if it is a regular file. A link is not followed.
+    pub(super) fn stat(self) -> io::Result<Option<FileStamp>> {
+        match self.directory {
+            Some(directory) => directory.stamp(self.name),
+            None => Ok(regular_stamp(&self.name.symlink_metadata()?)),
+        }
     }
 
     fn open(self) -> io::Result<File> {
-        let flags =
-            OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-        Ok(rustix::io::retry_on_intr(|| {
-            rustix::fs::openat(self.directory, self.name, flags, Mode::empty())
-        })?
-        .into())
+        match self.directory {
+            Some(directory) => directory.open_file(self.name),
+            None => open_unfollowed(self.name),
+        }
     }
 }
 
-/// Opens a file without following a link, and without waiting for the writer of a pipe.
-pub(super) fn open(path: &Path) -> io::Result<File> {
-    Location::of(path).open()
+fn regular_stamp(file: &Metadata) -> Option<FileStamp> {
+    file.is_file().then(|| file.into())
 }
 
 /// A file that was read.
@@ -109,7 +60,7 @@ pub(super) struct Content {
     /// The digest of its content.
     pub(super) digest: Digest,
     /// The file's metadata, which did not change while it was read.
-    pub(super) stat: Stat,
+    pub(super) stat: FileStamp,
     /// Whether the file is small, and the buffer begins with all of it.
     pub(super) is_in_buffer: bool,
 }
@@ -128,7 +79,7 @@ fn digest_watched(
     let path = location.path;
     let mut attempt = || -> io::Result<Option<Content>> {
         let mut file = location.open()?;
-        let Some(before) = Stat::of_regular(&rustix::fs::fstat(&file)?) else {
+        let Some(before) = regular_stamp(&file.metadata()?) else {
             return Ok(None);
         };
         let mut hasher = Hasher::new();
@@ -152,7 +103,7 @@ fn digest_watched(
                 break;
             }
         }
-        let after = Stat::of_regular(&rustix::fs::fstat(&file)?);
+        let after = regular_stamp(&file.metadata()?);
         // Some file systems return less than was asked for: the buffer then has only the last piece.
         let is_in_buffer = size <= SMALL && last as u64 == size;
         Ok(
@@ -194,7 +145,7 @@ mod tests {
             fs::write(&path, vec![b'x'; 3 * BUFFER]).unwrap();
             let mut left = changes;
             let mut reads = 0;
-            let result = digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
+            let result = digest_watched(Location::new(&path), &mut vec![0; BUFFER], || {
                 reads += 1;
                 // Once per attempt: the fourth read of each attempt finds more than was there.
                 if left > 0 && reads % 4 == 1 {
@@ -232,12 +183,18 @@ mod tests {
             fs::write(&path, vec![b'x'; 2 * BUFFER]).unwrap();
             let mut changed = false;
             let Content { digest, .. } =
-                digest_watched(Location::of(&path), &mut vec![0; BUFFER], || {
+                digest_watched(Location::new(&path), &mut vec![0; BUFFER], || {
                     if !changed {
                         changed = true;
                         // Repeat until the metadata differs: the steps of file times are milliseconds long.
-                        let before = fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap();
-                        while fs::metadata(&path).map(|meta| Stat::of(&meta)).unwrap() == before {
+                        let before = fs::metadata(&path)
+                            .map(|meta| FileStamp::from(&meta))
+                            .unwrap();
+                        while fs::metadata(&path)
+                            .map(|meta| FileStamp::from(&meta))
+                            .unwrap()
+                            == before
+                        {
                             change(shrink);
                         }
                     }

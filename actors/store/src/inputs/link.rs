@@ -2,7 +2,6 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Component, Path};
 
 use flotilla_messages::inputs::Target;
@@ -16,7 +15,7 @@ use super::error::ScanError;
 pub(super) fn target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanError> {
     let text = fs::read_link(path).map_err(ScanError::io(path))?;
     let depth = place.components().count().saturating_sub(1);
-    if let Ok(target) = Target::new(text.as_os_str().as_bytes())
+    if let Ok(target) = Target::new(text.as_os_str().as_encoded_bytes())
         && target.climbs() <= depth
     {
         return Ok(target);
@@ -48,7 +47,7 @@ fn relative(from: &Path, to: &Path) -> Vec<u8> {
     if path.is_empty() {
         b".".to_vec()
     } else {
-        path.into_vec()
+        path.into_encoded_bytes()
     }
 }
 

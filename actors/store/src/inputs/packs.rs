@@ -8,7 +8,6 @@ use std::vec;
 use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Packer};
 
 use super::error::SendError;
-use super::file;
 use super::tree::Tree;
 
 /// An iterator over packs that contain all requested blobs, each once. Each step reads files and compresses up to 1
@@ -133,9 +132,11 @@ impl<'a> Packs<'a> {
                 Some(bytes) => kept(bytes),
                 None => {
                     let path = source.path.clone();
-                    let file = file::open(&path).map_err(|source| SendError::Io {
-                        path: path.clone(),
-                        source,
+                    let file = flotilla_os::files::open_unfollowed(&path).map_err(|source| {
+                        SendError::Io {
+                            path: path.clone(),
+                            source,
+                        }
                     })?;
                     (
                         PackContent::File(file),

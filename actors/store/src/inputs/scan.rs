@@ -6,9 +6,9 @@ use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_os::ReadRoot;
+use flotilla_os::files::FileStamp;
 
 use super::error::ScanError;
-use super::file::Stat;
 use super::stat_cache::{StatCache, StatRecord, today};
 use super::tree::{Builder, Counts, Source, Tree};
 use super::unsent::UnsentInputs;
@@ -81,7 +81,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .withheld
         .iter()
         .flat_map(fs::metadata)
-        .map(|meta| Stat::of(&meta))
+        .map(|meta| FileStamp::from(&meta))
         .collect();
 
     let mut leaves = Vec::new();
@@ -173,13 +173,13 @@ fn linked(links: Vec<PathBuf>, files: &[ScannedFile]) -> Vec<ScannedFile> {
     }
     let by_inode: HashMap<_, _> = files
         .iter()
-        .map(|file| ((file.stat.dev, file.stat.ino), file))
+        .map(|file| ((file.stat.device, file.stat.inode), file))
         .collect();
     let follow = |path: PathBuf| {
-        let Stat { dev, ino, .. } = Stat::of(&fs::metadata(&path).ok()?);
+        let FileStamp { device, inode, .. } = FileStamp::from(&fs::metadata(&path).ok()?);
         Some(ScannedFile {
             path,
-            ..**by_inode.get(&(dev, ino))?
+            ..**by_inode.get(&(device, inode))?
         })
     };
     links.into_iter().filter_map(follow).collect()

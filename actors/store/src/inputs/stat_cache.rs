@@ -11,8 +11,6 @@ use flotilla_os::files::{FileStamp, FileSystem};
 use flotilla_os::sealed::{self, Magic};
 use flotilla_os::unix_nanos;
 
-use super::file::Stat;
-
 const MAGIC: Magic = *b"FLSTAT\0\x01";
 /// The size in bytes from which a file gets an entry. Ten thousand tests are read in a tenth of a second.
 const LARGE: u64 = 1 << 20;
@@ -40,7 +38,7 @@ pub struct SaveError {
 /// The digest of a file, with the metadata for which it is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct StatRecord {
-    pub stat: Stat,
+    pub stat: FileStamp,
     pub digest: Digest,
     /// The day when the entry was last used, in days since the epoch.
     pub day: u32,
@@ -99,10 +97,10 @@ impl StatCache {
     }
 
     /// Returns the digest of a file, if the file has not changed since.
-    pub(super) fn get(&self, stat: &Stat) -> Option<Digest> {
+    pub(super) fn get(&self, stat: &FileStamp) -> Option<Digest> {
         let at = self
             .records
-            .binary_search_by_key(&(stat.dev, stat.ino), StatRecord::key)
+            .binary_search_by_key(&(stat.device, stat.inode), StatRecord::key)
             .ok()?;
         let record = self.records.get(at)?;
         (record.stat == *stat).then_some(record.digest)
@@ -124,27 +122,15 @@ impl StatCache {
 
 impl StatRecord {
     fn key(&self) -> (u64, u64) {
-        (self.stat.dev, self.stat.ino)
+        (self.stat.device, self.stat.inode)
     }
 }
 
 /// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
 /// reading it began.
-pub(super) fn may_keep(path: &Path, stat: &Stat, began: i64) -> bool {
+pub(super) fn may_keep(path: &Path, stat: &FileStamp, began: i64) -> bool {
     stat.size >= LARGE
-        && FileSystem::at(path).is_some_and(|system| {
-            system.shows_changes(
-                &FileStamp {
-                    device: stat.dev,
-                    inode: stat.ino,
-                    size: stat.size,
-                    modified: stat.mtime,
-                    changed: stat.ctime,
-                    mode: stat.mode,
-                },
-                began,
-            )
-        })
+        && FileSystem::at(path).is_some_and(|system| system.shows_changes(stat, began))
 }
 
 /// Returns the number of days since the epoch.
@@ -153,16 +139,22 @@ pub(super) fn today() -> u32 {
 }
 
 fn write(record: &StatRecord) -> [u8; RECORD] {
-    let Stat {
-        dev,
-        ino,
+    let FileStamp {
+        device,
+        inode,
         size,
-        mtime,
-        ctime,
+        modified,
+        changed,
         mode,
     } = record.stat;
     let mut bytes = [0; RECORD];
-    let numbers = [dev, ino, size, mtime.cast_unsigned(), ctime.cast_unsigned()];
+    let numbers = [
+        device,
+        inode,
+        size,
+        modified.cast_unsigned(),
+        changed.cast_unsigned(),
+    ];
     let numbers = numbers.map(u64::to_be_bytes);
     let mut rest = &mut bytes[..];
     for part in [
@@ -181,18 +173,18 @@ fn write(record: &StatRecord) -> [u8; RECORD] {
 fn read(mut bytes: &[u8]) -> Option<StatRecord> {
     let body = &mut bytes;
     let mut number = || sealed::array(body).map(u64::from_be_bytes);
-    let [dev, ino, size] = [number()?, number()?, number()?];
-    let [mtime, ctime] = [number()?.cast_signed(), number()?.cast_signed()];
+    let [device, inode, size] = [number()?, number()?, number()?];
+    let [modified, changed] = [number()?.cast_signed(), number()?.cast_signed()];
     let mode = u32::from_be_bytes(sealed::array(body)?);
     let day = u32::from_be_bytes(sealed::array(body)?);
     let digest = Digest(sealed::array(body)?);
     Some(StatRecord {
-        stat: Stat {
-            dev,
-            ino,
+        stat: FileStamp {
+            device,
+            inode,
             size,
-            mtime,
-            ctime,
+            modified,
+            changed,
             mode,
         },
         digest,
@@ -206,21 +198,21 @@ mod tests {
 
     const SECOND: i64 = 1_000_000_000;
 
-    fn stat(ino: u64) -> Stat {
-        Stat {
-            dev: 1,
-            ino,
+    fn stat(inode: u64) -> FileStamp {
+        FileStamp {
+            device: 1,
+            inode,
             size: 3,
-            mtime: 10 * SECOND,
-            ctime: 10 * SECOND,
+            modified: 10 * SECOND,
+            changed: 10 * SECOND,
             mode: 0o100_644,
         }
     }
 
-    fn record(ino: u64, day: u32) -> StatRecord {
+    fn record(inode: u64, day: u32) -> StatRecord {
         StatRecord {
-            stat: stat(ino),
-            digest: Digest([ino as u8; 32]),
+            stat: stat(inode),
+            digest: Digest([inode as u8; 32]),
             day,
         }
     }
@@ -231,17 +223,20 @@ mod tests {
         cache.absorb(vec![record(1, today()), record(2, today())]);
         assert_eq!(cache.get(&stat(1)), Some(Digest([1; 32])));
         for other in [
-            Stat { dev: 2, ..stat(1) },
-            Stat { size: 4, ..stat(1) },
-            Stat {
-                mtime: 1,
+            FileStamp {
+                device: 2,
                 ..stat(1)
             },
-            Stat {
-                ctime: 1,
+            FileStamp { size: 4, ..stat(1) },
+            FileStamp {
+                modified: 1,
                 ..stat(1)
             },
-            Stat {
+            FileStamp {
+                changed: 1,
+                ..stat(1)
+            },
+            FileStamp {
                 mode: 0o100_755,
                 ..stat(1)
             },

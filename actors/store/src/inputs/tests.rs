@@ -299,7 +299,8 @@ fn a_small_file_is_read_whatever_the_cache_says() {
     let first = scan(&selection, &mut cache).unwrap();
     assert_eq!((first.counts.read, cache.len()), (1, 0));
 
-    let stat = file::Stat::of(&fs::symlink_metadata(files.path("small")).unwrap());
+    let stat =
+        flotilla_os::files::FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
     cache.absorb(vec![stat_cache::StatRecord {
         stat,
         digest: Digest::of(b"stale"),
@@ -311,7 +312,7 @@ fn a_small_file_is_read_whatever_the_cache_says() {
 #[test]
 fn a_large_old_file_is_read_once_where_times_are_reliable() {
     let source = which::which("bash").unwrap_or_default();
-    let stat = fs::metadata(&source).map(|meta| file::Stat::of(&meta));
+    let stat = fs::metadata(&source).map(|meta| flotilla_os::files::FileStamp::from(&meta));
     if !stat.is_ok_and(|stat| stat_cache::may_keep(&source, &stat, flotilla_os::unix_nanos())) {
         return flotilla_messages::for_tests::skipped(
             "a large bash on a file system with reliable times",

@@ -1,14 +1,12 @@
 //! The Merkle tree of a selection.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use bytes::Bytes;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
 use flotilla_messages::port::work::LARGE_BLOB;
-use flotilla_os::ReadRoot;
+use flotilla_os::{ReadRoot, os_string};
 
 use super::error::ScanError;
 use super::unsent::UnsentInputs;
@@ -144,9 +142,7 @@ impl Builder {
             {
                 Growing::Leaf(there) if *there == leaf => {}
                 _ => {
-                    return Err(ScanError::Conflict(
-                        place.join(OsStr::from_bytes(name.as_bytes())),
-                    ));
+                    return Err(ScanError::Conflict(place.join(os_string(name.as_bytes()))));
                 }
             }
         }
@@ -170,7 +166,7 @@ impl Builder {
             let node = match growing {
                 Growing::Leaf(node) => node,
                 Growing::Directory(inner) => {
-                    let place = place.join(OsStr::from_bytes(name.as_bytes()));
+                    let place = place.join(os_string(name.as_bytes()));
                     EntryKind::Directory {
                         digest: inner.fold(&place, blobs)?,
                     }
@@ -194,7 +190,7 @@ fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
     let name = |component| match component {
         Component::Normal(name) => {
             Some(
-                Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
+                Name::new(name.as_encoded_bytes()).map_err(|source| ScanError::Name {
                     path: place.to_owned(),
                     source,
                 }),

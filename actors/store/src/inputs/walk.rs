@@ -3,8 +3,6 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, FileType};
 use std::io;
-use std::os::fd::AsFd;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,11 +11,12 @@ use std::sync::{Mutex, PoisonError};
 use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
 use flotilla_messages::inputs::{EntryKind, FileMode, Name};
+use flotilla_os::files::{Directory, FileStamp};
 use flotilla_os::{ReadRoot, unix_nanos};
 use rayon::Scope;
 
 use super::error::ScanError;
-use super::file::{self, BUFFER, Content, Location, Stat};
+use super::file::{self, BUFFER, Content, Location};
 use super::link;
 use super::stat_cache::{StatCache, may_keep};
 use super::watched::ScannedFile;
@@ -84,7 +83,7 @@ pub(super) fn walk(
     root: &ReadRoot,
     starts: &[Start],
     cache: &StatCache,
-    withheld: Vec<Stat>,
+    withheld: Vec<FileStamp>,
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
         root,
@@ -115,7 +114,7 @@ type Position = (PathBuf, PathBuf);
 struct Walk<'a> {
     root: &'a ReadRoot,
     cache: &'a StatCache,
-    withheld: Vec<Stat>,
+    withheld: Vec<FileStamp>,
     /// The bytes of content that may still be kept.
     room: AtomicU64,
     /// The unused rest of blocks that no thread is reading into.
@@ -146,7 +145,7 @@ impl Walk<'_> {
 
     /// Lists a directory. What is in it becomes tasks, so that no stack grows with the depth of the tree.
     fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
-        if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&Stat::of(&meta))) {
+        if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&FileStamp::from(&meta))) {
             return;
         }
         let empty = || FoundDirectory {
@@ -184,10 +183,10 @@ impl Walk<'_> {
         }
     }
 
-    fn is_withheld(&self, stat: &Stat) -> bool {
+    fn is_withheld(&self, stat: &FileStamp) -> bool {
         self.withheld
             .iter()
-            .any(|other| (other.dev, other.ino) == (stat.dev, stat.ino))
+            .any(|other| (other.device, other.inode) == (stat.device, stat.inode))
     }
 
     fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
@@ -205,12 +204,12 @@ impl Walk<'_> {
         entries: &[(OsString, FileType)],
         base: &Base,
     ) -> Result<FoundDirectory, ScanError> {
-        let directory = self.root.open_any(path).map_err(ScanError::io(path))?;
+        let directory = Directory::from(self.root.open_any(path).map_err(ScanError::io(path))?);
         to.leaves.reserve(entries.len());
         to.files.reserve(entries.len());
         for (name, kind) in entries {
             let location = Location {
-                directory: directory.as_fd(),
+                directory: Some(&directory),
                 name: name.as_ref(),
                 path: &path.join(name),
             };
@@ -232,12 +231,13 @@ impl Walk<'_> {
             fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
         let own_name = Path::new(path.file_name().unwrap_or_default());
         if parent.starts_with(self.root) {
-            let directory = self.root.open_any(&parent).map_err(ScanError::io(path))?;
+            let directory =
+                Directory::from(self.root.open_any(&parent).map_err(ScanError::io(path))?);
             return self.add(
                 to,
                 name,
                 Location {
-                    directory: directory.as_fd(),
+                    directory: Some(&directory),
                     name: own_name,
                     path,
                 },
@@ -253,7 +253,7 @@ impl Walk<'_> {
             name,
             Location {
                 path,
-                ..Location::of(&real)
+                ..Location::new(&real)
             },
             kind,
             base,
@@ -298,10 +298,11 @@ impl Walk<'_> {
         };
         match leaf {
             Ok(leaf) => {
-                let name = Name::new(name.as_bytes()).map_err(|source| ScanError::Name {
-                    path: place(),
-                    source,
-                })?;
+                let name =
+                    Name::new(name.as_encoded_bytes()).map_err(|source| ScanError::Name {
+                        path: place(),
+                        source,
+                    })?;
                 to.leaves.push((name, leaf));
             }
             Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if !base.is_placed => {
@@ -341,7 +342,7 @@ impl Walk<'_> {
             path,
             digest,
             stat,
-            settled: is_settled(stat.ctime, began),
+            settled: is_settled(stat.changed, began),
         };
         Ok(FoundFile {
             file,

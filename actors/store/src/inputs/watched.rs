@@ -2,7 +2,7 @@
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "these files are the kernel's, in /proc, /sys and /dev"
+    reason = "these files are the kernel's, in /proc, /sys and /device"
 )]
 
 use std::fs;
@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::files::FileStamp;
 use flotilla_os::unix_nanos;
 
 use super::error::ScanError;
-use super::file::{self, BUFFER, Content, Location, SMALL, Stat};
+use super::file::{self, BUFFER, Content, Location, SMALL};
 use super::stat_cache::{StatCache, StatRecord, may_keep, today};
 use crate::damage::digest_of;
 
@@ -29,7 +30,7 @@ pub struct ScannedFile {
     pub path: PathBuf,
     /// The digest of its content.
     pub digest: Digest,
-    pub(super) stat: Stat,
+    pub(super) stat: FileStamp,
     /// Whether any later change shows in the metadata.
     pub(super) settled: bool,
 }
@@ -39,7 +40,7 @@ pub struct ScannedFile {
 #[derive(Debug)]
 pub struct WatchedFile {
     path: PathBuf,
-    first: Stat,
+    first: FileStamp,
     /// `None` if the file was written before its original content could be read.
     original: OnceLock<Option<Digest>>,
     last: Mutex<LastLook>,
@@ -48,7 +49,7 @@ pub struct WatchedFile {
 #[derive(Debug, Default)]
 struct LastLook {
     /// The metadata for which `differs` holds.
-    stat: Option<Stat>,
+    stat: Option<FileStamp>,
     differs: bool,
     /// When the file last got its original content back, in nanoseconds since 1970.
     restored: Option<i64>,
@@ -80,7 +81,7 @@ impl WatchedFile {
     /// Watches a file from now on; `None` if it is no regular file. Only a small one is read at once: call
     /// [`Self::read_original`] soon.
     pub fn from_now(path: PathBuf) -> Option<Self> {
-        let first = Stat::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+        let first = FileStamp::from(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
         let last = Mutex::new(LastLook {
             stat: Some(first),
             ..LastLook::default()
@@ -136,8 +137,8 @@ impl WatchedFile {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let was_told = last.differs || last.restored.is_some();
         match &found {
-            Ok(meta) if last.stat == Some(Stat::of(meta)) => {}
-            Ok(meta) => self.compare(Stat::of(meta), &mut last),
+            Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}
+            Ok(meta) => self.compare(FileStamp::from(meta), &mut last),
             Err(error) if is_gone(error) => (last.stat, last.differs) = (None, true),
             Err(_) => {}
         }
@@ -153,7 +154,7 @@ impl WatchedFile {
 
     /// Whether the file is gone, or was written after `since`, in nanoseconds since 1970.
     pub fn was_written(&self, since: i64) -> bool {
-        fs::metadata(&self.path).map_or(true, |meta| Stat::of(&meta).ctime > since)
+        fs::metadata(&self.path).map_or(true, |meta| FileStamp::from(&meta).changed > since)
     }
 
     /// Returns at most `most` bytes of what the file has now.
@@ -162,14 +163,14 @@ impl WatchedFile {
     /// It cannot be read.
     pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
-        let file =
-            file::open(&self.path).or_else(|_| file::open(&fs::canonicalize(&self.path)?))?;
+        let file = flotilla_os::files::open_unfollowed(&self.path)
+            .or_else(|_| flotilla_os::files::open_unfollowed(&fs::canonicalize(&self.path)?))?;
         file.take(most).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
-    fn compare(&self, stat: Stat, last: &mut LastLook) {
-        let settled = unix_nanos().abs_diff(stat.ctime) > STEP;
+    fn compare(&self, stat: FileStamp, last: &mut LastLook) {
+        let settled = unix_nanos().abs_diff(stat.changed) > STEP;
         let differs = match (stat.size == self.first.size).then(|| self.read()) {
             Some(Ok(content)) => Some(content.digest) != self.original(),
             // A lack of descriptors, for example, says nothing about the content.
@@ -177,7 +178,7 @@ impl WatchedFile {
             Some(Err(_)) | None => true,
         };
         let restored = if last.differs && !differs {
-            Some(stat.ctime)
+            Some(stat.changed)
         } else {
             last.restored
         };
@@ -190,7 +191,7 @@ impl WatchedFile {
 
     fn read(&self) -> Result<Content, ScanError> {
         file::digest(
-            Location::of(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?),
+            Location::new(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?),
             &mut vec![0; BUFFER],
         )
     }
@@ -198,14 +199,14 @@ impl WatchedFile {
     /// Opens the original content if it is the program of this process. That may have lost its name since.
     fn own_program(&self) -> Option<fs::File> {
         let program = fs::File::open(flotilla_os::machine::own_program()).ok()?;
-        self.is_unwritten(Stat::of(&program.metadata().ok()?))
+        self.is_unwritten(FileStamp::from(&program.metadata().ok()?))
             .then_some(program)
     }
 
-    fn is_unwritten(&self, stat: Stat) -> bool {
+    fn is_unwritten(&self, stat: FileStamp) -> bool {
         // A new hard link changes the ctime alone, and so does the removal of one.
-        Stat {
-            ctime: self.first.ctime,
+        FileStamp {
+            changed: self.first.changed,
             ..stat
         } == self.first
     }
