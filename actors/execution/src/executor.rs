@@ -1,6 +1,6 @@
 //! The messages between a scheduler and an executor. The local pool and a peer use the same ones.
 //!
-//! An executor is registered with [`Join`](flotilla_scheduler::scheduler::Join), receives [`Order`]s and answers with
+//! An executor is registered with the scheduler's `Join`, receives [`Order`]s and answers with
 //! [`ExecutorEvent`]s. Every lease that it was assigned is answered by exactly one [`ExecutorEventKind::Finished`],
 //! unless the executor is lost.
 
@@ -67,10 +67,10 @@ pub struct ExecutorEvent {
 pub enum ExecutorEventKind {
     /// From now on this many leases may be assigned at a time. Leases beyond that are withdrawn unless already begun.
     Ready {
-        /// The number of jobs plus the queue ahead of them.
+        /// The number of slots plus the queue ahead of them.
         credit: usize,
     },
-    /// The executor's machine has this many job slots. Without this event, the scheduler guesses them from the credit.
+    /// The executor's machine has this many slots. Without this event, the scheduler guesses them from the credit.
     Slots(usize),
     /// The executor gives each serial test a network namespace of its own, so that it can run many at a time.
     IsolatesSerial,
@@ -161,7 +161,7 @@ pub enum LeaseResult {
 impl LeaseResult {
     /// Returns the result of a test that ran. `unreadable` is why its expected file could not be read, if so. That is a
     /// failure whatever is expected of the test, unless the run shows something that matters more, such as a crash.
-    pub fn of_run(case: TestCase, mut run: JudgedRun, unreadable: Option<String>) -> Self {
+    pub fn from_run(case: TestCase, mut run: JudgedRun, unreadable: Option<String>) -> Self {
         if let Some(reason) = unreadable
             && matches!(run.judgement.outcome, Outcome::Pass | Outcome::Fail)
         {
@@ -179,7 +179,7 @@ impl LeaseResult {
                 } else {
                     format!(":\n{said}")
                 };
-                return Self::Failed(Box::new(Failed::of(case, reason + &ended + &said)));
+                return Self::Failed(Box::new(Failed::new(case, reason + &ended + &said)));
             }
             run.judgement.outcome = Outcome::Fail;
             run.judgement.why = Some(format!("ended with {}; {reason}", run.output.exit));
@@ -189,12 +189,12 @@ impl LeaseResult {
     }
 
     /// Joins a result from another process with its case.
-    pub fn of_ending(case: TestCase, ending: RemoteEnding) -> Self {
+    pub fn from_ending(case: TestCase, ending: RemoteEnding) -> Self {
         match ending {
             RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged::new(case, run))),
             RemoteEnding::Failed { outcome, reason } => Self::Failed(Box::new(Failed {
                 outcome,
-                ..Failed::of(case, reason)
+                ..Failed::new(case, reason)
             })),
             RemoteEnding::Withdrawn => Self::Withdrawn,
             RemoteEnding::Unable { reason } => Self::Unable { reason },
@@ -305,7 +305,7 @@ impl Judged {
     }
 
     /// Creates the result of a test whose output was not compared with an expected file.
-    pub fn of(case: TestCase, output: Output, judgement: Judgement) -> Self {
+    pub fn from_output(case: TestCase, output: Output, judgement: Judgement) -> Self {
         Self::new(
             case,
             JudgedRun {
@@ -319,7 +319,7 @@ impl Judged {
 
 impl Failed {
     /// Creates the failure of a test whose case is known.
-    pub fn of(case: TestCase, reason: String) -> Self {
+    pub fn new(case: TestCase, reason: String) -> Self {
         Self {
             name: case.name.clone(),
             id: case.id.clone(),

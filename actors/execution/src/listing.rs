@@ -75,7 +75,9 @@ impl ListRunner for ListProcesses {
             .map_err(|error| format!("cannot learn how processes end: {error}"))?;
         let run = RunId::random();
         // Adopt before spawning the reaper: children that exist already do not belong to the command.
-        let mut orphans = Orphans::adopt(&run).ok();
+        let mut orphans = Orphans::adopt(&run)
+            .inspect_err(|error| log::debug!("cannot adopt orphans: {error}"))
+            .ok();
         let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, TypedKeys::Left)
             .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
             .inspect_err(|error| {

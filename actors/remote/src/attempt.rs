@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_execution::executor::LeaseResult;
-use flotilla_execution::pool::{RunEvidence, expected_output, setup_failure, trial_failure};
+use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_failure};
 use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
@@ -91,7 +91,8 @@ impl Attempts {
         keep_output: bool,
         watch: &Watch<'_>,
     ) -> Result<RemoteEnding, RemoteError> {
-        let expected = expected_output(&case, &self.planner.root);
+        let expected =
+            expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
             Err(reason) => {
@@ -112,7 +113,9 @@ impl Attempts {
             .await
         };
         match run.await {
-            Ok(run) => Ok(LeaseResult::of_run(case, run, expected.err()).into_ending(keep_output)),
+            Ok(run) => {
+                Ok(LeaseResult::from_run(case, run, expected.err()).into_ending(keep_output))
+            }
             Err(
                 RemoteError::Failed(reason)
                 | RemoteError::Missing(reason)
@@ -192,7 +195,7 @@ impl Attempts {
             client: None,
             cap,
         };
-        Ok(evidence.of(output, judgement))
+        Ok(evidence.complete(output, judgement))
     }
 
     /// Returns the output of a test's own command. A setup command that fails is the fault of the place, as on a peer.
@@ -207,7 +210,9 @@ impl Attempts {
             ((0, output), Some(_)) if output.cached => {
                 Box::pin(self.last_step(case, spec, false, watch)).await
             }
-            ((0, output), Some(setup)) => Err(RemoteError::Failed(setup_failure(setup, &output))),
+            ((0, output), Some(setup)) => Err(RemoteError::Failed(
+                SetupError::from_output(setup, &output).to_string(),
+            )),
             ((_, output), _) => Ok(output),
         }
     }

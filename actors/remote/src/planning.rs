@@ -196,7 +196,7 @@ impl Planner {
             Engine::Native(native) => &native.elsewhere[..],
             Engine::Builtin => &[],
         };
-        ClientPaths::of(
+        ClientPaths::new(
             &Path::new(&report.root).join(TREE),
             Path::new(&report.tmp),
             &self.packet.client_root,

@@ -212,13 +212,17 @@ pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), 
 
 /// Whether serial tests get network namespaces. If they were asked for and cannot be had, a warning says so.
 pub fn isolates_serial(settings: &Settings, program: &Path) -> bool {
-    let possible = match settings.sandbox {
-        _ if !settings.isolate_network => return false,
-        true => Err("the sandbox allows no further namespaces".to_owned()),
-        false => check_isolation(program.as_os_str()),
+    if !settings.isolate_network {
+        return false;
+    }
+    let reason = if settings.sandbox {
+        "the sandbox allows no further namespaces".to_owned()
+    } else {
+        match check_isolation(program.as_os_str()) {
+            Ok(()) => return true,
+            Err(error) => error.to_string(),
+        }
     };
-    let warn = |reason: &String| {
-        notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
-    };
-    possible.inspect_err(warn).is_ok()
+    notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
+    false
 }

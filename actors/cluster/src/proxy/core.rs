@@ -609,7 +609,7 @@ fn ended(
             };
             LeaseResult::Failed(Box::new(Failed {
                 outcome,
-                ..Failed::of(*case, untrusted_lines(reason, LONG))
+                ..Failed::new(*case, untrusted_lines(reason, LONG))
             }))
         }
         RemoteEnding::Withdrawn if withdrawn => LeaseResult::Withdrawn,

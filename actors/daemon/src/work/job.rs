@@ -91,7 +91,7 @@ pub fn host_setup(
         env,
         builtin: settings.builtin.clone(),
         exec: packet.exec.bounded_for_guest(),
-        client: Some(ClientPaths::of(
+        client: Some(ClientPaths::new(
             &place.root,
             &place.tmp,
             &packet.client_root,
@@ -134,7 +134,7 @@ mod tests {
             place: ".flotilla/engine/0".into(),
             path: "/opt".into(),
         }];
-        let client = ClientPaths::of(&place.root, &place.tmp, "/home/ada/v8", &elsewhere);
+        let client = ClientPaths::new(&place.root, &place.tmp, "/home/ada/v8", &elsewhere);
         let told =
             client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");

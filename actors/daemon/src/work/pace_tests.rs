@@ -126,7 +126,7 @@ impl Loop {
             outcome: Outcome::Pass,
             why: None,
         };
-        let judged = Judged::of(lease.case, output, judgement);
+        let judged = Judged::from_output(lease.case, output, judgement);
         self.input(Input::Finished {
             lease: lease.lease,
             ending: LeaseResult::Judged(Box::new(judged)),

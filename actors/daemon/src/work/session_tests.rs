@@ -93,7 +93,7 @@ fn judged(outcome: Outcome, text: usize) -> LeaseResult {
         ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
-    LeaseResult::Judged(Box::new(Judged::of(case("a"), output, judgement)))
+    LeaseResult::Judged(Box::new(Judged::from_output(case("a"), output, judgement)))
 }
 
 fn started(lease: u64) -> Input {

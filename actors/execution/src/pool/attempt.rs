@@ -1,23 +1,26 @@
-//! Runs one lease, from its case to its ending.
+//! Runs one lease, from its case to its result.
 
+use std::error::Error;
+use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_judge::Judging;
-use flotilla_messages::{Judgement, Memory, Outcome, Output, SetupCommand, TestCase, Warmth};
-use flotilla_os::is_shortage;
+use flotilla_messages::{
+    Judgement, Memory, Outcome, Output, SetupCommand, TestCase, WarmRun, Warmth,
+};
 use flotilla_os::process::{
-    Ended, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
+    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
 };
 
 use super::client_paths::Rewriter;
 use super::control::{Control, Setup};
-use super::evidence::{RunEvidence, expected, setup_failed, setup_failure};
-use super::leased_test::LeasedTest;
+use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
-use super::residents::can_fork;
-use super::scratch_dir::ScratchDir;
+use super::prerequisites::SetupError;
+use super::residents::{FORKS_PER_SERVER, can_fork};
+use super::scratch_dir::{ScratchDir, ScratchError};
 use super::surroundings::Surroundings;
-use super::warming::{self, warm_run};
 use crate::executor::{Failed, Judged, LeaseId, LeaseResult};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
@@ -26,336 +29,373 @@ const SETUP_GRACE: Duration = Duration::from_secs(2);
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
 const WHOLE_OUTPUT: usize = 16 << 20;
+/// A test that prints more bytes to a stream of a warm engine runs in a process of its own.
+const MAX_WARM_OUTPUT: usize = 64 << 10;
+/// A test that takes longer in a warm engine runs in a process of its own. Without this limit, a
+/// hang would cost the test's time limit twice.
+const MAX_WARM_TIME: Duration = Duration::from_secs(10);
 
-/// The state of the thread that runs the test.
-pub(super) struct WorkerState<'a> {
+/// An output with its judgement; `None` if the test was stopped.
+type Ran = Option<(Output, Judgement)>;
+
+/// One attempt at a test, on the thread of its slot.
+pub(super) struct Attempt<'a> {
+    pub(super) control: &'a Control,
+    pub(super) lease: LeaseId,
+    pub(super) switch: &'a StopSwitch,
     pub(super) worker: &'a mut Worker,
     pub(super) scratch_dir: &'a mut ScratchDir,
-    /// Gets the lock of a serial test.
+    /// Gets the lock of a serial test, which must outlive the attempt and the test's orphans.
     pub(super) serial_lock: &'a mut Option<SerialLock>,
+    /// Is called once, just before the first process of the test starts.
+    pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
 }
 
-/// Runs the lease's test on this thread and judges it. Calls `started` just before the process starts.
-pub(super) fn attempt(
-    state: WorkerState<'_>,
-    control: &Control,
-    (lease, alone): (LeaseId, bool),
-    test: LeasedTest,
-    switch: &StopSwitch,
-    started: &mut dyn FnMut(&TestCase),
-) -> LeaseResult {
-    let setup = &control.setup;
-    let case = match test {
-        LeasedTest::Case(case) => *case,
-        LeasedTest::Id { id, cases } => match cases.case(id) {
-            Ok(case) => case,
-            Err(unrunnable) => {
-                return LeaseResult::Failed(Box::new(Failed::unrunnable(*unrunnable)));
-            }
-        },
-    };
-    let needs_network = case
-        .process
-        .as_ref()
-        .is_some_and(|process| process.needs_network);
-    let isolated = case.serial && setup.isolates_serial && !alone && !needs_network;
-    let permit = setup
-        .permits
-        .as_ref()
-        .and_then(|permits| permits.claim(&case, isolated));
-    while permit
-        .as_ref()
-        .is_some_and(|permit| !permit.wait(Permits::LOOK))
-    {
-        if switch.is_raised() {
-            return LeaseResult::Withdrawn;
-        }
-    }
-    if case.serial && !isolated {
-        let Some(lock) = SerialLock::take(switch) else {
-            return LeaseResult::Withdrawn;
-        };
-        *state.serial_lock = Some(lock);
-    }
-    let Some(warm) = warm_run(&case, control) else {
-        return run_case(state, control, (lease, isolated), case, switch, started);
-    };
-    started(&case);
-    let passed = warming::pass(
-        (state.worker, state.scratch_dir),
-        control,
-        (lease, &case, warm),
-        switch,
-    );
-    match passed {
-        Some((output, judgement)) if !warm.checked => {
-            let run = evidence(&case, setup).of(output, judgement);
-            LeaseResult::Judged(Box::new(Judged::new(case, run)))
-        }
-        _ if switch.is_raised() => LeaseResult::Withdrawn,
-        _ => {
-            let mut result = run_case(state, control, (lease, isolated), case, switch, &mut |_| {});
-            if let LeaseResult::Judged(judged) = &mut result
-                && passed.is_some()
-                && judged.run.judgement.outcome != Outcome::Pass
-            {
-                judged.run.output.warmth = Some(Warmth::Refuted);
-                control.engines.end();
-            }
-            result
-        }
-    }
-}
+impl<'a> Attempt<'a> {
+    /// Runs the test and judges it. `alone` is [`Lease::alone`](crate::executor::Lease::alone).
+    pub(super) fn run(mut self, case: TestCase, alone: bool) -> LeaseResult {
+        let setup = self.setup();
+        let needs_network = case.process.as_ref().is_some_and(|it| it.needs_network);
+        let isolated = case.serial && setup.isolates_serial && !alone && !needs_network;
 
-fn run_case(
-    WorkerState {
-        worker,
-        scratch_dir,
-        ..
-    }: WorkerState<'_>,
-    control: &Control,
-    (lease, isolated): (LeaseId, bool),
-    case: TestCase,
-    switch: &StopSwitch,
-    started: &mut dyn FnMut(&TestCase),
-) -> LeaseResult {
-    let setup = &control.setup;
-    let root = setup.launcher.root();
-    // The client must not see paths of this machine.
-    let rewritten = |reason: String| match &setup.client {
-        Some(client) => client.rewrite_text(reason),
-        None => reason,
-    };
-    let prepared = match &case.setup {
-        Some(command) => control
-            .setups
-            .result(command, || prepare(worker, setup, lease, command, switch)),
-        None => Some(Ok(())),
-    };
-    match prepared {
-        Some(Ok(())) => {}
-        None => return LeaseResult::Withdrawn,
-        // Another machine may have what the command needs.
-        Some(Err(reason)) if setup.client.is_some() => {
-            return LeaseResult::Unable {
-                reason: rewritten(reason),
-            };
-        }
-        Some(Err(reason)) => return LeaseResult::Failed(Box::new(Failed::of(case, reason))),
-    }
-    let (expected, unreadable) = match expected(&case, root, setup.exec.writes_expected) {
-        Ok(expected) => (expected, None),
-        Err(reason) => (None, Some(rewritten(reason))),
-    };
-    let compiled = case
-        .recipe
-        .as_deref()
-        .map(|recipe| scratch_dir.put(recipe, root))
-        .transpose();
-    let surroundings = |it| {
-        Ok((
-            it,
-            Surroundings::new(&case, (lease, isolated), setup, scratch_dir, root)?,
-        ))
-    };
-    let (compiled, surroundings) = match compiled.and_then(surroundings) {
-        Ok(both) => both,
-        Err(error) => {
-            let full = error.of_system().is_some_and(is_shortage);
-            let reason = rewritten(format!("cannot assemble the test: {error}"));
-            return match setup.client {
-                Some(_) if full => LeaseResult::Unable { reason },
-                _ => LeaseResult::Failed(Box::new(Failed::of(case, reason))),
-            };
-        }
-    };
-    let argv = surroundings.command(case.argv(root, &setup.builtin, compiled.as_deref()), setup);
-    let marker = setup.run.value(lease);
-    let orphans = setup.orphans.as_ref().map(|orphans| (orphans, lease));
-    let env = &*surroundings.env;
-    let wiring = surroundings.wiring();
-    let launch = Launch {
-        argv: &argv,
-        env,
-        unset: &case.unset_env,
-        marker: &marker,
-        orphans,
-        wiring,
-    };
-    let limits = limits(&case, setup);
-    started(&case);
-    let place = (scratch_dir.slot(), control);
-    let ran = run(
-        worker,
-        place,
-        &case,
-        expected.as_deref(),
-        (launch, limits),
-        switch,
-    );
-    let ran = ran.and_then(|ran| surroundings.checked(ran));
-    match ran {
-        Ok(None) => LeaseResult::Withdrawn,
-        Ok(Some((output, mut judgement))) => {
-            control.oom_kills.explain(&output, &mut judgement);
-            let run_trial = |trial: &TestCase| {
-                let compiled = trial
-                    .recipe
-                    .as_deref()
-                    .map(|recipe| scratch_dir.put(recipe, root))
-                    .transpose();
-                let compiled = compiled.map_err(|error| rewritten(error.to_string()))?;
-                let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
-                let launch = Launch {
-                    argv: &argv,
-                    ..launch
-                };
-                let limits = Limits {
-                    timeout: trial.timeout,
-                    cap: SETUP_OUTPUT,
-                    ..limits
-                };
-                let ran = run(worker, place, trial, None, (launch, limits), switch);
-                Ok(ran
-                    .map_err(|error| rewritten(error.to_string()))?
-                    .map(|(output, _)| output))
-            };
-            if !control.trials.confirm(&case, run_trial) {
+        // The tests of other runs on this machine may be in the way. The daemon knows about HEAVY
+        // tests and groups, and the lock keeps serial tests apart even without a daemon.
+        let permits = setup.permits.as_ref();
+        let permit = permits.and_then(|permits| permits.claim(&case, isolated));
+        while let Some(permit) = &permit
+            && !permit.wait(Permits::LOOK)
+        {
+            if self.switch.is_raised() {
                 return LeaseResult::Withdrawn;
             }
-            let expected = expected.as_deref();
-            let compiled = compiled.as_deref();
-            let run = RunEvidence {
-                expected,
-                compiled,
-                ..evidence(&case, setup)
-            }
-            .of(output, judgement);
-            LeaseResult::of_run(case, run, unreadable)
         }
-        Err(error) if setup.client.is_some() && error.is_machines_fault(root) => {
-            LeaseResult::Unable {
-                reason: rewritten(error.to_string()),
-            }
+        if case.serial && !isolated {
+            let Some(lock) = SerialLock::take(self.switch) else {
+                return LeaseResult::Withdrawn;
+            };
+            *self.serial_lock = Some(lock);
         }
-        Err(error) => LeaseResult::Failed(Box::new(Failed::of(case, rewritten(error.to_string())))),
-    }
-}
 
-/// Returns the evidence of a test that has neither an expected file nor a made one.
-fn evidence<'a>(case: &'a TestCase, setup: &'a Setup) -> RunEvidence<'a> {
-    let root = setup.launcher.root();
-    let client = setup.client.as_ref();
-    RunEvidence {
-        case,
-        expected: None,
-        root,
-        compiled: None,
-        client,
-        cap: setup.exec.output_cap,
+        let Some(warm) = self.warm_run(&case) else {
+            return self.run_cold(case, isolated);
+        };
+        // Only a pass counts from a warm engine, because earlier tests may have left their traces
+        // there. A sample of the passes is checked in a new process as well.
+        let passed = self.pass_warm(&case, warm);
+        let has_passed = passed.is_some();
+        if !warm.checked
+            && let Some((output, judgement)) = passed
+        {
+            let run = self.evidence(&case).complete(output, judgement);
+            return LeaseResult::Judged(Box::new(Judged::new(case, run)));
+        }
+        if self.switch.is_raised() {
+            return LeaseResult::Withdrawn;
+        }
+        let mut result = self.run_cold(case, isolated);
+        if has_passed
+            && let LeaseResult::Judged(judged) = &mut result
+            && judged.run.judgement.outcome != Outcome::Pass
+        {
+            // A warm engine has hidden a failure, so this pool uses none from now on.
+            judged.run.output.warmth = Some(Warmth::Refuted);
+            self.control.engines.end();
+        }
+        result
+    }
+
+    /// Returns how a test runs in a warm engine, if it may here.
+    fn warm_run<'c>(&self, case: &'c TestCase) -> Option<&'c WarmRun> {
+        let is_viewed = self.setup().viewer.is_some();
+        if is_viewed || !self.control.engines.are_used() || !case.expectation.allows(Outcome::Pass)
+        {
+            return None;
+        }
+        case.warm.as_deref()
+    }
+
+    /// Returns the output of a test if it passes in a warm engine.
+    fn pass_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<(Output, Judgement)> {
+        self.announce(case);
+        let setup = self.setup();
+        let root = setup.launcher.root();
+        // If the file cannot be made, the run in a new process reports why.
+        let file = self.scratch_dir.put(&warm.recipe, root).ok()?;
+        let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
+        let marker = setup.run.value(self.lease);
+        let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
+        let limits = Limits {
+            timeout: case.timeout.min(MAX_WARM_TIME),
+            grace: None,
+            abort: false,
+            cap: MAX_WARM_OUTPUT,
+        };
+        let slot = self.scratch_dir.slot();
+        let run = |engine: &mut _| self.worker.run_warm(engine, &file, limits, self.switch);
+        let engines = &self.control.engines;
+        let mut output = engines.with(slot, &setup.launcher, launch, warm.tests.get(), run)?;
+        if let Some(client) = &setup.client {
+            client.rewrite(&mut output);
+        }
+        let judgement = Judging::new(&case.judge, None).judge(&output)?;
+        (judgement.outcome == Outcome::Pass).then_some((output, judgement))
+    }
+
+    /// Runs the test in a process of its own. `isolated`: the process gets a network namespace.
+    fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+        let control = self.control;
+        let setup = self.setup();
+        let root = setup.launcher.root();
+
+        if let Some(command) = &case.setup {
+            match control.setups.result(command, || self.run_setup(command)) {
+                Some(Ok(())) => {}
+                None => return LeaseResult::Withdrawn,
+                // Another machine may have what the command needs.
+                Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
+            }
+        }
+        // A test whose expected file is missing still runs, so that the report can show its output.
+        let (expected, unreadable) = match expected_output(&case, root, setup.exec.writes_expected)
+        {
+            Ok(expected) => (expected, None),
+            Err(error) => (None, Some(self.for_client(error.to_string()))),
+        };
+        let assembled = self.compile(&case).and_then(|compiled| {
+            let surroundings =
+                Surroundings::new(&case, self.lease, isolated, setup, self.scratch_dir)?;
+            Ok((compiled, surroundings))
+        });
+        let (compiled, surroundings) = match assembled {
+            Ok(both) => both,
+            Err(error) => {
+                let reason = format!("cannot assemble the test: {error}");
+                return self.cannot_run(case, reason, error.is_shortage());
+            }
+        };
+
+        let argv = case.argv(root, &setup.builtin, compiled.as_deref());
+        let argv = surroundings.command(argv, setup);
+        let marker = setup.run.value(self.lease);
+        let launch = Launch {
+            argv: &argv,
+            env: &surroundings.env,
+            unset: &case.unset_env,
+            marker: &marker,
+            orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
+            wiring: surroundings.wiring(),
+        };
+        let limits = limits(&case, setup);
+        self.announce(&case);
+        let ran = self.run_process(&case, expected.as_deref(), launch, limits);
+        let (output, mut judgement) = match ran.and_then(|ran| surroundings.checked(ran)) {
+            Ok(Some(ran)) => ran,
+            Ok(None) => return LeaseResult::Withdrawn,
+            Err(error) => {
+                return self.cannot_run(case, error.to_string(), error.is_machines_fault(root));
+            }
+        };
+        control.oom_kills.explain(&output, &mut judgement);
+
+        // The trial comes after the first test, under the very same conditions. If it fails, the
+        // outcome says nothing about the test, and the run ends.
+        let run_trial = |trial: &TestCase| {
+            let ran = self.run_trial(trial, launch, limits);
+            ran.map_err(|error| self.for_client(error.to_string()).into())
+        };
+        if !control.trials.confirm(&case, run_trial) {
+            return LeaseResult::Withdrawn;
+        }
+        let evidence = RunEvidence {
+            expected: expected.as_deref(),
+            compiled: compiled.as_deref(),
+            ..self.evidence(&case)
+        };
+        let run = evidence.complete(output, judgement);
+        LeaseResult::from_run(case, run, unreadable)
+    }
+
+    /// Runs a setup command; `None` if it was stopped.
+    fn run_setup(&mut self, command: &SetupCommand) -> Option<Result<(), SetupError>> {
+        let setup = self.setup();
+        let argv = command.argv(setup.launcher.root(), &setup.builtin);
+        let marker = setup.run.value(self.lease);
+        let launch = Launch::plain(&argv, &command.env, &command.unset_env, &marker);
+        let limits = Limits {
+            timeout: command.timeout,
+            grace: Some(SETUP_GRACE),
+            abort: false,
+            cap: SETUP_OUTPUT,
+        };
+        let ended = self.worker.run(
+            &setup.launcher,
+            launch,
+            limits,
+            [&mut |_| {}, &mut |_| {}],
+            self.switch,
+        );
+        if let Some(orphans) = &setup.orphans {
+            // The test has the same lease, and would be blamed for what the command leaves behind.
+            orphans.test_ended(self.lease, &|other| other == self.lease);
+        }
+        let error = match ended {
+            Ok(Ended { stopped: true, .. }) => return None,
+            Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => {
+                return Some(Ok(()));
+            }
+            Ok(Ended {
+                suspended: Some(why),
+                ..
+            }) => SetupError::new(command, why),
+            Ok(Ended { output, .. }) => SetupError::from_output(command, &output),
+            Err(error) => SetupError::new(command, error.to_string()),
+        };
+        Some(Err(error))
+    }
+
+    /// Runs the trial of an engine as the test was run: with its `launch` and its `limits`.
+    fn run_trial(
+        &mut self,
+        trial: &TestCase,
+        launch: Launch<'_>,
+        limits: Limits,
+    ) -> Result<Option<Output>, Box<dyn Error>> {
+        let setup = self.setup();
+        let compiled = self.compile(trial)?;
+        let argv = trial.argv(setup.launcher.root(), &setup.builtin, compiled.as_deref());
+        let launch = Launch {
+            argv: &argv,
+            ..launch
+        };
+        let limits = Limits {
+            timeout: trial.timeout,
+            cap: SETUP_OUTPUT,
+            ..limits
+        };
+        let ran = self.run_process(trial, None, launch, limits)?;
+        Ok(ran.map(|(output, _)| output))
+    }
+
+    /// Runs a command until it is judged: in a fork of the built-in shell if that is possible, or
+    /// else in a new process.
+    fn run_process(
+        &mut self,
+        case: &TestCase,
+        expected: Option<&[u8]>,
+        launch: Launch<'_>,
+        limits: Limits,
+    ) -> Result<Ran, ProcessError> {
+        let setup = self.setup();
+        if can_fork(case, launch.argv, &setup.builtin) {
+            let server_argv: Vec<OsString> = [&setup.builtin[..], &[FORK_SERVER.into()]].concat();
+            let server_launch = Launch {
+                argv: &server_argv,
+                ..launch
+            };
+            let args = &launch.argv[setup.builtin.len()..];
+            let slot = self.scratch_dir.slot();
+            let in_forks = |server: &mut _| {
+                let once = &mut |limits, long: [LongReader<'_>; 2]| {
+                    self.worker
+                        .run_forked(server, args, limits, long, self.switch)
+                        .ok_or(())
+                };
+                until_judged(setup, case, expected, limits, once).ok()
+            };
+            let servers = &self.control.servers;
+            let forked = servers.with(
+                slot,
+                &setup.launcher,
+                server_launch,
+                FORKS_PER_SERVER,
+                in_forks,
+            );
+            if forked.is_some() || self.switch.is_raised() {
+                return Ok(forked.flatten());
+            }
+        }
+        until_judged(setup, case, expected, limits, &mut |limits, long| {
+            self.worker
+                .run(&setup.launcher, launch, limits, long, self.switch)
+        })
+    }
+
+    /// Puts the file of a test together, if it has a recipe, and returns its path.
+    fn compile(&mut self, case: &TestCase) -> Result<Option<PathBuf>, ScratchError> {
+        let Some(recipe) = &case.recipe else {
+            return Ok(None);
+        };
+        let root = self.setup().launcher.root();
+        self.scratch_dir.put(recipe, root).map(Some)
+    }
+
+    /// Returns the result of a test that cannot run. If the cause is this machine's and the test is
+    /// a client's, the client tries another machine.
+    fn cannot_run(&self, case: TestCase, reason: String, is_machines_fault: bool) -> LeaseResult {
+        let reason = self.for_client(reason);
+        if is_machines_fault && self.setup().client.is_some() {
+            return LeaseResult::Unable { reason };
+        }
+        LeaseResult::Failed(Box::new(Failed::new(case, reason)))
+    }
+
+    /// Replaces the paths of this machine in a text, which a client must not see.
+    fn for_client(&self, text: String) -> String {
+        match &self.setup().client {
+            Some(client) => client.rewrite_text(text),
+            None => text,
+        }
+    }
+
+    /// Returns the evidence of a test that has neither an expected file nor a made one.
+    fn evidence<'c>(&self, case: &'c TestCase) -> RunEvidence<'c>
+    where
+        'a: 'c,
+    {
+        let setup = self.setup();
+        RunEvidence {
+            case,
+            expected: None,
+            root: setup.launcher.root(),
+            compiled: None,
+            client: setup.client.as_ref(),
+            cap: setup.exec.output_cap,
+        }
+    }
+
+    fn announce(&mut self, case: &TestCase) {
+        if let Some(started) = self.started.take() {
+            started(case);
+        }
+    }
+
+    fn setup(&self) -> &'a Setup {
+        &self.control.setup
     }
 }
 
 fn limits(case: &TestCase, setup: &Setup) -> Limits {
-    let abort = case
-        .process
-        .as_ref()
-        .is_some_and(|process| process.abort_on_timeout);
-    let least = if case.judge.needs_whole_output() {
-        WHOLE_OUTPUT
-    } else {
-        0
-    };
+    let mut cap = setup.exec.output_cap;
+    if case.judge.needs_whole_output() {
+        cap = cap.max(WHOLE_OUTPUT);
+    }
     Limits {
         timeout: case.timeout,
         grace: case.term_grace,
-        abort,
-        cap: setup.exec.output_cap.max(least),
+        abort: case.process.as_ref().is_some_and(|it| it.abort_on_timeout),
+        cap,
     }
 }
 
-/// Runs a setup command. Returns why its tests cannot run, if it fails; `None` if it was stopped.
-fn prepare(
-    worker: &mut Worker,
-    setup: &Setup,
-    lease: LeaseId,
-    command: &SetupCommand,
-    switch: &StopSwitch,
-) -> Option<Result<(), String>> {
-    let argv = command.argv(setup.launcher.root(), &setup.builtin);
-    let marker = setup.run.value(lease);
-    let launch = Launch::plain(&argv, &command.env, &command.unset_env, &marker);
-    let limits = Limits {
-        timeout: command.timeout,
-        grace: Some(SETUP_GRACE),
-        abort: false,
-        cap: SETUP_OUTPUT,
-    };
-    let ended = worker.run(
-        &setup.launcher,
-        launch,
-        limits,
-        [&mut |_| {}, &mut |_| {}],
-        switch,
-    );
-    if let Some(orphans) = &setup.orphans {
-        // The test has the same lease, and would be blamed for them.
-        orphans.test_ended(lease, &|other| other == lease);
-    }
-    let failure = match ended {
-        Ok(Ended { stopped: true, .. }) => return None,
-        Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => {
-            return Some(Ok(()));
-        }
-        Ok(Ended {
-            suspended: Some(why),
-            ..
-        }) => why,
-        Ok(Ended { output, .. }) => return Some(Err(setup_failure(command, &output))),
-        Err(error) => error.to_string(),
-    };
-    Some(Err(setup_failed(command, &failure)))
-}
-
-/// Runs a test until it is judged, with one time limit for all runs: tests of predictable builds run several times.
-/// Returns the last output, with the time and memory of all runs; `None` if the test was stopped.
-fn run(
-    worker: &mut Worker,
-    (slot, Control { setup, servers, .. }): (usize, &Control),
-    case: &TestCase,
-    expected: Option<&[u8]>,
-    (launch, limits): (Launch<'_>, Limits),
-    switch: &StopSwitch,
-) -> Result<Option<(Output, Judgement)>, ProcessError> {
-    if can_fork(case, launch.argv, &setup.builtin) {
-        let forked = servers.with_server(
-            (slot, &setup.launcher, launch),
-            &setup.builtin,
-            |server, args| {
-                let once = &mut |limits, long: [LongReader<'_>; 2]| {
-                    worker
-                        .run_forked(server, args, limits, long, switch)
-                        .ok_or(())
-                };
-                until_judged(setup, case, expected, limits, once).ok()
-            },
-        );
-        if forked.is_some() || switch.is_raised() {
-            return Ok(forked.flatten());
-        }
-    }
-    until_judged(setup, case, expected, limits, &mut |limits, long| {
-        worker.run(&setup.launcher, launch, limits, long, switch)
-    })
-}
-
+/// Calls `once` until the judge has decided, with one time limit for all runs: the tests of
+/// predictable builds run several times. Returns the last output, with the time and memory of all.
 fn until_judged<E>(
     setup: &Setup,
     case: &TestCase,
     expected: Option<&[u8]>,
     limits: Limits,
     once: &mut impl FnMut(Limits, [LongReader<'_>; 2]) -> Result<Ended, E>,
-) -> Result<Option<(Output, Judgement)>, E> {
+) -> Result<Ran, E> {
     let mut judging = Judging::new(&case.judge, expected);
     let mut spent = Duration::ZERO;
     let mut memory = Memory::default();
@@ -365,6 +405,7 @@ fn until_judged<E>(
             timeout: limits.timeout.saturating_sub(spent),
             ..limits
         };
+        // An output that is longer than the cap is not kept whole, so the judge reads it as it comes.
         let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
         let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
         let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));

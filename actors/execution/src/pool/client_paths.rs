@@ -1,4 +1,4 @@
-//! Tests from another machine: their output has the client's paths, and this machine's faults are not theirs.
+//! Gives the output of a client's tests the client's paths instead of this machine's.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub struct ClientPaths {
 impl ClientPaths {
     /// Returns the client's names for a tree at `root` and for the directory `tmp`. Directories that are in the tree here
     /// but elsewhere on the client's machine come first, because they are below it.
-    pub fn of(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
+    pub fn new(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
         let pair =
             |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
         let elsewhere = elsewhere
@@ -127,7 +127,8 @@ impl<'s> Rewriter<'s> {
     /// Takes the next piece, and gives what can be decided to `reader`.
     pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
         let Some(client) = self.client else {
-            return reader(piece);
+            reader(piece);
+            return;
         };
         self.held.extend_from_slice(piece);
         let longest = client
@@ -146,7 +147,9 @@ impl<'s> Rewriter<'s> {
 
     /// Gives the rest to `reader`, if there is one.
     pub(super) fn finish(self, reader: impl FnOnce(&[u8])) {
-        if let Some(client) = self.client.filter(|_| !self.held.is_empty()) {
+        if let Some(client) = self.client
+            && !self.held.is_empty()
+        {
             reader(&client.replaced(&self.held, self.held.len()).0);
         }
     }
@@ -188,7 +191,7 @@ mod tests {
 
     #[test]
     fn the_path_that_begins_first_is_replaced_and_then_the_first_in_the_list() {
-        let client = ClientPaths::of(Path::new("/t/root"), Path::new("/t"), "/v8", &[]);
+        let client = ClientPaths::new(Path::new("/t/root"), Path::new("/t"), "/v8", &[]);
         assert_eq!(
             client.rewrite_text("/t/root/t /t/roo /t/root".into()),
             "/v8$TMPDIR $TMPDIR/roo /v8"
@@ -199,7 +202,7 @@ mod tests {
     #[test]
     fn an_output_that_has_nothing_but_paths_is_read_once() {
         let root = "/a".repeat(1000) + "/tree";
-        let client = ClientPaths::of(Path::new(&root), Path::new("/a"), "/v8", &[]);
+        let client = ClientPaths::new(Path::new(&root), Path::new("/a"), "/v8", &[]);
         assert!(client.rewrite_text("/a".repeat(500_000)) == "$TMPDIR".repeat(500_000));
     }
 
@@ -246,26 +249,5 @@ mod tests {
             rewriter.finish(|bytes| stream.extend_from_slice(bytes));
             prop_assert_eq!(String::from_utf8(stream).unwrap(), rewritten(&text));
         }
-    }
-
-    #[test]
-    fn a_missing_interpreter_is_the_machines_fault_but_a_missing_program_is_not() {
-        let spawn = |program: &str, errno: Errno| ProcessError::Spawn {
-            program: program.into(),
-            source: errno.into(),
-            hint: "",
-        };
-        let is_machines = |error| error.is_machines_fault(Path::new("/tree"));
-        assert!(is_machines(spawn("/", Errno::NOENT)));
-        assert!(!is_machines(spawn("/tree/missing", Errno::NOENT)));
-        assert!(is_machines(spawn("/opt/not/installed", Errno::NOENT)));
-        assert!(is_machines(spawn("/", Errno::NOEXEC)));
-        assert!(is_machines(spawn("/", Errno::NOMEM)));
-        assert!(!is_machines(spawn("/", Errno::ACCESS)));
-        assert!(
-            is_machines(spawn("/bin/sh", Errno::ACCESS)),
-            "as on a file system that is mounted noexec"
-        );
-        assert!(!is_machines(ProcessError::Empty));
     }
 }

@@ -8,16 +8,15 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, ExecSettings, OutputViewer};
+use flotilla_messages::{CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable};
 use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
 
 use super::client_paths::ClientPaths;
-use super::leased_test::QueuedTest;
-use super::oom::OomKills;
+use super::evidence::OomKills;
 use super::permits::Permits;
+use super::prerequisites::Setups;
+use super::prerequisites::Trials;
 use super::residents::Residents;
-use super::setups::Setups;
-use super::trials::Trials;
 use crate::executor::{LeaseId, LeaseResult};
 
 /// Amends the result of a test that has just ended. It may block.
@@ -99,8 +98,8 @@ struct ControlState {
     queued: BTreeSet<LeaseId>,
     /// Leases that a thread has begun and not ended.
     running: BTreeSet<LeaseId>,
-    /// The number of threads that have taken a place.
-    seated: usize,
+    /// The number of threads that have taken a slot.
+    taken_slots: usize,
     /// The stage of a stop of the whole pool; from then on no lease is begun.
     stopped: StopStage,
 }
@@ -127,17 +126,16 @@ impl Control {
         })
     }
 
-    /// Gives the calling thread a place; `None` if there are more threads than places.
-    pub(super) fn worker_index(&self) -> Option<usize> {
+    /// Gives the calling thread the number of its slot.
+    pub(super) fn next_slot(&self) -> usize {
         let mut state = self.state();
-        let worker_index = state.seated;
-        state.seated += 1;
-        (worker_index < self.switches.len()).then_some(worker_index)
+        state.taken_slots += 1;
+        state.taken_slots - 1
     }
 
-    /// Returns the switch of the thread in this place.
-    pub(super) fn switch(&self, worker_index: usize) -> Option<&StopSwitch> {
-        self.switches.get(worker_index)
+    /// Returns the switch of a slot.
+    pub(super) fn switch(&self, slot: usize) -> Option<&StopSwitch> {
+        self.switches.get(slot)
     }
 
     /// Queues leases for the threads: the urgent ones behind those that are urgent too, the others at the end.
@@ -145,11 +143,14 @@ impl Control {
         let mut state = self.state();
         for test in tests {
             state.queued.insert(test.lease);
-            let at = match test.urgent {
-                true => state.waiting.iter().position(|other| !other.urgent),
-                false => None,
-            };
-            let at = at.unwrap_or(state.waiting.len());
+            let mut at = state.waiting.len();
+            if test.urgent {
+                at = state
+                    .waiting
+                    .iter()
+                    .position(|other| !other.urgent)
+                    .unwrap_or(at);
+            }
             state.waiting.insert(at, test);
         }
     }
@@ -271,6 +272,50 @@ impl Control {
     }
 }
 
+/// A lease that waits for a thread.
+pub struct QueuedTest {
+    /// The lease's number.
+    pub lease: LeaseId,
+    /// Its test.
+    pub test: LeasedTest,
+    /// True if it starts before those that are not urgent: other tests wait for its end.
+    pub urgent: bool,
+    /// As [`Lease::alone`](crate::executor::Lease::alone).
+    pub alone: bool,
+}
+
+/// The test of a lease.
+pub enum LeasedTest {
+    /// The case is made on the thread that runs the test.
+    Id {
+        /// The test's number in its run.
+        id: CaseId,
+        /// Makes the case.
+        cases: Arc<dyn Cases>,
+    },
+    /// The case came with the lease.
+    Case(Box<TestCase>),
+}
+
+impl LeasedTest {
+    /// Returns the case, which may read files.
+    pub(super) fn into_case(self) -> Result<TestCase, Box<Unrunnable>> {
+        match self {
+            Self::Id { id, cases } => cases.case(id),
+            Self::Case(case) => Ok(*case),
+        }
+    }
+
+    /// Returns a number that names the test when nothing else is known: the lease's number if the case came with its
+    /// lease.
+    pub(super) fn id(&self, lease: LeaseId) -> CaseId {
+        match self {
+            Self::Id { id, .. } => *id,
+            Self::Case(_) => CaseId(lease.0),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use flotilla_messages::TestCase;
@@ -328,11 +373,9 @@ mod tests {
     }
 
     #[test]
-    fn there_is_one_seat_a_thread() {
+    fn there_is_one_slot_for_each_thread() {
         let control = control();
-        assert_eq!(
-            (control.worker_index(), control.worker_index()),
-            (Some(0), None)
-        );
+        assert!(control.switch(control.next_slot()).is_some());
+        assert!(control.switch(control.next_slot()).is_none());
     }
 }

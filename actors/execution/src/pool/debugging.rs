@@ -18,7 +18,7 @@ use crate::executor::LeaseId;
 pub enum DebuggingError {
     /// The file that the test runs cannot be put together.
     #[error("cannot put the test together: {0}")]
-    Compiled(String),
+    Compiled(#[from] ScratchError),
     /// The setup command of the test fails.
     #[error("the setup command failed: {0}")]
     Setup(ExitStatus),
@@ -28,12 +28,6 @@ pub enum DebuggingError {
     /// The debugger cannot be waited for.
     #[error("cannot wait for the debugger: {0}")]
     Wait(io::Error),
-}
-
-impl From<ScratchError> for DebuggingError {
-    fn from(error: ScratchError) -> Self {
-        Self::Compiled(error.to_string())
-    }
 }
 
 /// Runs the setup command of a test, if it has one, and then the words `debugger`, followed by the command of the test, to
@@ -53,7 +47,7 @@ pub fn debug(
     reaper: &[OsString],
 ) -> Result<ExitStatus, DebuggingError> {
     let run = RunId::random();
-    // Without it, only a debugger that leaves processes behind is a nuisance.
+    // Without a reaper, only a debugger that leaves processes behind is a nuisance.
     let guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);

@@ -1,21 +1,18 @@
-//! What comes before and after the process of a test, wherever that runs.
+//! What explains the outcome of a test, wherever its process has run: the difference from the expected
+//! output, the tree's own names for the lines of a file that was put together, and a lack of memory.
 
+use std::borrow::Cow;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::untrusted::LONG;
-use flotilla_messages::{
-    Judgement, Outcome, Output, SetupCommand, TestCase, shell_words, untrusted_lines,
-};
+use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output, Recipe, TestCase};
 use flotilla_os::ReadRoot;
+use flotilla_os::machine::oom_kills;
 
 use super::client_paths::ClientPaths;
-use super::origins::name_origins;
-use super::tree_file::read_tree_file;
-
-/// The number of lines of each stream of a setup command that explain its failure.
-const SETUP_LINES: usize = 20;
+use super::scratch_dir::read_tree_file;
 
 /// What turns a judged output into the result that reports show.
 pub struct RunEvidence<'a> {
@@ -35,7 +32,7 @@ pub struct RunEvidence<'a> {
 
 impl RunEvidence<'_> {
     /// Names the origins of made files in the output, adds the difference from the expected output, and cuts it.
-    pub fn of(&self, mut output: Output, judgement: Judgement) -> JudgedRun {
+    pub fn complete(&self, mut output: Output, judgement: Judgement) -> JudgedRun {
         let Self {
             case,
             expected,
@@ -49,56 +46,14 @@ impl RunEvidence<'_> {
             name_origins(&mut output, recipe, compiled, root, client);
         }
         let difference = difference(case, &output, &judgement, expected);
-        [&mut output.stdout, &mut output.stderr]
-            .into_iter()
-            .for_each(|it| it.cut_to(cap));
+        output.stdout.cut_to(cap);
+        output.stderr.cut_to(cap);
         JudgedRun {
             output,
             judgement,
             difference,
         }
     }
-}
-
-/// Reads the expected file of a test from this machine's own tree, if it has one.
-///
-/// # Errors
-/// Why it cannot be read: see [`LeaseResult::of_run`](crate::executor::LeaseResult::of_run).
-pub fn expected_output(case: &TestCase, root: &ReadRoot) -> Result<Option<Vec<u8>>, String> {
-    expected(case, root, false)
-}
-
-/// Says why the tests of a setup command that has failed with this output cannot run.
-pub fn setup_failure(command: &SetupCommand, output: &Output) -> String {
-    let how = match output.timed_out {
-        true => format!("it did not end within {} s", command.timeout.as_secs_f64()),
-        false => format!("it ended with {}", output.exit),
-    };
-    let texts = [&output.stdout, &output.stderr].map(|stream| last_lines(&stream.text()));
-    setup_failed(
-        command,
-        &texts
-            .into_iter()
-            .filter(|it| !it.is_empty())
-            .fold(how, |all, it| format!("{all}\n{it}")),
-    )
-}
-
-pub(super) fn setup_failed(command: &SetupCommand, why: &str) -> String {
-    let words = shell_words::words(command.relative_argv());
-    format!(
-        "the setup command `{}` failed: {why}",
-        String::from_utf8_lossy(&words)
-    )
-}
-
-/// Returns the end of a text: what a program prints last usually explains its failure.
-fn last_lines(text: &str) -> String {
-    let lines: Vec<&str> = text.trim_end().lines().collect();
-    untrusted_lines(
-        lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"),
-        LONG / 2,
-    )
 }
 
 /// Returns how an output differs from the expected one, if that explains an unexpected outcome.
@@ -120,31 +75,194 @@ fn difference(
     flotilla_judge::difference(&case.judge, output, expected, &file)
 }
 
-/// Reads the expected file. With `may_lack_it`, a missing file counts as an empty one.
-pub(super) fn expected(
+/// Why the expected file of a test cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read the expected output {}: {source}{}", path.display(), self.hint())]
+pub struct ExpectedFileError {
+    path: PathBuf,
+    source: io::Error,
+}
+
+impl ExpectedFileError {
+    fn hint(&self) -> &'static str {
+        match self.source.kind() {
+            io::ErrorKind::NotFound => "; --update writes it",
+            _ => "",
+        }
+    }
+}
+
+/// Reads the expected file of a test from this machine's own tree, if the test has one. With
+/// `may_lack_it`, a missing file counts as an empty one.
+///
+/// # Errors
+/// The file cannot be read: see [`LeaseResult::from_run`](crate::executor::LeaseResult::from_run).
+pub fn expected_output(
     case: &TestCase,
     root: &ReadRoot,
     may_lack_it: bool,
-) -> Result<Option<Vec<u8>>, String> {
+) -> Result<Option<Vec<u8>>, ExpectedFileError> {
     let Some(file) = &case.expected_file else {
         return Ok(None);
     };
-    let path = file.resolve(root);
-    match read_tree_file(root, path.as_ref()) {
+    let path = PathBuf::from(file.resolve(root));
+    match read_tree_file(root, &path) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => {
             Ok(Some(Vec::new()))
         }
-        Err(error) => {
-            let hint = if error.kind() == io::ErrorKind::NotFound {
-                "; --update writes it"
-            } else {
-                ""
-            };
-            Err(format!(
-                "cannot read the expected output {}: {error}{hint}",
-                Path::new(&path).display()
-            ))
+        Err(source) => Err(ExpectedFileError { path, source }),
+    }
+}
+
+/// Replaces places such as `COMPILED:12` in the output by the tree's own file and line. `compiled` is the path of the file
+/// that was put together; if there is a `client`, the output has its paths already.
+pub(super) fn name_origins(
+    output: &mut Output,
+    recipe: &Recipe,
+    compiled: &Path,
+    root: &ReadRoot,
+    client: Option<&ClientPaths>,
+) {
+    let shown = |path: &Path| {
+        let text = path.display().to_string();
+        client.map_or_else(|| text.clone(), |client| client.rewrite_text(text.clone()))
+    };
+    let origin = |in_harness: bool, line: Option<usize>| {
+        let (file, line) = match line {
+            None => (recipe.test_file().filter(|_| !in_harness)?, String::new()),
+            Some(line) => {
+                let (file, line) =
+                    recipe.origin(in_harness, line, root, |path| read_tree_file(root, path))?;
+                (file, format!(":{line}"))
+            }
+        };
+        Some(shown(&root.join(file)) + &line)
+    };
+    let name = shown(&compiled.with_extension(""));
+    for stream in [&mut output.stdout, &mut output.stderr] {
+        let (head, tail) = stream.parts();
+        let [head, tail] = [head, tail].map(|part| renamed(part, name.as_bytes(), origin));
+        if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
+            continue;
         }
+        let bytes = [&*head, &*tail].concat();
+        let tail = tail.len();
+        *stream = Captured {
+            total: stream.cut().saturating_add(bytes.len() as u64),
+            bytes,
+            tail,
+        };
+    }
+}
+
+/// Replaces each place in `NAME.js` and `NAME.harness.js` that `origin` knows.
+fn renamed<'t>(
+    text: &'t [u8],
+    name: &[u8],
+    origin: impl Fn(bool, Option<usize>) -> Option<String>,
+) -> Cow<'t, [u8]> {
+    let mut written = Vec::new();
+    let mut copied = 0;
+    for start in memchr::memmem::find_iter(text, name) {
+        let after = &text[start + name.len()..];
+        let (in_harness, after) = match (
+            after.strip_prefix(b".harness.js"),
+            after.strip_prefix(b".js"),
+        ) {
+            (Some(after), _) => (true, after),
+            (None, Some(after)) => (false, after),
+            (None, None) => continue,
+        };
+        if after.first().is_some_and(u8::is_ascii_alphanumeric) {
+            continue;
+        }
+        let digits = after.strip_prefix(b":").unwrap_or_default();
+        let digits = &digits[..digits
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count()];
+        let line = std::str::from_utf8(digits)
+            .ok()
+            .and_then(|digits| digits.parse().ok());
+        let Some(place) = origin(in_harness, line) else {
+            continue;
+        };
+        written.extend_from_slice(&text[copied..start]);
+        written.extend_from_slice(place.as_bytes());
+        let length = line.map_or(0, |_| 1 + digits.len());
+        copied = text.len() - after.len() + length;
+    }
+    if copied == 0 {
+        return Cow::Borrowed(text);
+    }
+    written.extend_from_slice(&text[copied..]);
+    Cow::Owned(written)
+}
+
+/// The ends of a process that SIGKILL causes: its own, and that of a shell whose child got it.
+const KILLED: [Exit; 2] = [Exit::Signal(9), Exit::Code(128 + 9)];
+
+/// The kills by the kernel's OOM killer that were there at the start, or have explained a test since.
+#[derive(Debug)]
+pub(super) struct OomKills(AtomicU64);
+
+impl OomKills {
+    /// Begins to count.
+    pub(super) fn from_now() -> Self {
+        Self(oom_kills().unwrap_or(u64::MAX).into())
+    }
+
+    /// Adds the lack of memory to the reason of a failure, if the OOM killer has struck. The kernel does not say whom it
+    /// has killed, but SIGKILL has few other senders.
+    pub(super) fn explain(&self, output: &Output, judgement: &mut Judgement) {
+        let is_killed = KILLED.contains(&output.exit)
+            && !output.timed_out
+            && judgement.outcome != Outcome::Pass;
+        if is_killed && oom_kills().is_some_and(|kills| self.claim(kills)) {
+            judgement.why = Some(format!(
+                "ended by {}: out of memory (the OOM killer has struck; try fewer tests at a time with -j)",
+                output.exit
+            ));
+        }
+    }
+
+    /// Takes one of the `kills` so far, unless each is accounted for.
+    fn claim(&self, kills: u64) -> bool {
+        let next = |known| (known < kills).then(|| known + 1);
+        self.0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+            .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_those_of_the_trees_own_files() {
+        let origin = |in_harness, line: Option<usize>| match (in_harness, line) {
+            (true, Some(line)) => Some(format!("/t/assert.js:{line}")),
+            (false, Some(1)) | (true, None) => None,
+            (false, Some(line)) => Some(format!("/t/a.js:{}", line - 1)),
+            (false, None) => Some("/t/a.js".into()),
+        };
+        let text =
+            "at /x/c.js:12:3\nat f (/x/c.harness.js:7)\n/x/c.js:1: /x/c.js, /x/c.json /x/c.js";
+        let named = renamed(text.as_bytes(), b"/x/c", origin).into_owned();
+        assert_eq!(
+            String::from_utf8(named).unwrap(),
+            "at /t/a.js:11:3\nat f (/t/assert.js:7)\n/x/c.js:1: /t/a.js, /x/c.json /t/a.js"
+        );
+    }
+
+    #[test]
+    fn each_new_kill_explains_one_test() {
+        let kills = OomKills(5.into());
+        assert_eq!(
+            [5, 7, 7, 7].map(|count| kills.claim(count)),
+            [false, true, true, false]
+        );
     }
 }

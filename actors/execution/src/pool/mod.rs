@@ -1,60 +1,166 @@
-//! The job slots of this machine: [`PoolThreads`] with one [`ProcessRunner`] on each thread, and [`LocalPool`], the
-//! executor of a run that gives them work. A job process gives them cases that came through its pipe.
+//! The slots of this machine: the pool of [`ProcessRunner`]s.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `residents` | the fork servers and warm engines of the job slots |
-//! | `warming` | tries a test in a warm engine |
-//! | `attempt` | one lease from its case to its ending; no actor |
-//! | `scratch_dir` | the directories of files that are put together for tests |
-//! | `origins` | names the tree's own files in the output of tests whose files were put together |
-//! | `evidence` | what comes before and after the process, wherever that runs |
-//! | `control` | the state that the pool's threads share with the code that stops them |
-//! | `debugging` | runs one test in a debugger |
-//! | `client_paths` | replaces this machine's paths in the output of a client's tests |
-//! | `tree_file` | reads the files that a case names |
-//! | `local` | the executor actor |
-//! | `oom` | names the OOM killer as the reason for a failure |
-//! | `permits` | lets HEAVY tests and groups wait for those of other runs |
-//! | `serial_lock` | lets serial tests wait for those of other runs |
-//! | `surroundings` | the variables, streams and limits that a test asks for |
-//! | `runner` | the actor on each thread |
-//! | `setups` | runs the commands that tests need before them |
-//! | `threads` | the threads of a pool |
-//! | `leased_test` | the tests that a pool is given |
-//! | `trials` | finds out whether an engine can run tests at all |
+//! [`LocalPool`] is the executor that a run's scheduler sees. It queues leases in the pool's
+//! [`Control`], from which the [`PoolThreads`] take them. Each thread is one `ProcessRunner`, which
+//! makes the case, runs it, has it judged, and answers the scheduler itself. A job process uses the
+//! same threads for cases that came through its pipe.
+
+use std::io;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use actix::{Actor, Addr, Context, Handler, Recipient, SyncArbiter};
+use flotilla_messages::Cases;
+use flotilla_os::starting_threads;
+
+use self::runner::RunNext;
+use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, Order};
 
 mod attempt;
 mod client_paths;
 mod control;
 mod debugging;
 mod evidence;
-mod leased_test;
-mod local;
-mod oom;
-mod origins;
 mod permits;
+mod prerequisites;
 mod residents;
 mod runner;
 mod scratch_dir;
-mod setups;
 mod surroundings;
-mod threads;
-mod tree_file;
-mod trials;
-mod warming;
 
-pub use client_paths::ClientPaths;
-pub use control::{Control, Review, Setup};
-pub use debugging::{DebuggingError, debug};
-pub use evidence::{RunEvidence, expected_output, setup_failure};
-pub use leased_test::{LeasedTest, QueuedTest};
-pub use local::LocalPool;
-pub use permits::Permit;
-pub use permits::Permits;
-pub use runner::panic_text;
-pub use runner::{EventSink, ProcessRunner};
-pub use scratch_dir::NAME as COMPILED_NAME;
-pub use threads::PoolThreads;
-pub use tree_file::read_tree_file;
-pub use trials::trial_failure;
+pub use self::client_paths::ClientPaths;
+pub use self::control::{Control, LeasedTest, QueuedTest, Review, Setup};
+pub use self::debugging::{DebuggingError, debug};
+pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
+pub use self::permits::{Permit, Permits};
+pub use self::prerequisites::{SetupError, trial_failure};
+pub use self::runner::{EventSink, ProcessRunner, panic_text};
+pub use self::scratch_dir::{NAME as COMPILED_NAME, read_tree_file};
+
+/// An actor that hands the leases of a run to the threads of its pool, which answer the scheduler themselves.
+pub struct LocalPool {
+    threads: PoolThreads,
+    cases: Arc<dyn Cases>,
+}
+
+impl LocalPool {
+    /// Creates a pool of `slots` threads, already running, for leases of tests of `cases`. Must be called in an actix
+    /// `System`.
+    ///
+    /// # Errors
+    /// No descriptors or threads are left.
+    pub fn new(
+        executor: ExecutorId,
+        slots: NonZeroUsize,
+        setup: Setup,
+        cases: Arc<dyn Cases>,
+        scheduler: Recipient<ExecutorEvent>,
+    ) -> io::Result<Self> {
+        let answers = Arc::new(move |event| scheduler.do_send(event));
+        Ok(Self {
+            threads: PoolThreads::start(executor, slots, setup, answers)?,
+            cases,
+        })
+    }
+
+    /// Returns the means to stop the pool from outside.
+    pub fn control(&self) -> Arc<Control> {
+        self.threads.control()
+    }
+
+    /// Returns the number of leases that a pool takes: one for each thread, plus a queue so that no thread waits for
+    /// the scheduler.
+    pub fn credit(slots: NonZeroUsize) -> usize {
+        const MIN_AHEAD: usize = 8;
+        slots.get() + slots.get().max(MIN_AHEAD)
+    }
+}
+
+impl Actor for LocalPool {
+    type Context = Context<Self>;
+}
+
+impl Handler<Order> for LocalPool {
+    type Result = ();
+
+    fn handle(&mut self, order: Order, _: &mut Self::Context) {
+        match order {
+            Order::Assign(leases) => {
+                let queued = |lease: Lease| QueuedTest {
+                    lease: lease.id,
+                    test: LeasedTest::Id {
+                        id: lease.test,
+                        cases: Arc::clone(&self.cases),
+                    },
+                    urgent: lease.urgent,
+                    alone: lease.alone,
+                };
+                self.threads.run(leases.into_iter().map(queued).collect());
+            }
+            Order::Withdraw(leases) => self.control().withdraw(&leases),
+            Order::Stop { kill } => self.control().stop(kill),
+        }
+    }
+}
+
+/// One [`ProcessRunner`] on each of a number of threads. They answer leases themselves.
+pub struct PoolThreads {
+    executor: ExecutorId,
+    runners: Addr<ProcessRunner>,
+    control: Arc<Control>,
+    answers: EventSink,
+}
+
+impl PoolThreads {
+    /// Starts this number of threads. Must be called in an actix `System`. `answers` receives the events of the leases.
+    ///
+    /// # Errors
+    /// No descriptors or threads are left.
+    pub fn start(
+        executor: ExecutorId,
+        slots: NonZeroUsize,
+        setup: Setup,
+        answers: EventSink,
+    ) -> io::Result<Self> {
+        let control = Arc::new(Control::new(slots, setup)?);
+        let threads = slots.get();
+        let shared = Arc::clone(&control);
+        let sink = Arc::clone(&answers);
+        let runner = move || ProcessRunner::new(executor, Arc::clone(&shared), Arc::clone(&sink));
+        let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
+        Ok(Self {
+            executor,
+            runners,
+            control,
+            answers,
+        })
+    }
+
+    /// Returns the means to stop the threads from outside.
+    pub fn control(&self) -> Arc<Control> {
+        Arc::clone(&self.control)
+    }
+
+    /// Runs these leases, in this order, but urgent ones first. The caller limits the number of waiting leases.
+    pub fn run(&self, tests: Vec<QueuedTest>) {
+        let count = tests.len();
+        self.control.enqueue(tests);
+        for _ in 0..count {
+            self.runners.do_send(RunNext);
+        }
+    }
+}
+
+impl Drop for PoolThreads {
+    /// Kills what is running and sends [`ExecutorEventKind::Lost`], however the pool ends.
+    fn drop(&mut self) {
+        self.control.stop(true);
+        let what = ExecutorEventKind::Lost {
+            reason: "the local pool has stopped".into(),
+        };
+        (self.answers)(ExecutorEvent {
+            executor: self.executor,
+            kind: what,
+        });
+    }
+}

@@ -1,9 +1,12 @@
-//! Finds out whether an engine can run tests at all, before any of its verdicts counts.
+//! What must work on this machine before a test's outcome counts: the trial of its engine, and its
+//! setup command. Each runs once in a pool.
 
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use flotilla_messages::untrusted::LONG;
-use flotilla_messages::{Output, TestCase, Trial, untrusted_lines};
+use flotilla_messages::{Output, SetupCommand, TestCase, Trial, shell_words, untrusted_lines};
 
 /// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
 pub(super) struct Trials {
@@ -30,7 +33,7 @@ impl Trials {
     pub(super) fn confirm(
         &self,
         case: &TestCase,
-        run: impl FnOnce(&TestCase) -> Result<Option<Output>, String>,
+        run: impl FnOnce(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
     ) -> bool {
         let Some((trial, passed)) = self
             .trials
@@ -47,7 +50,7 @@ impl Trials {
             // The next test tries again.
             Ok(None) => return false,
             Ok(Some(output)) => trial_failure(trial, &output),
-            Err(reason) => Some(reason),
+            Err(error) => Some(error.to_string()),
         };
         if let Some(failure) = &failure {
             (self.report)(format!("{}: {failure}", trial.failure));
@@ -76,11 +79,90 @@ pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
     Some(said.map_or_else(|| what.to_owned(), |said| format!("{what}: {said}")))
 }
 
+/// The number of lines of each stream of a setup command that explain its failure.
+const SETUP_LINES: usize = 20;
+
+/// Why the tests of a setup command cannot run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the setup command `{command}` failed: {why}")]
+pub struct SetupError {
+    command: String,
+    why: String,
+}
+
+impl SetupError {
+    pub(super) fn new(command: &SetupCommand, why: String) -> Self {
+        let words = shell_words::words(command.relative_argv());
+        Self {
+            command: String::from_utf8_lossy(&words).into_owned(),
+            why,
+        }
+    }
+
+    /// Describes a command that has failed with this output.
+    pub fn from_output(command: &SetupCommand, output: &Output) -> Self {
+        let mut why = if output.timed_out {
+            format!("it did not end within {} s", command.timeout.as_secs_f64())
+        } else {
+            format!("it ended with {}", output.exit)
+        };
+        for stream in [&output.stdout, &output.stderr] {
+            let said = last_lines(&stream.text());
+            if !said.is_empty() {
+                why = format!("{why}\n{said}");
+            }
+        }
+        Self::new(command, why)
+    }
+}
+
+/// Returns the end of a text: what a program prints last usually explains its failure.
+fn last_lines(text: &str) -> String {
+    let lines: Vec<&str> = text.trim_end().lines().collect();
+    untrusted_lines(
+        lines[lines.len().saturating_sub(SETUP_LINES)..].join("\n"),
+        LONG / 2,
+    )
+}
+
+/// What a setup command did; `None` before it has run to its end.
+type SetupResult = Option<Result<(), SetupError>>;
+
+/// Runs each setup command once, before the first test that needs it.
+#[derive(Debug, Default)]
+pub(super) struct Setups {
+    done: Mutex<BTreeMap<SetupCommand, Arc<Mutex<SetupResult>>>>,
+}
+
+impl Setups {
+    /// Returns the result of a command, and gets it from `run` if there is none yet. Blocks while another thread runs the
+    /// same command. `None` if it was stopped: the next test that needs it runs it again.
+    pub(super) fn result(
+        &self,
+        command: &SetupCommand,
+        run: impl FnOnce() -> SetupResult,
+    ) -> SetupResult {
+        let result = {
+            let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
+            match done.get(command) {
+                Some(result) => Arc::clone(result),
+                None => Arc::clone(done.entry(command.clone()).or_default()),
+            }
+        };
+        let mut result = result.lock().unwrap_or_else(PoisonError::into_inner);
+        if result.is_none() {
+            *result = run();
+        }
+        result.clone()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
+    use std::time::Duration;
 
-    use flotilla_messages::{Captured, Exit, Recipe};
+    use flotilla_messages::{Captured, Exit, Program, Recipe};
 
     use super::*;
 
@@ -93,7 +175,7 @@ mod tests {
     }
 
     /// Confirms one test for each of these ends of the trial. Returns the answers and the reports.
-    fn tried(ends: Vec<Result<Option<Output>, String>>) -> (Vec<bool>, Vec<String>) {
+    fn tried(ends: Vec<Result<Option<Output>, Box<dyn Error>>>) -> (Vec<bool>, Vec<String>) {
         let case = TestCase::for_tests("a");
         let program = case.program.clone();
         let trial = Trial {
@@ -143,12 +225,45 @@ mod tests {
             ),
             (Err("no space".to_owned()), "no space"),
         ] {
-            let (answers, reports) = tried(vec![end.map(Some); 2]);
+            let (answers, reports) = tried(
+                [end.clone(), end]
+                    .map(|end| end.map(Some).map_err(Box::from))
+                    .into(),
+            );
             assert_eq!((answers, reports.len()), (vec![false; 2], 1));
             assert!(
                 reports[0].starts_with(&format!("it does not load: {reason}")),
                 "{reports:?}"
             );
         }
+    }
+
+    #[test]
+    fn each_command_runs_once_unless_it_was_stopped() {
+        let command = |seconds| SetupCommand {
+            program: Program::Builtin,
+            args: Vec::new(),
+            env: BTreeMap::new(),
+            unset_env: Vec::new(),
+            timeout: Duration::from_secs(seconds),
+        };
+        let setups = Setups::default();
+        assert_eq!(setups.result(&command(1), || None), None);
+        assert_eq!(
+            setups.result(&command(1), || Some(Err(SetupError::new(
+                &command(1),
+                "no".into()
+            )))),
+            Some(Err(SetupError::new(&command(1), "no".into())))
+        );
+        assert_eq!(
+            setups.result(&command(1), || panic!("it has run")),
+            Some(Err(SetupError::new(&command(1), "no".into())))
+        );
+        assert_eq!(
+            setups.result(&command(2), || Some(Ok(()))),
+            Some(Ok(())),
+            "another command"
+        );
     }
 }

@@ -9,70 +9,58 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Program, TestCase};
-use flotilla_os::process::{FORK_SERVER, Launch, Launcher, Resident};
+use flotilla_os::process::{Launch, Launcher, Resident};
 
 /// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
 /// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
-const FORKS: u32 = 256;
+pub(super) const FORKS_PER_SERVER: u32 = 256;
 /// If this number of processes have failed before any has completed a test, no more of that kind are started.
 const MAX_FAILURES: u32 = 5;
 
-/// The resident processes of one kind, at most one for each job slot.
+/// The resident processes of one kind, at most one for each slot.
 #[derive(Default)]
 pub(super) struct Residents {
     kept: Mutex<BTreeMap<usize, Resident>>,
     /// The number of processes that failed while none had completed a test.
     failures: AtomicU32,
-    /// Whether one has. A failure is then the fault of its test.
+    /// Whether a process has completed a test. A failure is then the fault of its test.
     is_proven: AtomicBool,
 }
 
 impl Residents {
-    /// Calls `work` with a process for `launch`, which is replaced after `most` tests. Returns `None` if no process is
+    /// Calls `work` with a process for `launch`, which is replaced after `max_tests` tests. Returns `None` if no process is
     /// available. If `work` returns `None`, the process is ended.
     pub(super) fn with<T>(
         &self,
-        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
-        most: u32,
+        slot: usize,
+        launcher: &Launcher,
+        launch: Launch<'_>,
+        max_tests: u32,
         work: impl FnOnce(&mut Resident) -> Option<T>,
     ) -> Option<T> {
         if !self.are_used() {
             return None;
         }
         let kept = self.kept().remove(&slot);
-        let mut resident = Resident::reuse(kept, launcher, launch, most).ok();
-        let result = resident.as_mut().and_then(work);
+        let result = match Resident::reuse(kept, launcher, launch, max_tests) {
+            Ok(mut resident) => {
+                let result = work(&mut resident);
+                if result.is_some() {
+                    self.kept().insert(slot, resident);
+                }
+                result
+            }
+            Err(error) => {
+                log::debug!("cannot start a resident process: {error}");
+                None
+            }
+        };
         if result.is_some() {
             self.is_proven.store(true, Relaxed);
         } else if !self.is_proven.load(Relaxed) {
             self.failures.fetch_add(1, Relaxed);
         }
-        let resident = resident.filter(|_| result.is_some());
-        self.kept()
-            .extend(resident.map(|resident| (slot, resident)));
         result
-    }
-
-    /// The same with a fork server. `work` gets the arguments of the shell.
-    pub(super) fn with_server<T>(
-        &self,
-        (slot, launcher, launch): (usize, &Launcher, Launch<'_>),
-        builtin: &[OsString],
-        work: impl FnOnce(&mut Resident, &[OsString]) -> Option<T>,
-    ) -> Option<T> {
-        let argv = [builtin, &[FORK_SERVER.into()]].concat();
-        self.with(
-            (
-                slot,
-                launcher,
-                Launch {
-                    argv: &argv,
-                    ..launch
-                },
-            ),
-            FORKS,
-            |server| work(server, &launch.argv[builtin.len()..]),
-        )
     }
 
     pub(super) fn are_used(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The actor on each thread of the pool.
 
 use std::any::Any;
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -8,9 +9,9 @@ use actix::{Actor, Handler, Message, SyncContext};
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
 
-use super::attempt::{WorkerState, attempt};
+use super::attempt::Attempt;
 use super::control::Control;
-use super::leased_test::{LeasedTest, QueuedTest};
+use super::control::{LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
 use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult};
 
@@ -22,16 +23,34 @@ pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
 #[rtype(result = "()")]
 pub struct RunNext;
 
-/// An actor that runs one process at a time. A `SyncArbiter` holds one per job slot, each on its own thread.
+/// An actor that runs one process at a time. A `SyncArbiter` holds one for each slot, on a thread of
+/// its own.
 pub struct ProcessRunner {
-    pub(super) executor: ExecutorId,
-    pub(super) control: Arc<Control>,
-    pub(super) worker_index: Option<usize>,
-    /// Made for the first test, and again after a test during which it panicked.
-    pub(super) worker: Option<Worker>,
+    executor: ExecutorId,
+    control: Arc<Control>,
+    slot: usize,
     /// Made for the first test.
-    pub(super) scratch_dir: Option<ScratchDir>,
-    pub(super) answers: EventSink,
+    tools: Option<Tools>,
+    answers: EventSink,
+}
+
+/// What a slot reuses from test to test.
+struct Tools {
+    worker: Worker,
+    scratch_dir: ScratchDir,
+}
+
+impl ProcessRunner {
+    /// Creates the runner of the next free slot of a pool.
+    pub(super) fn new(executor: ExecutorId, control: Arc<Control>, answers: EventSink) -> Self {
+        Self {
+            executor,
+            slot: control.next_slot(),
+            control,
+            tools: None,
+            answers,
+        }
+    }
 }
 
 impl Actor for ProcessRunner {
@@ -53,101 +72,102 @@ impl Handler<RunNext> for ProcessRunner {
         if let Some(review) = &self.control.setup.review {
             review(id, &mut ending);
         }
-        self.report(ExecutorEventKind::Finished { lease, ending });
+        // Each lease that the scheduler assigned causes at most two messages, so they cannot pile up.
+        (self.answers)(ExecutorEvent {
+            executor: self.executor,
+            kind: ExecutorEventKind::Finished { lease, ending },
+        });
     }
 }
 
 impl ProcessRunner {
-    /// Returns an ending for the lease, even if its test panics.
+    /// Returns a result for the lease, even if its test panics.
     fn answer(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
-        let nameless = test.id(lease);
+        let id = test.id(lease);
         let control = Arc::clone(&self.control);
-        let Some(switch) = self
-            .worker_index
-            .and_then(|worker_index| control.switch(worker_index))
-        else {
-            let reason = "internal error: a worker thread without an index".to_owned();
-            return LeaseResult::Failed(Box::new(Failed::nameless(nameless, reason)));
+        let Some(switch) = control.switch(self.slot) else {
+            let reason = "internal error: a thread without a slot".to_owned();
+            return LeaseResult::Failed(Box::new(Failed::nameless(id, reason)));
         };
         if !control.begin(lease, switch) {
             return LeaseResult::Withdrawn;
         }
-        switch.output.begin(nameless);
-        // Taken out while in use, so that a worker is not reused after a panic.
-        let new = || Worker::new().map(|worker| worker.measuring(control.setup.exec.memory));
-        let worker = self.worker.take().map_or_else(new, Ok);
-        let worker_index = self.worker_index.unwrap_or_default();
-        let mut scratch_dir = self
-            .scratch_dir
-            .take()
-            .unwrap_or_else(|| ScratchDir::new(&control.setup.scratch, worker_index));
+        switch.output.begin(id);
+
         let mut serial_lock = None;
-        let ending = match worker {
-            Ok(mut worker) => {
-                let mut known = None;
-                let attempted = catch_unwind(AssertUnwindSafe(|| {
-                    let mut started = |case: &TestCase| {
-                        let name = case.name.clone();
-                        let timeout = case.timeout;
-                        known = Some(name.clone());
-                        switch.output.starts(&name);
-                        self.report(ExecutorEventKind::Started {
-                            lease,
-                            name,
-                            timeout,
-                        });
-                    };
-                    let state = WorkerState {
-                        worker: &mut worker,
-                        scratch_dir: &mut scratch_dir,
-                        serial_lock: &mut serial_lock,
-                    };
-                    let ending =
-                        attempt(state, &control, (lease, alone), test, switch, &mut started);
-                    (worker, scratch_dir, ending)
-                }));
-                match attempted {
-                    Ok((worker, scratch_dir, ending)) => {
-                        self.worker = Some(worker);
-                        self.scratch_dir = Some(scratch_dir);
-                        ending
-                    }
-                    Err(panic) => {
-                        let reason = format!("internal error: {}", panic_text(&*panic));
-                        let mut failed = Failed::nameless(nameless, reason);
-                        if let Some(name) = known {
-                            failed.id = name.path();
-                            failed.name = name;
-                        }
-                        LeaseResult::Failed(Box::new(failed))
-                    }
-                }
-            }
-            Err(error) => {
-                let reason = format!("cannot prepare for running processes: {error}");
-                match control.setup.client {
-                    Some(_) => LeaseResult::Unable { reason },
-                    None => LeaseResult::Failed(Box::new(Failed::nameless(nameless, reason))),
-                }
-            }
+        let mut name = None;
+        let answers = Arc::clone(&self.answers);
+        let executor = self.executor;
+        let mut started = |case: &TestCase| {
+            name = Some(case.name.clone());
+            switch.output.starts(&case.name);
+            let kind = ExecutorEventKind::Started {
+                lease,
+                name: case.name.clone(),
+                timeout: case.timeout,
+            };
+            answers(ExecutorEvent { executor, kind });
         };
+        let attempted = catch_unwind(AssertUnwindSafe(|| {
+            let tools = match self.tools() {
+                Ok(tools) => tools,
+                Err(error) => {
+                    let reason = format!("cannot prepare for running processes: {error}");
+                    return match control.setup.client {
+                        Some(_) => LeaseResult::Unable { reason },
+                        None => LeaseResult::Failed(Box::new(Failed::nameless(id, reason))),
+                    };
+                }
+            };
+            let case = match test.into_case() {
+                Ok(case) => case,
+                Err(unrunnable) => {
+                    return LeaseResult::Failed(Box::new(Failed::unrunnable(*unrunnable)));
+                }
+            };
+            let attempt = Attempt {
+                control: &control,
+                lease,
+                switch,
+                worker: &mut tools.worker,
+                scratch_dir: &mut tools.scratch_dir,
+                serial_lock: &mut serial_lock,
+                started: Some(&mut started),
+            };
+            attempt.run(case, alone)
+        }));
+        let result = attempted.unwrap_or_else(|panic| {
+            // The panic may have left the tools in any state, so the next test gets new ones.
+            self.tools = None;
+            let mut failed =
+                Failed::nameless(id, format!("internal error: {}", panic_text(&*panic)));
+            if let Some(name) = name {
+                failed.id = name.path();
+                failed.name = name;
+            }
+            LeaseResult::Failed(Box::new(failed))
+        });
+
         switch.output.ends();
         control.end(lease, switch);
         // Only now are the processes that the test left behind gone, with their ports.
         drop(serial_lock);
-        if let Some(scratch_dir) = &mut self.scratch_dir {
-            scratch_dir.clear();
+        if let Some(tools) = &mut self.tools {
+            tools.scratch_dir.clear();
         }
-        ending
+        result
     }
 
-    fn report(&self, what: ExecutorEventKind) {
-        // At most two messages for each lease that the scheduler assigned, so they cannot pile up. If the scheduler has
-        // ended, they are dropped.
-        (self.answers)(ExecutorEvent {
-            executor: self.executor,
-            kind: what,
-        });
+    fn tools(&mut self) -> io::Result<&mut Tools> {
+        let setup = &self.control.setup;
+        let tools = match self.tools.take() {
+            Some(tools) => tools,
+            None => Tools {
+                worker: Worker::new()?.measuring(setup.exec.memory),
+                scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
+            },
+        };
+        Ok(self.tools.insert(tools))
     }
 }
 

@@ -15,14 +15,12 @@ use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_same_file, symlink};
 use flotilla_os::process::scratch;
 
-use super::tree_file::read_tree_file;
-
 /// The name of the file. The test's imports are next to it under their original names, which never begin like this.
 pub const NAME: &str = ".flotilla-compiled.js";
 
 /// Why a file cannot be put together. The message reads well after "cannot put the test together: ".
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ScratchError {
+pub enum ScratchError {
     /// A file of the tree is missing.
     #[error(transparent)]
     Recipe(#[from] RecipeError),
@@ -35,12 +33,9 @@ pub(super) enum ScratchError {
 }
 
 impl ScratchError {
-    /// Returns the system's error if a file could not be written.
-    pub(super) fn of_system(&self) -> Option<&io::Error> {
-        match self {
-            Self::Recipe(_) | Self::Read { .. } => None,
-            Self::Write { source, .. } => Some(source),
-        }
+    /// Whether a file could not be written because the system is short of something.
+    pub(super) fn is_shortage(&self) -> bool {
+        matches!(self, Self::Write { source, .. } if flotilla_os::is_shortage(source))
     }
 }
 
@@ -64,10 +59,10 @@ pub(super) struct ScratchDir {
 struct ReusedFile(Option<(File, u64)>);
 
 impl ScratchDir {
-    /// Creates the state for the thread in place `seat` of a pool with the directory `scratch`. Nothing is created on
+    /// Creates the state for the thread of this slot of a pool with the directory `scratch`. Nothing is created on
     /// disk before it is needed.
-    pub(super) fn new(scratch: &Path, worker_index: usize) -> Self {
-        let dir = scratch.join(format!("compiled-{worker_index}"));
+    pub(super) fn new(scratch: &Path, slot: usize) -> Self {
+        let dir = scratch.join(format!("compiled-{slot}"));
         let file = ReusedFile::default();
         let harness = ReusedFile::default();
         Self {
@@ -76,12 +71,12 @@ impl ScratchDir {
             file,
             harness,
             links: Vec::new(),
-            slot: worker_index,
+            slot,
             given: None,
         }
     }
 
-    /// Returns the number of the thread's job slot.
+    /// Returns the number of the thread's slot.
     pub(super) fn slot(&self) -> usize {
         self.slot
     }
@@ -210,6 +205,18 @@ impl ReusedFile {
     }
 }
 
+/// Reads a file that a case names: expected output, or a part of a generated file. An earlier test may have replaced it by anything.
+///
+/// # Errors
+/// As [`ReadRoot::read`].
+pub fn read_tree_file(root: &ReadRoot, path: &Path) -> io::Result<Vec<u8>> {
+    // The empty test of a trial.
+    if path == Path::new("/dev/null") {
+        return Ok(Vec::new());
+    }
+    root.read(path)
+}
+
 #[cfg(test)]
 mod tests {
     use flotilla_messages::Part;
@@ -296,6 +303,6 @@ mod tests {
             .put(&text("a", &[]), &own(dir.path()))
             .unwrap_err();
         assert!(error.to_string().starts_with("cannot write "), "{error}");
-        assert!(error.of_system().is_some());
+        assert!(matches!(error, ScratchError::Write { .. }));
     }
 }

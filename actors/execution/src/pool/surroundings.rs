@@ -6,14 +6,13 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
-use flotilla_os::ReadRoot;
 use flotilla_os::files::is_disk_full;
 use flotilla_os::process::preparation::{self, PrepareStep};
 use flotilla_os::process::{ProcessError, Wiring};
 
 use super::control::Setup;
+use super::scratch_dir::read_tree_file;
 use super::scratch_dir::{ScratchDir, ScratchError};
-use super::tree_file::read_tree_file;
 use crate::executor::LeaseId;
 
 /// What one attempt is started with.
@@ -34,12 +33,16 @@ impl<'a> Surroundings<'a> {
     /// The test's directory cannot be created, or its input cannot be read.
     pub(super) fn new(
         case: &'a TestCase,
-        (lease, isolated): (LeaseId, bool),
+        lease: LeaseId,
+        isolated: bool,
         setup: &Setup,
         scratch_dir: &mut ScratchDir,
-        root: &ReadRoot,
     ) -> Result<Self, ScratchError> {
-        let steps = Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork));
+        let root = setup.launcher.root();
+        let mut steps = Vec::new();
+        if isolated {
+            steps.push(PrepareStep::OwnNetwork);
+        }
         let mut new = Self {
             env: Cow::Borrowed(&case.env),
             steps,
@@ -49,7 +52,8 @@ impl<'a> Surroundings<'a> {
         let Some(process) = case.process.as_deref() else {
             return Ok(new);
         };
-        new.steps.extend(steps_of(process, setup.launcher.umask()));
+        new.steps
+            .extend(preparation_steps(process, setup.launcher.umask()));
         for (name, supplied) in &process.supplied {
             let value = match supplied {
                 Supplied::LeaseNumber => lease.0.to_string(),
@@ -90,18 +94,22 @@ impl<'a> Surroundings<'a> {
                 dir.display()
             )));
         }
-        let failure = ran
-            .as_ref()
-            .filter(|_| !self.steps.is_empty())
-            .and_then(|(it, _)| preparation::failure(it));
-        failure.map_or(Ok(ran), |reason| Err(ProcessError::Prepare(reason)))
+        if !self.steps.is_empty()
+            && let Some((output, _)) = &ran
+            && let Some(reason) = preparation::failure(output)
+        {
+            return Err(ProcessError::Prepare(reason));
+        }
+        Ok(ran)
     }
 
     /// Returns the command that starts the test, whose own command is `argv`.
     pub(super) fn command(&self, argv: Vec<OsString>, setup: &Setup) -> Vec<OsString> {
-        match setup.builtin.first().filter(|_| !self.steps.is_empty()) {
-            Some(program) => preparation::command(program, &self.steps, argv),
-            None => argv,
+        match setup.builtin.first() {
+            Some(program) if !self.steps.is_empty() => {
+                preparation::command(program, &self.steps, argv)
+            }
+            _ => argv,
         }
     }
 
@@ -115,7 +123,10 @@ impl<'a> Surroundings<'a> {
 }
 
 /// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.
-fn steps_of(process: &ProcessSetup, umask: Option<u32>) -> impl Iterator<Item = PrepareStep> {
+fn preparation_steps(
+    process: &ProcessSetup,
+    umask: Option<u32>,
+) -> impl Iterator<Item = PrepareStep> {
     let steps = [
         matches!(process.streams, Streams::Terminal { .. }).then_some(PrepareStep::Terminal),
         process.no_core.then_some(PrepareStep::NoCore),

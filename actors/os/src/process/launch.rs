@@ -181,11 +181,10 @@ impl Launcher {
                 .argv
                 .iter()
                 .any(|word| word.as_encoded_bytes().contains(&0));
-        launch
-            .argv
-            .first()
-            .filter(|_| in_place)
-            .map(OsString::as_os_str)
+        if !in_place {
+            return None;
+        }
+        launch.argv.first().map(OsString::as_os_str)
     }
 
     /// Returns the directory that commands run in, through which the files of tests are read.
@@ -565,5 +564,26 @@ mod tests {
             (reap(child).unwrap().code(), missing.kind()),
             (Some(3), io::ErrorKind::NotFound)
         );
+    }
+
+    #[test]
+    fn a_missing_interpreter_is_the_machines_fault_but_a_missing_program_is_not() {
+        let spawn = |program: &str, errno: Errno| ProcessError::Spawn {
+            program: program.into(),
+            source: errno.into(),
+            hint: "",
+        };
+        let is_machines = |error: ProcessError| error.is_machines_fault(Path::new("/tree"));
+        assert!(is_machines(spawn("/", Errno::NOENT)));
+        assert!(!is_machines(spawn("/tree/missing", Errno::NOENT)));
+        assert!(is_machines(spawn("/opt/not/installed", Errno::NOENT)));
+        assert!(is_machines(spawn("/", Errno::NOEXEC)));
+        assert!(is_machines(spawn("/", Errno::NOMEM)));
+        assert!(!is_machines(spawn("/", Errno::ACCESS)));
+        assert!(
+            is_machines(spawn("/bin/sh", Errno::ACCESS)),
+            "as on a file system that is mounted noexec"
+        );
+        assert!(!is_machines(ProcessError::Empty));
     }
 }

@@ -49,12 +49,17 @@ impl KeptOutput {
         let fits = self.total <= self.cap as u64;
         self.total += piece.len() as u64;
         if self.total <= self.cap as u64 {
-            return self.bytes.extend_from_slice(piece);
+            self.bytes.extend_from_slice(piece);
+            return;
         }
+        // The reader of long output gets every byte, so it first catches up on what was kept.
         if fits {
             long(&self.bytes);
         }
         long(piece);
+
+        // The buffer is filled up to the cap. After that its second half is a ring, which holds
+        // the latest bytes; of a longer piece only the end can stay there.
         let (first, mut last) = piece.split_at(piece.len().min(self.cap - self.bytes.len()));
         self.bytes.extend_from_slice(first);
         let ring = self.cap / 2;

@@ -24,6 +24,28 @@ const FAILED: u8 = 125;
 /// The text before the reason for that.
 const REPORT: &str = "flotilla: cannot prepare the test: ";
 
+/// Why a process cannot be prepared.
+#[derive(Debug, thiserror::Error)]
+pub enum PrepareError {
+    /// A system call of a step has failed.
+    #[error("cannot {what}: {source}")]
+    Step {
+        /// What the step does; reads well after "cannot".
+        what: &'static str,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// There is no network namespace, or the process that should try it does not start.
+    #[error(transparent)]
+    System(#[from] io::Error),
+    /// The command line names a step that does not exist.
+    #[error("unknown step")]
+    UnknownStep,
+    /// The process that has tried a step says why it failed.
+    #[error("{0}")]
+    Reported(String),
+}
+
 /// One step of a preparation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PrepareStep {
@@ -69,7 +91,7 @@ impl PrepareStep {
         }
     }
 
-    fn take(self) -> Result<(), String> {
+    fn take(self) -> Result<(), PrepareError> {
         let limit = |resource, soft, hard| {
             setrlimit(
                 resource,
@@ -80,7 +102,7 @@ impl PrepareStep {
             )
         };
         let (what, done) = match self {
-            Self::OwnNetwork => return isolate_network().map_err(|error| error.to_string()),
+            Self::OwnNetwork => return Ok(isolate_network()?),
             Self::Terminal => (
                 "take its terminal",
                 setsid().and_then(|_| ioctl_tiocsctty(io::stdin())),
@@ -100,7 +122,10 @@ impl PrepareStep {
                 return Ok(());
             }
         };
-        done.map_err(|errno| format!("cannot {what}: {}", io::Error::from(errno)))
+        done.map_err(|errno| PrepareError::Step {
+            what,
+            source: errno.into(),
+        })
     }
 }
 
@@ -118,30 +143,27 @@ pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> V
 /// Returns why a [`command`] did not get as far as the test, if it did not.
 pub fn failure(output: &Output) -> Option<String> {
     let reason = |text: &str| Some(text.split_once(REPORT)?.1.trim_end().to_owned());
-    let streams = [&output.stderr, &output.stdout];
-    streams
-        .iter()
-        .filter(|_| output.exit == Exit::Code(FAILED.into()))
-        .find_map(|it| reason(&it.text()))
+    if output.exit != Exit::Code(FAILED.into()) {
+        return None;
+    }
+    reason(&output.stderr.text()).or_else(|| reason(&output.stdout.text()))
 }
 
 /// Finds out whether `program`, which is this program, can give tests a network namespace.
 ///
 /// # Errors
 /// Why it cannot.
-pub fn check_isolation(program: &OsStr) -> Result<(), String> {
+pub fn check_isolation(program: &OsStr) -> Result<(), PrepareError> {
     let mut check = Command::new(program);
-    let output = check
-        .args([OPTION, &PrepareStep::OwnNetwork.word()])
-        .stdin(Stdio::null())
-        .output();
-    match output.map_err(|error| error.to_string())? {
-        output if output.status.success() => Ok(()),
-        output => Err(String::from_utf8_lossy(&output.stderr)
-            .trim()
-            .trim_start_matches(REPORT)
-            .to_owned()),
+    check.args([OPTION, &PrepareStep::OwnNetwork.word()]);
+    let output = check.stdin(Stdio::null()).output()?;
+    if output.status.success() {
+        return Ok(());
     }
+    let said = String::from_utf8_lossy(&output.stderr);
+    Err(PrepareError::Reported(
+        said.trim().trim_start_matches(REPORT).to_owned(),
+    ))
 }
 
 /// Prepares this process and executes the test, for the binary's hidden subcommand; `words` follow [`OPTION`]. Without a
@@ -151,12 +173,12 @@ pub fn main(words: &[OsString]) -> ExitCode {
     let take = |word: &OsString| {
         word.to_str()
             .and_then(PrepareStep::parse)
-            .ok_or("unknown step")?
+            .ok_or(PrepareError::UnknownStep)?
             .take()
     };
     let taken = parts.next().unwrap_or_default().iter().try_for_each(take);
     let reason = match (taken, parts.next().and_then(<[OsString]>::split_first)) {
-        (Err(reason), _) => reason,
+        (Err(error), _) => error.to_string(),
         (Ok(()), None) => return ExitCode::SUCCESS,
         (Ok(()), Some((program, args))) => {
             format!(

@@ -137,14 +137,18 @@ impl ReaperGuard {
         let (Some(terminal), Some(pipe)) = (&mut self.terminal, &mut self.reaper.stdin) else {
             return Vec::new();
         };
-        let _ = terminal.change(pipe);
+        if let Err(error) = terminal.change(pipe) {
+            log::debug!("cannot change the modes of the terminal: {error}");
+        }
         terminal.read_keys()
     }
 
     /// Restores the terminal's modes if the terminal still exists.
     pub fn restore_terminal(&mut self) {
-        if let (Some(terminal), Some(pipe)) = (&mut self.terminal, &mut self.reaper.stdin) {
-            let _ = terminal.restore(pipe);
+        if let (Some(terminal), Some(pipe)) = (&mut self.terminal, &mut self.reaper.stdin)
+            && let Err(error) = terminal.restore(pipe)
+        {
+            log::debug!("cannot restore the terminal: {error}");
         }
     }
 

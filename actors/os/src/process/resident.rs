@@ -41,7 +41,7 @@ pub struct Resident {
 }
 
 impl Resident {
-    /// Returns `kept` if it runs this command and was given fewer than `most` tests, or else a new process.
+    /// Returns `kept` if it runs this command and was given fewer than `max_tests` tests, or else a new process.
     ///
     /// # Errors
     /// The command cannot be started.
@@ -49,11 +49,14 @@ impl Resident {
         kept: Option<Self>,
         launcher: &Launcher,
         launch: Launch<'_>,
-        most: u32,
+        max_tests: u32,
     ) -> io::Result<Self> {
         let fits = |kept: &Self| {
             let (argv, env, unset) = &kept.command;
-            kept.tests < most && argv == launch.argv && env == launch.env && unset == launch.unset
+            kept.tests < max_tests
+                && argv == launch.argv
+                && env == launch.env
+                && unset == launch.unset
         };
         if let Some(kept) = kept.filter(fits) {
             return Ok(kept);

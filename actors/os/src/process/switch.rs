@@ -274,7 +274,7 @@ pub(super) struct Suspension {
     next: Instant,
     /// The signal that the last look found.
     seen: Option<i32>,
-    /// The same signal once two looks in a row have found the process stopped: somebody may resume it at once.
+    /// That signal, once two looks in a row have found the process stopped: somebody may resume it at once.
     found: Option<i32>,
 }
 
@@ -298,7 +298,9 @@ impl Suspension {
         if now >= self.next {
             self.next = now + EVERY;
             let seen = clock.state().leader.and_then(stopped_by);
-            self.found = seen.filter(|_| self.seen.is_some());
+            if self.seen.is_some() {
+                self.found = seen;
+            }
             self.seen = seen;
         }
         self.found.is_some()

@@ -146,16 +146,16 @@ impl Worker {
                 self.lingering.push(child);
                 Ok(ended)
             }
-            Err(RunFault::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
+            Err(SuperviseError::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
                 Err(ProcessError::Prepare(format!(
                     "cannot open a file or terminal for its output: {source}"
                 )))
             }
-            Err(RunFault::Connect(source) | RunFault::Spawn(source)) => {
+            Err(SuperviseError::Connect(source) | SuperviseError::Spawn(source)) => {
                 self.watch = Some(watch);
                 Err(launcher.explain(&program, source))
             }
-            Err(RunFault::Follow(source)) => Err(unusable(source)),
+            Err(SuperviseError::Follow(source)) => Err(unusable(source)),
         }
     }
 
@@ -185,6 +185,7 @@ impl Worker {
         }
     }
 
+    /// Starts a process and follows it to its end, through the [phases](Phase) of its time limit.
     fn supervise(
         &mut self,
         command: &mut Starter<'_, '_>,
@@ -193,7 +194,7 @@ impl Worker {
         [long_out, long_err]: [LongReader<'_>; 2],
         switch: &StopSwitch,
         orphans: Option<(&Orphans, LeaseId)>,
-    ) -> Result<Supervised, RunFault> {
+    ) -> Result<Supervised, SuperviseError> {
         let Some(Spawned {
             child,
             out,
@@ -210,7 +211,7 @@ impl Worker {
             clock,
             server: command.server(),
         };
-        watch.arm(child).map_err(RunFault::Follow)?;
+        watch.arm(child).map_err(SuperviseError::Follow)?;
 
         let mut meter = Meter::new(child, begun, self.measures);
         let mut suspension = Suspension::new(begun);
@@ -226,28 +227,35 @@ impl Worker {
         let mut stopped = false;
         let mut ended = false;
         while !ended {
-            // The clock is read before the process is looked at: this thread may be stopped for a while in between, and a
-            // process that ended meanwhile did not time out.
+            // The clock is read before the process is looked at. This thread may be stopped for a
+            // while in between, and a process that ended meanwhile did not time out.
             let now = clock.now();
-            let end = watch.descriptor().map_err(RunFault::Follow)?;
-            let look = matches!(phase, Phase::Running { .. }).then(|| suspension.rest(now));
-            let rest = [phase.rest(now), meter.rest(now), look, files]
-                .into_iter()
-                .flatten()
-                .min();
-            let ready = wait(end, switch, &streams, rest)
-                .map_err(|errno| RunFault::Follow(errno.into()))?;
+
+            // The wait ends when the process ends or prints, when the switch is raised, or when
+            // the next of four timers is due: the phase, the meter, the look for a suspended
+            // process, and the reading of output files.
+            let end = watch.descriptor().map_err(SuperviseError::Follow)?;
+            let is_running = matches!(phase, Phase::Running { .. });
+            let look = is_running.then(|| suspension.rest(now));
+            let timers = [phase.rest(now), meter.rest(now), look, files];
+            let ready = wait(end, switch, &streams, timers.into_iter().flatten().min())
+                .map_err(|errno| SuperviseError::Follow(errno.into()))?;
             ended = ready.ended;
+
             if !ended {
                 if matches!(phase, Phase::Killed { until } if now >= until) {
+                    // Not even SIGKILL has ended the process. The caller reaps it later.
                     break;
                 }
                 let printed = ready.streams.contains(&true);
                 meter.read_if_due(clock.now(), printed, &mut self.buffer);
-                if let Some((orphans, _)) = orphans.filter(|_| look == Some(Duration::ZERO)) {
+                if look == Some(Duration::ZERO)
+                    && let Some((orphans, _)) = orphans
+                {
                     orphans.reap_ended();
                 }
-                if matches!(phase, Phase::Running { .. }) && suspension.is_found(now, clock) {
+                if is_running && suspension.is_found(now, clock) {
+                    // Nothing will resume the process, so waiting for its deadline is in vain.
                     leader.signal(Signal::KILL);
                     phase = Phase::Killed {
                         until: now + PATIENCE,
@@ -261,47 +269,51 @@ impl Worker {
                     leader.signal(signal);
                     phase = next;
                 }
-            }
-            if ready.switch && !ended {
-                let stage = switch.stage();
-                stopped |= stage > StopStage::Run;
-                if let Some((signal, next)) = phase.stopped(clock.now(), stage) {
-                    leader.signal(signal);
-                    phase = next;
+                if ready.switch {
+                    let stage = switch.stage();
+                    stopped |= stage > StopStage::Run;
+                    if let Some((signal, next)) = phase.stopped(clock.now(), stage) {
+                        leader.signal(signal);
+                        phase = next;
+                    }
                 }
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
+
         let duration = clock.now().saturating_duration_since(begun);
-        if let (true, true, Phase::Terminating { until }, None) =
-            (ended, timed_out, phase, leader.server)
+        if ended
+            && timed_out
+            && leader.server.is_none()
+            && let Phase::Terminating { until } = phase
         {
-            // The grace period is for the whole group, not the leader alone: a wrapper may end before the engine below
-            // it has printed everything. With our copies of the write ends closed, the pipes end with the last process
-            // of the group.
+            // The grace period is for the whole group, not the leader alone: a wrapper may end
+            // before the engine below it has printed everything. With our copies of the write ends
+            // closed, the pipes end with the last process of the group.
             command.close_write_ends();
-            // Files have no end: the rest of the group are orphans now.
+            // Files have no such end, but the rest of the group are orphans now, and can be counted.
             let goes_on = || {
-                files
-                    .and(orphans)
-                    .is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
+                files.is_some()
+                    && orphans.is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
             };
             stopped |= read_until(until, switch, &mut streams, &mut self.buffer, &goes_on);
         }
-        let of_test = orphans.filter(|_| ended && !timed_out && !stopped);
-        let left_behind = of_test
-            .map(|(orphans, lease)| orphans.left_by(lease))
-            .unwrap_or_default();
+        // Only a test that ended by itself is to blame for the processes that outlive it.
+        let left_behind = match orphans {
+            Some((orphans, lease)) if ended && !timed_out && !stopped => orphans.left_by(lease),
+            _ => Vec::new(),
+        };
+        // The group is killed before the leader is reaped, while its number is still ours.
         leader.kill_group();
         let exit = if ended {
             drain(
-                watch.descriptor().map_err(RunFault::Follow)?,
+                watch.descriptor().map_err(SuperviseError::Follow)?,
                 switch,
                 &mut streams,
                 &mut self.buffer,
             );
-            watch.disarm().map_err(RunFault::Follow)?;
-            exit_of(leader.reap().map_err(RunFault::Follow)?)
+            watch.disarm().map_err(SuperviseError::Follow)?;
+            exit_from_status(leader.reap().map_err(SuperviseError::Follow)?)
         } else {
             Exit::Signal(SIGKILL)
         };
@@ -334,9 +346,9 @@ impl Worker {
         &self,
         command: &mut Starter<'_, '_>,
         switch: &StopSwitch,
-    ) -> Result<Option<Spawned>, RunFault> {
+    ) -> Result<Option<Spawned>, SuperviseError> {
         let pipes = patiently(switch, || command.connect(&self.null));
-        let Some([out, err]) = pipes.map_err(RunFault::Connect)? else {
+        let Some([out, err]) = pipes.map_err(SuperviseError::Connect)? else {
             return Ok(None);
         };
         let spawned = patiently(switch, || {
@@ -346,7 +358,7 @@ impl Worker {
                 .start(|| command.spawn(&self.null))
                 .map(|(child, begun)| (child, begun, started))
         });
-        let spawned = spawned.map_err(RunFault::Spawn)?;
+        let spawned = spawned.map_err(SuperviseError::Spawn)?;
         Ok(spawned.map(|(child, begun, started)| Spawned {
             child,
             out,
@@ -381,7 +393,7 @@ enum Supervised {
 }
 
 /// The step that failed.
-enum RunFault {
+enum SuperviseError {
     Connect(io::Error),
     Spawn(io::Error),
     Follow(io::Error),
@@ -502,7 +514,7 @@ fn never_started() -> Ended {
     }
 }
 
-fn exit_of(status: ExitStatus) -> Exit {
+fn exit_from_status(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => Exit::Signal(signal.unwrap_or(SIGKILL)),

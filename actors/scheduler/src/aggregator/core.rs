@@ -272,7 +272,7 @@ mod tests {
             stdout: Captured::whole("text"),
             ..Output::default()
         };
-        LeaseResult::Judged(Box::new(Judged::of(
+        LeaseResult::Judged(Box::new(Judged::from_output(
             case,
             output,
             Judgement { outcome, why: None },
@@ -464,7 +464,7 @@ mod tests {
             reason: None,
             doubt: None,
         };
-        let failed = LeaseResult::Failed(Box::new(Failed::of(case, "no file".into())));
+        let failed = LeaseResult::Failed(Box::new(Failed::new(case, "no file".into())));
         let effects = verdict(&mut core, 1, failed);
         assert!(!report(&effects).as_expected);
         assert_eq!(report(&effects).why.as_deref(), Some("no file"));

@@ -72,7 +72,7 @@ impl Peer {
                     outcome: Outcome::Fail,
                     why: None,
                 };
-                LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))
+                LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)))
             }
         };
         self.tell(ExecutorEventKind::Finished { lease, ending });

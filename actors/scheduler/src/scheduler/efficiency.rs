@@ -292,7 +292,7 @@ impl World {
                     outcome: Outcome::Pass,
                     why: None,
                 };
-                LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)))
+                LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)))
             }
         };
         self.handle(Input::from_executor(

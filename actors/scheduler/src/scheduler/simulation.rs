@@ -583,7 +583,7 @@ fn ending(test: CaseId, how: How) -> LeaseResult {
         ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
-    LeaseResult::Judged(Box::new(Judged::of(
+    LeaseResult::Judged(Box::new(Judged::from_output(
         fake::case(test, &["true"]),
         output,
         judgement,

@@ -124,7 +124,7 @@ impl Pool {
             outcome,
             why: Some(stamp(test.id, lease, room.here)),
         };
-        let judged = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
+        let judged = LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)));
         self.answer(
             room,
             lease,

@@ -122,7 +122,7 @@ impl World {
             duration: Duration::from_secs(1),
             ..Output::default()
         };
-        let judged = Judged::of(
+        let judged = Judged::from_output(
             fake::case(lease.test, &["true"]),
             output,
             Judgement { outcome, why: None },

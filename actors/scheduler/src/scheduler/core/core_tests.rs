@@ -301,7 +301,7 @@ fn ended(executor: ExecutorId, lease: u64, outcome: Outcome) -> Input {
     };
     let judgement = Judgement { outcome, why: None };
     let case = fake::case(CaseId(0), &["true"]);
-    let ending = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
+    let ending = LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)));
     Input::from_executor(
         executor,
         ExecutorEventKind::Finished {

@@ -131,7 +131,7 @@ fn judged(outcome: Outcome) -> LeaseResult {
         ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
-    LeaseResult::Judged(Box::new(Judged::of(
+    LeaseResult::Judged(Box::new(Judged::from_output(
         fake::case(CaseId(0), &["true"]),
         output,
         judgement,

@@ -123,7 +123,7 @@ impl World {
         let mut case = fake::case(CaseId(0), &["true"]);
         case.retries = self.retries;
         let judgement = Judgement { outcome, why: None };
-        let ending = LeaseResult::Judged(Box::new(Judged::of(case, output, judgement)));
+        let ending = LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)));
         self.handle(Input::from_executor(
             executor,
             ExecutorEventKind::Finished { lease, ending },

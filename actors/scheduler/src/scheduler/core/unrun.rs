@@ -35,7 +35,7 @@ impl SchedulerCore {
             return;
         };
         let failed = match case {
-            Ok(case) => Failed::of(*case, reason),
+            Ok(case) => Failed::new(*case, reason),
             Err(Some(unrunnable)) => {
                 let name = unrunnable.name;
                 let id = unrunnable.id;
