@@ -1,11 +1,14 @@
 //! Documents generated from the options' declarations: the README's table of options, and the JSON schemas of
 //! `runner.toml` and `peerd.toml`. These tests fail if a file differs from what the declarations give;
 //! `UPDATE_DOCUMENTS=1 cargo test -p flotilla documents` rewrites the files.
+//!
+//! Also snapshots of the help of both programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use clap::{Arg, Command, CommandFactory};
+use insta::assert_snapshot;
 use serde_json::Value;
 
 use crate::manual::{CompletionsArgs, ManArgs};
@@ -269,7 +272,9 @@ fn without_null(schema: &mut Value) {
                             object.remove(key);
                             object.extend(one.into_iter().filter(|(key, _)| key != "description"));
                         }
-                        (_, one) => drop(object.insert(key.to_owned(), one)),
+                        (_, one) => {
+                            object.insert(key.to_owned(), one);
+                        }
                     }
                 }
             }
@@ -326,4 +331,55 @@ fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
         let after = text.split_once(end).unwrap().1;
         format!("{before}{start}| `type` | meaning | fields |\n|---|---|---|\n{rows}{end}{after}")
     });
+}
+
+/// As it is printed where standard output is no terminal.
+fn help(mut command: Command) -> String {
+    command.build();
+    command.term_width(100).render_long_help().to_string()
+}
+
+#[test]
+fn help_of_runner() {
+    assert_snapshot!(help(runner::cli::Cli::command()));
+}
+
+#[test]
+fn help_of_runner_history() {
+    assert_snapshot!(help(runner::commands::history::command()));
+}
+
+#[test]
+fn help_of_runner_why() {
+    assert_snapshot!(help(runner::commands::why::command()));
+}
+
+#[test]
+fn help_of_runner_peers_and_of_worker() {
+    let commands = [
+        runner::commands::peers_command(),
+        runner::linux::worker::WorkerCommand::command(),
+    ];
+    assert_snapshot!(commands.map(help).join("\n----------\n\n"));
+}
+
+#[test]
+fn help_of_runner_diff() {
+    assert_snapshot!(help(runner::commands::diff::command()));
+}
+
+#[test]
+fn help_of_runner_runs_and_of_replay() {
+    let runs = runner::commands::runs::command();
+    let replay = runs.find_subcommand("replay").unwrap().clone();
+    assert_snapshot!([runs, replay].map(help).join("\n----------\n\n"));
+}
+
+#[test]
+fn help_of_peerd_and_its_commands() {
+    let mut peerd = peerd::cli::PeerdCli::command();
+    peerd.build();
+    let commands: Vec<Command> = peerd.get_subcommands().cloned().collect();
+    let texts: Vec<String> = std::iter::once(peerd).chain(commands).map(help).collect();
+    assert_snapshot!(texts.join("\n----------\n\n"));
 }

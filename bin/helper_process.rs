@@ -21,11 +21,6 @@ pub fn shell_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), SHELL.into()]
 }
 
-/// Runs the built-in shell with the words after `runner shell`.
-pub fn run_shell(words: &[OsString]) -> ExitCode {
-    ExitCode::from(flotilla_shell::run(words))
-}
-
 /// Returns the words that start `program` as the reaper, without the run's id, which follows them.
 pub fn reaper_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), REAPER.into()]
@@ -43,7 +38,7 @@ pub fn job_process_command() -> Vec<OsString> {
 pub fn run(words: &[OsString]) -> Option<ExitCode> {
     let (first, rest) = words.split_first()?;
     match first.to_str()? {
-        SHELL => Some(run_shell(rest)),
+        SHELL => Some(flotilla_shell::run(rest).into()),
         REAPER => Some(reaper::main(
             rest.first().and_then(|run| run.to_str()).unwrap_or(""),
         )),

@@ -1,16 +1,32 @@
 //! Machines as people name them: `build7`, `10.0.0.7:9992`, `fe80::1%eth0`, `[fe80::1%eth0]:9992`.
 
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 /// How long a name server may take to answer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Why a text leads to no machine.
+#[derive(Debug, thiserror::Error)]
+pub enum HostError {
+    #[error("'{0}' does not name a host")]
+    Name(String),
+    #[error("'{0}' is not a port number")]
+    Port(String),
+    #[error(transparent)]
+    Lookup(#[from] io::Error),
+    #[error("it has no address")]
+    NoAddress,
+    #[error("timed out")]
+    TimedOut,
+}
+
 /// Splits a text into the host and its port, if it has one.
 ///
 /// # Errors
 /// What is wrong with the text.
-pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
+pub fn split(text: &str) -> Result<(&str, Option<u16>), HostError> {
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
         Some((host, rest)) => (host, Some(rest.strip_prefix(':').unwrap_or(rest))),
@@ -21,30 +37,23 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), String> {
         },
     };
     if host.is_empty() || host.contains([' ', '[', ']']) {
-        return Err(format!("'{text}' does not name a host"));
+        return Err(HostError::Name(text.into()));
     }
-    match port.map(str::parse) {
-        None => Ok((host, None)),
-        Some(Ok(port)) => Ok((host, Some(port))),
-        Some(Err(_)) => Err(format!(
-            "'{}' is not a port number",
-            port.unwrap_or_default()
-        )),
-    }
+    let parse = |port: &str| port.parse().map_err(|_| HostError::Port(port.into()));
+    Ok((host, port.map(parse).transpose()?))
 }
 
 /// Returns the address of a host. The system knows the interfaces that link-local addresses name.
 ///
 /// # Errors
 /// Why there is none.
-pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, String> {
+pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, HostError> {
     let (host, port) = split(text)?;
     let found = tokio::net::lookup_host((host, port.unwrap_or(default_port)));
-    match tokio::time::timeout(LOOKUP_TIMEOUT, found).await {
-        Ok(Ok(mut found)) => found.next().ok_or_else(|| "it has no address".to_owned()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("timed out".to_owned()),
-    }
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, found)
+        .await
+        .map_err(|_| HostError::TimedOut)?;
+    found?.next().ok_or(HostError::NoAddress)
 }
 
 #[cfg(test)]
@@ -63,7 +72,7 @@ mod tests {
             ("[fe80::1%eth0]:9992", "fe80::1%eth0", Some(9992)),
             ("[fd91::2]", "fd91::2", None),
         ] {
-            assert_eq!(split(text), Ok((host, port)), "{text}");
+            assert_eq!(split(text).unwrap(), (host, port), "{text}");
         }
         for text in [
             "",

@@ -15,9 +15,6 @@
 #[cfg(test)]
 #[cfg(feature = "peerd")]
 mod documents;
-#[cfg(test)]
-#[cfg(feature = "peerd")]
-mod help;
 mod host;
 #[macro_use(notice)]
 extern crate flotilla_report;

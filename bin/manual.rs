@@ -54,7 +54,7 @@ pub fn completions(mut command: Command, shell: Shell) -> Vec<u8> {
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write manual pages to {}: {source}", dir.display())]
 pub struct PagesError {
-    /// Their directory.
+    /// The pages' directory.
     dir: PathBuf,
     source: io::Error,
 }

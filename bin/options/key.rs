@@ -10,16 +10,37 @@ use super::{Declared, Item, all};
 /// The prefix of our environment variables.
 pub const PREFIX: &str = "FLOTILLA_";
 
-/// The section whose tables are nested.
-const NESTED: &str = "runner";
-
 /// A section of a file, or a whole file without sections.
 #[derive(Clone, Copy, Debug)]
 pub struct Section {
-    /// Its name.
+    /// The section's name.
     pub name: &'static str,
-    /// Its options.
+    /// The section's options.
     pub options: &'static [Item],
+    /// How the entries of its tables are named in variables.
+    pub entries: Entries,
+}
+
+/// What follows the name of a table in the name of a variable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entries {
+    /// The entry's name as it is: `FLOTILLA_WORK__ENV__TZ`.
+    Verbatim,
+    /// The entry's name in capitals: `FLOTILLA_LOG__LEVELS__TRUST`.
+    Lowercase,
+    /// Keys and further tables, as in a file: `FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS`.
+    Nested,
+}
+
+impl Section {
+    /// Creates a section whose tables have [verbatim](Entries::Verbatim) entries.
+    pub const fn new(name: &'static str, options: &'static [Item]) -> Self {
+        Self {
+            name,
+            options,
+            entries: Entries::Verbatim,
+        }
+    }
 }
 
 /// A setting, found by one of its names.
@@ -29,28 +50,51 @@ pub struct SettingKey {
     pub section: &'static str,
     /// The option.
     pub option: Declared,
-    /// The entry's name, if the setting is one entry of a table.
-    pub entry: Option<String>,
+    /// The names that lead to one entry of a table; empty for the whole option.
+    pub entry: Vec<String>,
+}
+
+/// Why the text of a variable or of `--set` is no setting.
+#[derive(Debug, thiserror::Error)]
+pub enum SettingError {
+    /// The text has no equals sign.
+    #[error("not SECTION.KEY=VALUE")]
+    Syntax,
+    /// There is no such setting.
+    #[error("unknown setting{hint}")]
+    Unknown {
+        /// The nearest one, as a question.
+        hint: String,
+    },
+    /// The value is no text.
+    #[error("not UTF-8")]
+    NotText,
+    /// The setting does not take this value.
+    #[error("{}", .0.message())]
+    Value(#[source] toml::de::Error),
 }
 
 impl SettingKey {
     /// Finds the setting in `sections` by its section and key; `same` compares a known name with the given part.
-    fn find(
+    /// `read_entry` splits what follows them.
+    fn find<'a>(
         sections: &[Section],
-        parts: [&str; 2],
-        rest: Option<&str>,
+        mut parts: impl Iterator<Item = &'a str>,
         same: impl Fn(&str, &str) -> bool,
+        read_entry: impl Fn(Entries, &str) -> Vec<String>,
     ) -> Option<Self> {
-        let section = sections
-            .iter()
-            .find(|section| same(section.name, parts[0]))?;
+        let name = parts.next()?;
+        let section = sections.iter().find(|section| same(section.name, name))?;
+        let key = parts.next()?;
         let option = all(section.options)
             .into_iter()
-            .find(|option| same(&option.key(), parts[1]))?;
-        let entry = match rest {
-            Some(entry) if option.rule.table && !entry.is_empty() => Some(entry.to_owned()),
-            None => None,
+            .find(|option| same(&option.key(), key))?;
+        let entry = match parts.next() {
+            Some(entry) if option.rule.table && !entry.is_empty() => {
+                read_entry(section.entries, entry)
+            }
             Some(_) => return None,
+            None => Vec::new(),
         };
         Some(Self {
             section: section.name,
@@ -59,44 +103,42 @@ impl SettingKey {
         })
     }
 
-    /// The setting of a variable, such as `FLOTILLA_WORK__JOBS` or `FLOTILLA_LOG__LEVELS__TRUST`; `None` if it is not
-    /// one.
-    pub fn of_variable(sections: &[Section], name: &str) -> Option<Self> {
-        let mut parts = name.strip_prefix(PREFIX)?.splitn(3, "__");
-        let pair = [parts.next()?, parts.next()?];
-        let mut key = Self::find(sections, pair, parts.next(), |known, part| {
-            upper(known) == part
-        })?;
-        // The entries of `log.levels` name parts of the daemon, in lower case.
-        if key.section == "log" {
-            key.entry = key.entry.map(|entry| entry.to_ascii_lowercase());
-        }
-        // The runner's tables have keys and tables like a file: FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS.
-        if key.section == NESTED {
-            key.entry = key.entry.map(|entry| {
-                entry
-                    .to_ascii_lowercase()
-                    .replace("__", ".")
-                    .replace('_', "-")
-            });
-        }
-        Some(key)
+    /// Finds the setting of a variable, such as `FLOTILLA_WORK__JOBS` or `FLOTILLA_LOG__LEVELS__TRUST`.
+    pub fn from_variable(sections: &[Section], name: &str) -> Option<Self> {
+        let parts = name.strip_prefix(PREFIX)?.splitn(3, "__");
+        let read_entry = |entries, entry: &str| match entries {
+            Entries::Verbatim => vec![entry.to_owned()],
+            Entries::Lowercase => vec![entry.to_ascii_lowercase()],
+            Entries::Nested => entry
+                .split("__")
+                .map(|key| key.to_ascii_lowercase().replace('_', "-"))
+                .collect(),
+        };
+        Self::find(
+            sections,
+            parts,
+            |known, part| upper(known) == part,
+            read_entry,
+        )
     }
 
     /// The setting of a name such as `work.jobs` or `log.levels.trust`.
     ///
     /// # Errors
     /// There is no such setting; the text suggests the nearest one.
-    pub fn named(sections: &[Section], name: &str) -> Result<Self, String> {
-        let mut parts = name.trim().splitn(3, '.');
-        let pair = [
-            parts.next().unwrap_or_default(),
-            parts.next().unwrap_or_default(),
-        ];
-        Self::find(sections, pair, parts.next(), |known, part| known == part).ok_or_else(|| {
-            let known: Vec<String> =
-                named(sections, |section, key| format!("{section}.{key}")).collect();
-            format!("unknown setting{}", hint_for(name, &known))
+    pub fn named(sections: &[Section], name: &str) -> Result<Self, SettingError> {
+        let parts = name.trim().splitn(3, '.');
+        let found = Self::find(
+            sections,
+            parts,
+            |known, part| known == part,
+            |_, entry| vec![entry.to_owned()],
+        );
+        found.ok_or_else(|| {
+            let known = names(sections, |section, key| format!("{section}.{key}"));
+            SettingError::Unknown {
+                hint: hint_for(name, &known),
+            }
         })
     }
 
@@ -110,36 +152,31 @@ impl SettingKey {
         &self,
         text: &str,
         check: impl Fn(Table) -> Result<(), toml::de::Error>,
-    ) -> Result<Table, String> {
+    ) -> Result<Table, SettingError> {
         let parsed = Value::from_str(text).ok();
         let written = Value::String(text.to_owned());
         let list = text
             .split(',')
             .map(|part| Value::String(part.trim().to_owned()))
             .collect();
-        let mut first_error = None;
-        for value in parsed.into_iter().chain([written, Value::Array(list)]) {
+        let try_value = |value| {
             let table = self.around(value);
-            match check(table.clone()) {
-                Ok(()) => return Ok(table),
-                // The error of the first reading is the most useful one.
-                Err(error) => {
-                    first_error = first_error.or_else(|| Some(error.message().to_owned()))
-                }
-            }
+            check(table.clone()).map(|()| table)
+        };
+        // The error of the first reading is the most useful one.
+        let mut result = try_value(parsed.unwrap_or_else(|| written.clone()));
+        for value in [written, Value::Array(list)] {
+            result = result.or_else(|first| try_value(value).map_err(|_| first));
         }
-        Err(first_error.unwrap_or_default())
+        result.map_err(SettingError::Value)
     }
 
     fn around(&self, value: Value) -> Table {
         let inside = |name: &str, value| Value::Table(Table::from_iter([(name.to_owned(), value)]));
-        let value = match &self.entry {
-            Some(entry) if self.section == NESTED => entry
-                .rsplit('.')
-                .fold(value, |value, name| inside(name, value)),
-            Some(entry) => inside(entry, value),
-            None => value,
-        };
+        let value = self
+            .entry
+            .iter()
+            .rfold(value, |value, name| inside(name, value));
         Table::from_iter([(self.section.to_owned(), inside(&self.option.key(), value))])
     }
 }
@@ -147,18 +184,15 @@ impl SettingKey {
 impl std::fmt::Display for SettingKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}.{}", self.section, self.option.key())?;
-        self.entry
-            .as_ref()
-            .map_or(Ok(()), |entry| write!(f, ".{entry}"))
+        self.entry.iter().try_for_each(|name| write!(f, ".{name}"))
     }
 }
 
 /// The names of the variables of all settings.
 pub fn variables(sections: &[Section]) -> Vec<String> {
-    named(sections, |section, key| {
+    names(sections, |section, key| {
         format!("{PREFIX}{}__{}", upper(section), upper(key))
     })
-    .collect()
 }
 
 /// `; did you mean 'work.jobs'?`, or nothing.
@@ -166,21 +200,16 @@ pub fn hint_for(name: &str, known: &[String]) -> String {
     hint(nearest(name, known.iter().map(String::as_str)))
 }
 
-fn named(
-    sections: &[Section],
-    name: impl Fn(&str, &str) -> String,
-) -> impl Iterator<Item = String> {
-    let keys = |section: &Section| {
-        let options = all(section.options).into_iter();
-        options
-            .map(|option| name(section.name, &option.key()))
-            .collect::<Vec<_>>()
-    };
-    sections
-        .iter()
-        .flat_map(keys)
-        .collect::<Vec<_>>()
-        .into_iter()
+fn names(sections: &[Section], name: impl Fn(&str, &str) -> String) -> Vec<String> {
+    let mut names = Vec::new();
+    for section in sections {
+        names.extend(
+            all(section.options)
+                .iter()
+                .map(|option| name(section.name, &option.key())),
+        );
+    }
+    names
 }
 
 fn upper(text: &str) -> String {

@@ -1,4 +1,4 @@
-//! Layers of settings, and how they are merged.
+//! Reads layers of settings from files and the environment, and merges them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use flotilla_messages::with_bytes_shown;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use super::key::{PREFIX, Section, SettingKey, hint_for, variables};
+use super::key::{PREFIX, Section, SettingError, SettingKey, hint_for, variables};
 use super::{Item, Rule, all};
 
 /// One source of settings. It was read into its types before, so that errors have a place: the crate `config` reports
@@ -23,16 +23,11 @@ pub type Layer = Table;
 /// [`ConfigError::Layers`], which should not happen if `T` accepts each layer.
 pub fn lay<T: DeserializeOwned>(
     sections: &[Section],
-    mut layers: Vec<Layer>,
+    layers: Vec<Layer>,
 ) -> Result<T, ConfigError> {
-    // Most runs have the command line alone. `config` reads each layer's text again, which takes 6 % of an empty run.
-    if layers.len() == 1 {
-        let only = layers.remove(0).try_into();
-        return only.map_err(|error| config::ConfigError::Message(error.to_string()).into());
-    }
     let mut lower: Vec<Layer> = Vec::new();
     for mut layer in layers {
-        for Section { name, options } in sections {
+        for Section { name, options, .. } in sections {
             if let Some(Value::Table(upper)) = layer.get_mut(*name) {
                 apply_rules(options, name, upper, &mut lower);
             }
@@ -68,7 +63,7 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
             }
             Some(_) => {
                 for layer in below {
-                    clears.iter().for_each(|key| drop(layer.remove(*key)));
+                    layer.retain(|key, _| !clears.contains(&key));
                 }
             }
         }
@@ -97,21 +92,21 @@ pub fn environment(
         if value.is_empty() || foreign(name) {
             continue;
         }
-        let Some(key) = SettingKey::of_variable(sections, name) else {
+        let Some(key) = SettingKey::from_variable(sections, name) else {
             warnings.push(format!(
                 "unknown setting in the environment: {name}{}",
                 hint_for(name, &variables(sections))
             ));
             continue;
         };
-        let table = value.to_str().ok_or_else(|| "not UTF-8".to_owned());
+        let table = value.to_str().ok_or(SettingError::NotText);
         layers.push(
             table
                 .and_then(|value| key.table(value, &check))
-                .map_err(|detail| ConfigError::Variable {
+                .map_err(|error| ConfigError::Variable {
                     name: name.to_owned(),
                     value: with_bytes_shown(value.as_encoded_bytes()).into_owned(),
-                    detail,
+                    detail: error.to_string(),
                 })?,
         );
     }
@@ -147,7 +142,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, Conf
     parse(path, &text).map(Some)
 }
 
-/// The same for the text of a file that was read already.
+/// Parses the text of a file as [`read`] does.
 ///
 /// # Errors
 /// [`ConfigError::Content`]
@@ -184,7 +179,7 @@ pub enum ConfigError {
     OtherOwner {
         /// The file.
         path: PathBuf,
-        /// Its owner.
+        /// The file's owner.
         uid: u32,
         /// What the user can do.
         way_out: &'static str,
@@ -205,20 +200,20 @@ pub enum ConfigError {
     /// A variable's value is not valid for its setting.
     #[error("invalid environment variable {name}='{value}': {detail}")]
     Variable {
-        /// Its name.
+        /// The variable's name.
         name: String,
-        /// Its value.
+        /// The variable's value.
         value: String,
         /// What is wrong.
         detail: String,
     },
     /// An option's value is not valid for its setting.
-    #[error("invalid --set {option}: {detail}")]
+    #[error("invalid --set {option}: {source}")]
     Option {
         /// SECTION.KEY=VALUE.
         option: String,
         /// What is wrong.
-        detail: String,
+        source: SettingError,
     },
     /// The path of a program or a host file is not UTF-8.
     #[error("invalid path {path} for --{option}: not UTF-8")]

@@ -7,14 +7,12 @@
 //! ```text
 //!   defaults < file < profile < environment < command line       (runner.toml has profiles, peerd.toml has none)
 //! ```
-//!
-//! Imports no other module of `bin`.
 
 mod key;
 mod layers;
 pub mod paths;
 
-pub use key::{Section, SettingKey, hint_for};
+pub use key::{Entries, Section, SettingError, SettingKey, hint_for};
 pub use layers::{ConfigError, Layer, environment, lay, parse, read};
 
 /// The harm that an option's value can do if someone other than the user chose it. It decides what a `runner.toml`
@@ -50,13 +48,13 @@ pub struct Rule {
 /// One option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Declared {
-    /// Its field, which is also clap's id: `test_root`.
+    /// The option's field, which is also clap's id: `test_root`.
     pub field: &'static str,
     /// The harm that its value can do.
     pub class: Class,
     /// How its values are merged.
     pub rule: Rule,
-    /// Its help, as shown by `--help`, the JSON schema and the documents.
+    /// The option's help, as shown by `--help`, the JSON schema and the documents.
     pub help: &'static str,
 }
 
@@ -71,12 +69,12 @@ pub enum Item {
 
 /// A struct of options, as [`options!`](crate::options!) declares it.
 pub trait Declares {
-    /// Its options, as they were declared.
+    /// The struct's options, as they were declared.
     const OPTIONS: &'static [Item];
 }
 
 impl Declared {
-    /// Its name in a file: `test-root`.
+    /// The option's name in a file: `test-root`.
     pub fn key(&self) -> String {
         self.field.replace('_', "-")
     }
@@ -173,6 +171,19 @@ macro_rules! declared {
     (@rule append) => { $crate::options::Rule { append: true, table: false, clears: &[] } };
     (@rule table) => { $crate::options::Rule { append: false, table: true, clears: &[] } };
     (@rule clears $($key:literal)+) => { $crate::options::Rule { append: false, table: false, clears: &[$($key),+] } };
+}
+
+/// Names options by their fields, which the compiler checks, and gives their ids in clap:
+/// `option_ids!(Cli: root, settings.jobs)` is `&["root", "jobs"]`.
+macro_rules! option_ids {
+    (@last $field:ident) => { stringify!($field) };
+    (@last $group:ident $($rest:ident)+) => { option_ids!(@last $($rest)+) };
+    ($options:ty: $($($field:ident).+),+) => {{
+        const _: fn(&$options) = |options| {
+            $(let _ = &options.$($field).+;)+
+        };
+        &[$(option_ids!(@last $($field)+)),+]
+    }};
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub trait Paths: Sized {
     /// Each path as text.
     fn texts(&self) -> Self::Texts;
     /// Turns texts back into paths; `None` if one is not valid.
-    fn of(texts: Self::Texts) -> Option<Self>;
+    fn from_texts(texts: Self::Texts) -> Option<Self>;
 }
 
 impl Paths for Option<PathBuf> {
@@ -28,7 +28,7 @@ impl Paths for Option<PathBuf> {
         self.as_deref().map(text)
     }
 
-    fn of(texts: Self::Texts) -> Option<Self> {
+    fn from_texts(texts: Self::Texts) -> Option<Self> {
         match texts {
             Some(text) => path(text).map(Some),
             None => Some(None),
@@ -43,7 +43,7 @@ impl Paths for Vec<PathBuf> {
         self.iter().map(|path| text(path)).collect()
     }
 
-    fn of(texts: Self::Texts) -> Option<Self> {
+    fn from_texts(texts: Self::Texts) -> Option<Self> {
         texts.into_iter().map(path).collect()
     }
 }
@@ -51,7 +51,7 @@ impl Paths for Vec<PathBuf> {
 /// For serde's `with`.
 ///
 /// # Errors
-/// Those of the serializer.
+/// The errors of the serializer.
 pub fn serialize<P: Paths, S: Serializer>(paths: &P, to: S) -> Result<S::Ok, S::Error> {
     paths.texts().serialize(to)
 }
@@ -59,9 +59,9 @@ pub fn serialize<P: Paths, S: Serializer>(paths: &P, to: S) -> Result<S::Ok, S::
 /// For serde's `with`.
 ///
 /// # Errors
-/// Those of the deserializer, and a text with the hexadecimal prefix whose digits are not valid.
+/// The errors of the deserializer, and a text with the hexadecimal prefix whose digits are not valid.
 pub fn deserialize<'de, P: Paths, D: Deserializer<'de>>(from: D) -> Result<P, D::Error> {
-    P::of(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
+    P::from_texts(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
 }
 
 /// Returns the text that stands for a path in a layer.
@@ -104,7 +104,7 @@ mod tests {
         #[test]
         fn any_path_comes_back(bytes: Vec<u8>) {
             let all = vec![PathBuf::from(OsString::from_vec(bytes))];
-            proptest::prop_assert_eq!(Vec::of(all.texts()), Some(all));
+            proptest::prop_assert_eq!(Vec::from_texts(all.texts()), Some(all));
         }
 
         #[test]

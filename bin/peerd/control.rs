@@ -1,20 +1,28 @@
 //! `start`, `stop`, `restart` and `drain`: controls the daemon from another process.
+//!
+//! A daemon that is started in the background writes the line `ready PID FINGERPRINT` to its standard output when its ports
+//! answer. Until then, its standard error is copied to that of the command. Then it closes both. If its output ends
+//! without that line, it has failed, and its standard error has the reason.
 
-use std::io::ErrorKind;
+use std::fs::OpenOptions;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpListener;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::daemon_client::Client;
+use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_messages::port::local::{Answer, Question};
-use flotilla_net::trust::identity::{Home, Identity, Ports};
+use flotilla_messages::{ExitCode, Fingerprint};
+use flotilla_net::Endpoint;
+use flotilla_net::trust::identity::{Home, HomeError, Identity, Ports};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
-use crate::peerd::launch::{self, Launched};
+use crate::peerd::logging::Logs;
 use crate::peerd::online::{Online, OnlineError};
-use crate::peerd::out::print;
-use crate::peerd::{config, user, web};
+use crate::peerd::{self, config, print, web};
 
 /// How long the Local port may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,8 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts a daemon in the background.
 pub fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
-    user::check(args.allow_root)?;
-    let Launched { pid, fingerprint } = launch::launch(home, args)?;
+    peerd::refuse_root(args.allow_root)?;
+    let Launched { pid, fingerprint } = launch(home, args)?;
     print(&format!(
         "peerd is running (pid {pid}), fingerprint {fingerprint}\n"
     ))
@@ -38,7 +46,7 @@ pub fn stop(home: &Home, now: bool) -> Result<(), CommandError> {
 
 /// Stops the daemon, if one runs, and starts a new one.
 pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandError> {
-    user::check(args.allow_root)?;
+    peerd::refuse_root(args.allow_root)?;
     // With a bad configuration, the old daemon keeps running. Warnings are left to the new one.
     let settings = config::load(home, std::env::vars_os(), &args.set)?.settings;
     if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon(), home.ports()) {
@@ -84,16 +92,17 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 
 /// Begins or ends draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
-    let daemon = Online::of(home)?.ok_or(StopError::NotRunning)?;
+    let daemon = Online::find(home)?.ok_or(StopError::NotRunning)?;
     daemon.ask(async |client| {
         client
             .ask(Question::Drain { on })
             .await
             .map_err(OnlineError::from)
     })?;
-    print(match on {
-        true => "peerd is draining: it starts no more tests until `peerd drain off`\n",
-        false => "peerd takes tests\n",
+    print(if on {
+        "peerd is draining: it starts no more tests until `peerd drain off`\n"
+    } else {
+        "peerd takes tests\n"
     })
 }
 
@@ -104,15 +113,12 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
         return Err(StopError::NotRunning);
     };
     let mut patience = END_TIMEOUT;
-    match request_shutdown(
-        home,
-        identity,
-        if now {
-            Question::Shutdown
-        } else {
-            Question::DrainAndShutdown
-        },
-    ) {
+    let question = if now {
+        Question::Shutdown
+    } else {
+        Question::DrainAndShutdown
+    };
+    match request_shutdown(home, identity, question) {
         Ok(Answer::Draining { seconds }) => {
             // A restart must go on even if nobody reads this.
             let _ = print(&format!(
@@ -139,30 +145,38 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
     Ok(pid)
 }
 
-/// Sends the request to shut down to the Local port. The error is the reason why that failed.
-fn request_shutdown(home: &Home, identity: Identity, question: Question) -> Result<Answer, String> {
-    let ports = home.ports().map_err(|error| error.to_string())?;
-    let Some(ports) = ports else {
-        return Err("the daemon is still starting".to_owned());
-    };
+/// Why the daemon could not be asked to shut down.
+#[derive(Debug, thiserror::Error)]
+enum ShutdownError {
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    #[error("the daemon is still starting")]
+    Starting,
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    #[error("{0} did not answer within {seconds} s", seconds = ANSWER_TIMEOUT.as_secs())]
+    Silent(Endpoint),
+}
+
+/// Sends the request to shut down to the Local port.
+fn request_shutdown(
+    home: &Home,
+    identity: Identity,
+    question: Question,
+) -> Result<Answer, ShutdownError> {
+    let ports = home.ports()?.ok_or(ShutdownError::Starting)?;
     let local = home.local_port(Some(ports));
-    let asked = async {
-        let mut client = Client::connect(local.clone(), &identity)
-            .await
-            .map_err(|error| error.to_string())?;
+    let asking = async {
+        let mut client = Client::connect(local.clone(), &identity).await?;
         let answer = client.ask(question).await;
         client.close().await;
-        answer.map_err(|error| error.to_string())
+        Ok(answer?)
     };
     let answer = actix::System::new()
-        .block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asked).await });
-    match answer {
-        Ok(asked) => asked,
-        Err(_) => Err(format!(
-            "{local} did not answer within {} s",
-            ANSWER_TIMEOUT.as_secs()
-        )),
-    }
+        .block_on(async { actix_rt::time::timeout(ANSWER_TIMEOUT, asking).await });
+    answer.unwrap_or(Err(ShutdownError::Silent(local)))
 }
 
 /// Sends SIGTERM to the daemon, but never to another process that got the same pid later.
@@ -172,6 +186,8 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
         .ok()
         .and_then(Pid::from_raw)
         .ok_or(failed(rustix::io::Errno::SRCH))?;
+    // The process is opened first, and only then found to be the daemon. If the daemon ended in between and its pid was
+    // given away, the signal would go to the ended process, which is harmless.
     let process = match pidfd_open(named, PidfdFlags::empty()) {
         Err(rustix::io::Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
         Err(rustix::io::Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
@@ -188,5 +204,176 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     match pidfd_send_signal(process, Signal::TERM) {
         Err(rustix::io::Errno::SRCH) => Ok(()),
         sent => sent.map_err(failed),
+    }
+}
+
+/// How long a daemon may take until its ports answer.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for the rest of its standard error once it is ready or has ended.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Why the daemon could not be started in the background.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    /// The process cannot be started.
+    #[error("cannot start the daemon: {0}")]
+    Spawn(#[from] io::Error),
+    /// The daemon printed the reason itself, and ended with this exit code.
+    #[error("the daemon failed to start")]
+    Refused(ExitCode),
+    /// The daemon ended without giving a reason.
+    #[error("the daemon exited before it was ready: {0}")]
+    Ended(ExitStatus),
+    /// The daemon's ports did not answer in time.
+    #[error("the daemon was not ready within {} s and was killed", READY_TIMEOUT.as_secs())]
+    Late,
+}
+
+/// A daemon that is ready.
+pub struct Launched {
+    /// The daemon's process id.
+    pub pid: u32,
+    /// The fingerprint of its identity.
+    pub fingerprint: String,
+}
+
+/// Starts the daemon in the background and waits until its ports answer.
+pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
+    let mut command = Command::new(std::env::current_exe()?);
+    // Absolute, as the daemon leaves the current directory.
+    command
+        .arg("--home")
+        .arg(std::path::absolute(home.path())?)
+        .args(["run", "--background"]);
+    if args.allow_root {
+        command.arg("--allow-root");
+    }
+    for set in &args.set {
+        command.arg("--set").arg(set.to_string());
+    }
+    // A service manager that started this command waits for it, not for the daemon.
+    command.env_remove("NOTIFY_SOCKET");
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let (lines, line) = mpsc::channel();
+    if let Some(output) = child.stdout.take() {
+        std::thread::spawn(move || {
+            let mut text = String::new();
+            let read = BufReader::new(output).read_line(&mut text);
+            // Fails if the receiver is gone: the line came too late.
+            let _ = lines.send(read.map(|_| text));
+        });
+    }
+    let (copied, copy_result) = mpsc::channel();
+    if let Some(errors) = child.stderr.take() {
+        std::thread::spawn(move || {
+            let _ = copied.send(copy_to_stderr(errors));
+        });
+    }
+    let line = match line.recv_timeout(READY_TIMEOUT) {
+        Ok(line) => line?,
+        Err(_) => {
+            child.kill()?;
+            child.wait()?;
+            return Err(LaunchError::Late);
+        }
+    };
+    let has_messages = copy_result.recv_timeout(STDERR_TIMEOUT).unwrap_or(false);
+    match fingerprint_of_ready(&line, child.id()) {
+        Some(fingerprint) => Ok(Launched {
+            pid: child.id(),
+            fingerprint: fingerprint.to_owned(),
+        }),
+        None => {
+            let status = child.wait()?;
+            // Any other end, such as a signal, has no message of its own.
+            let code = status.code().and_then(|code| u8::try_from(code).ok());
+            match code.map(ExitCode::from) {
+                Some(code @ (ExitCode::Failed | ExitCode::Usage)) if has_messages => {
+                    Err(LaunchError::Refused(code))
+                }
+                _ => Err(LaunchError::Ended(status)),
+            }
+        }
+    }
+}
+
+/// The fingerprint in the line by which the daemon with this pid reports that it is ready; `None` for any other line.
+fn fingerprint_of_ready(line: &str, pid: u32) -> Option<&str> {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words[..] {
+        ["ready", named, fingerprint] if named == pid.to_string() => Some(fingerprint),
+        _ => None,
+    }
+}
+
+/// Copies the daemon's standard error to that of this command. Returns whether there was any text.
+fn copy_to_stderr(mut errors: impl Read) -> bool {
+    let mut any = false;
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = errors.read(&mut buffer) {
+        any = true;
+        // An error is ignored: the daemon's log has the messages too.
+        let _ = io::stderr().write_all(buffer.get(..count).unwrap_or_default());
+    }
+    any
+}
+
+/// In the daemon: leaves the terminal's session, so that neither its end nor its Ctrl-C reaches the daemon.
+pub fn leave_session() {
+    // Fails if this process already leads a session, which serves the same purpose.
+    let _ = rustix::process::setsid();
+}
+
+/// In the daemon: reports to the command that started it that it is ready, and detaches from it.
+#[allow(clippy::disallowed_methods, reason = "/dev/null is a device")]
+pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
+    logs.detach();
+    let reported = (|| -> io::Result<()> {
+        let nothing = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .open("/dev/null")?;
+        std::env::set_current_dir("/")?;
+        // Standard error is closed first, so that the command has all messages when it reads the line.
+        rustix::stdio::dup2_stderr(&nothing)?;
+        let mut out = io::stdout().lock();
+        let written =
+            writeln!(out, "ready {} {fingerprint}", std::process::id()).and_then(|()| out.flush());
+        rustix::stdio::dup2_stdout(&nothing)?;
+        written
+    })();
+    if let Err(error) = reported {
+        log::warn!("cannot report to the command that started this daemon: {error}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_daemon_is_ready_when_it_names_itself_and_its_key() {
+        assert_eq!(fingerprint_of_ready("ready 17 ab12\n", 17), Some("ab12"));
+        for line in [
+            "",
+            "ready 18 ab12\n",
+            "ready 17\n",
+            "ready 17 ab12 more\n",
+            "steady 17 ab12\n",
+        ] {
+            assert_eq!(fingerprint_of_ready(line, 17), None, "{line:?}");
+        }
+    }
+
+    #[test]
+    fn a_daemon_with_error_messages_is_distinguished_from_a_silent_one() {
+        assert!(copy_to_stderr(
+            &b"(a complaint of a daemon, made by a test)\n"[..]
+        ));
+        assert!(!copy_to_stderr(&b""[..]));
     }
 }

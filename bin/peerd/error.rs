@@ -5,18 +5,19 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_cluster::daemon_client::AskError;
 use flotilla_daemon::StartError;
-use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::FingerprintError;
+use flotilla_messages::{ExitCode, Fingerprint};
 use flotilla_net::trust::Refusal;
 use flotilla_net::trust::identity::{ClaimError, HomeError};
 use flotilla_store::blobs::BlobError;
 use flotilla_store::workspace::WorkspaceError;
 
+use crate::host::HostError;
 use crate::manual::PagesError;
 use crate::options::ConfigError;
-use crate::peerd::exit_code::{FAILED, USAGE};
-use crate::peerd::launch::LaunchError;
+use crate::peerd::control::LaunchError;
 use crate::peerd::logging::LogError;
 use crate::peerd::online::OnlineError;
 use crate::peerd::tail::TailError;
@@ -69,9 +70,20 @@ pub enum CommandError {
     /// The daemon, whose settings are in this file, serves no page.
     #[error("the cluster page is off: set `enabled = true` under [web] in {}, then run `peerd restart`", .0.display())]
     NoPage(PathBuf),
-    /// The machine to pair with cannot be found.
-    #[error("{0}")]
-    Host(String),
+    /// The machine to pair with has no address.
+    #[error("cannot find {host}: {source}")]
+    NoHost {
+        /// The machine as it was named.
+        host: String,
+        /// Why it has none.
+        source: HostError,
+    },
+    /// Several machines have the name of the one to pair with: the name, and the keys of two of them.
+    #[error("several machines are called {0}: give the fingerprint, {1} or {2}")]
+    SeveralHosts(String, Fingerprint, Fingerprint),
+    /// The name of the machine to pair with is invalid.
+    #[error(transparent)]
+    Host(#[from] HostError),
     /// Pairing has ended without success.
     #[error("{0}")]
     NotPaired(String),
@@ -80,7 +92,7 @@ pub enum CommandError {
     Refused(#[from] Refusal),
     /// No home directory was given, and there is no default for one.
     #[error("no home directory: set --home or FLOTILLA_HOME")]
-    Homeless,
+    NoHome,
     /// A daemon runs; only it may change the files then.
     #[error("peerd has just started (pid {0}); try again")]
     Running(u32),
@@ -138,6 +150,12 @@ pub enum CommandError {
     Print(#[from] io::Error),
 }
 
+impl From<AskError> for CommandError {
+    fn from(error: AskError) -> Self {
+        Self::Online(error.into())
+    }
+}
+
 impl From<TailError> for CommandError {
     fn from(error: TailError) -> Self {
         match error {
@@ -154,12 +172,12 @@ impl CommandError {
     }
 
     /// The exit code for this error.
-    pub fn code(&self) -> u8 {
+    pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Config(ConfigError::Option { .. }) => USAGE,
+            Self::Config(ConfigError::Option { .. }) => ExitCode::Usage,
             // The daemon's own exit code: it got this command's options.
             Self::Launch(LaunchError::Refused(code)) => *code,
-            _ => FAILED,
+            _ => ExitCode::Failed,
         }
     }
 }

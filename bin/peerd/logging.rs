@@ -212,7 +212,7 @@ impl LogFile {
                 old.push(".1");
                 std::fs::rename(&self.path, old)?;
             }
-            // It has been renamed already.
+            // The file has been renamed already.
             _ => {}
         }
         // If this fails, the next line tries again.

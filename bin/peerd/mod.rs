@@ -1,20 +1,16 @@
-//! `peerd`, the daemon that lends this machine to trusted peers, and the commands about it. Options, configuration,
-//! wiring and presentation are here; the daemon itself is in the crate `actors`.
+//! `peerd`, the daemon that lends this machine to trusted peers, and the commands about it.
+//!
+//! The daemon itself is the crate `flotilla-daemon`; `serve` configures it and runs it in this process. The other commands
+//! are short-lived: they ask the running daemon through its Local port (`online`), or work on the files of the home if
+//! none runs.
 
-mod changed;
 pub(crate) mod cli;
 mod cluster;
-mod commands;
 pub(crate) mod config;
 mod control;
 mod error;
-mod exit_code;
-mod launch;
 mod logging;
-mod main;
-mod offline;
 mod online;
-mod out;
 mod pair;
 mod peers;
 mod serve;
@@ -23,9 +19,208 @@ mod snapshots;
 mod status;
 mod tail;
 mod top;
-mod trusting;
-mod user;
-mod verify;
+mod trust;
 pub(crate) mod web;
 
-pub use main::main;
+use std::ffi::OsString;
+use std::io;
+
+use clap::{CommandFactory, Parser};
+use clap_complete::Shell;
+use cli::{Command, DrainState, PeerdCli, ServeArgs};
+use error::{CommandError, ServeError};
+use flotilla_messages::ExitCode;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_os::stdio::keep_descriptors;
+use flotilla_report::format::counted;
+use flotilla_store::Findings;
+use flotilla_store::blobs::verify_store;
+use flotilla_store::workspace::verify_workspaces;
+
+use crate::{helper_process, manual};
+
+/// Runs a command line, given without the program's name.
+pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
+    keep_descriptors();
+    helper_process::run(&words).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
+}
+
+/// The `peerd.toml` of a new home: every setting is commented out.
+const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");
+
+/// Runs the command line. Returns the exit code.
+fn run(cli: PeerdCli) -> ExitCode {
+    let result = match cli.command {
+        Command::Completions(args) => print_completions(args.shell),
+        Command::Man(args) => {
+            manual::write_pages(PeerdCli::command(), &args.dir).map_err(CommandError::Pages)
+        }
+        command => Home::find(cli.home)
+            .ok_or(CommandError::NoHome)
+            .and_then(|home| run_command(&home, command)),
+    };
+    match result {
+        Ok(()) => ExitCode::Success,
+        // The reader has closed the pipe.
+        Err(CommandError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+            ExitCode::Success
+        }
+        Err(error) => {
+            if !error.is_reported() {
+                notice!("peerd: {error}");
+            }
+            error.exit_code()
+        }
+    }
+}
+
+fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
+    match command {
+        Command::Setup => setup(home),
+        Command::Start(serve) => start(home, &serve),
+        Command::Run(run) => serve::run(home, &run.serve, run.background),
+        Command::Stop(args) => control::stop(home, args.now),
+        Command::Restart(args) => control::restart(home, &args.serve, args.stop.now),
+        Command::Drain(args) => control::drain(home, args.state == DrainState::On),
+        Command::Log(args) => print_log(home, args.lines, args.follow),
+        Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
+        Command::Approve(args) => trust::approve(home, &args.key, args.force),
+        Command::Revoke(args) => trust::revoke(home, &args.key),
+        Command::Rotate => rotate(home),
+        Command::Peers(args) => trust::show_peers(home, &args),
+        Command::Pair(args) => pair::pair(home, args.host.as_deref()),
+        Command::Status(args) => trust::show_status(home, &args),
+        Command::Top => top::top(home),
+        Command::Web(args) => web::open_page(home, &args),
+        Command::Verify => verify(home),
+        // These need no home.
+        Command::Completions(_) | Command::Man(_) => Ok(()),
+    }
+}
+
+fn print_completions(shell: Shell) -> Result<(), CommandError> {
+    print(&String::from_utf8_lossy(&manual::completions(
+        PeerdCli::command(),
+        shell,
+    )))
+}
+
+fn setup(home: &Home) -> Result<(), CommandError> {
+    let (identity, created) = set_up(home)?;
+    let what = if created {
+        "created a new identity in"
+    } else {
+        "there is already an identity in"
+    };
+    print(&format!(
+        "{what} {}: {}\n",
+        home.path().display(),
+        identity.fingerprint()
+    ))
+}
+
+/// Creates the home, the identity and the configuration, as far as they are missing. The second value is true if the
+/// identity is new.
+fn set_up(home: &Home) -> Result<(Identity, bool), CommandError> {
+    let set_up = home.setup()?;
+    home.write_new(config::NAME, CONFIGURATION)?;
+    Ok(set_up)
+}
+
+/// Replaces the identity. A daemon is not restarted for it: its options, or its service, are not known here.
+fn rotate(home: &Home) -> Result<(), CommandError> {
+    home.identity()?;
+    let lock = home.lock()?;
+    if let Some(pid) = home.running(&lock)? {
+        return Err(CommandError::KeyInUse(pid));
+    }
+    let handover = home.rotate(&lock)?;
+    let old = handover.old();
+    let new = handover.successor();
+    print(&format!(
+        "old key: {old}\nnew key: {new}\n\
+         Run `peerd start`: the peers that it finds will trust the new key instead of the old one.\n\
+         Wait until they are ready before you rotate another machine: two new keys do not find each other.\n\
+         If the old key was stolen, also run this on the machines that approved it:\n  \
+         peerd approve {}\n  peerd revoke {}\n",
+        new.short(),
+        old.short()
+    ))
+}
+
+/// Starts the daemon, unless it runs already. On a new machine, the home is set up first.
+fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
+    // If the home cannot be read, the daemon gives the reason.
+    if let Ok(Some(pid)) = home.daemon() {
+        return if args.set.is_empty() {
+            print(&format!("peerd is already running (pid {pid})\n"))
+        } else {
+            Err(CommandError::AlreadySet(pid))
+        };
+    }
+    refuse_root(args.allow_root)?;
+    if !home.key_file().exists() {
+        set_up(home)?;
+        print(&format!(
+            "created a new identity in {}\n",
+            home.path().display()
+        ))?;
+    }
+    control::start(home, args)
+}
+
+fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError> {
+    home.identity()?;
+    let settings = config::current(home)?;
+    Ok(tail::tail(
+        &home.path().join(settings.log.file),
+        lines,
+        follow,
+    )?)
+}
+
+/// Checks the store and the workspaces in this process, so that a daemon's jobs do not wait for it.
+fn verify(home: &Home) -> Result<(), CommandError> {
+    home.identity()?;
+    let store = verify_store(&home.blobs())?;
+    print_findings("store", &store)?;
+    let workspaces = verify_workspaces(&home.work())?;
+    print_findings("workspaces", &workspaces)?;
+    if store.damaged.is_empty() && workspaces.damaged.is_empty() {
+        Ok(())
+    } else {
+        Err(CommandError::Damaged)
+    }
+}
+
+fn print_findings(what: &str, Findings { files, damaged }: &Findings) -> Result<(), CommandError> {
+    let files = counted(files, "file");
+    print(&format!("{what}: {files}, {} damaged\n", damaged.len()))?;
+    damaged.iter().try_for_each(|path| {
+        print(&format!(
+            "  {}\n",
+            untrusted_text(path.display().to_string(), LONG)
+        ))
+    })
+}
+
+/// Refuses to run as root, unless `--allow-root` was given.
+///
+/// # Errors
+/// [`ServeError::Root`].
+fn refuse_root(allow_root: bool) -> Result<(), ServeError> {
+    if rustix::process::geteuid().is_root() && !allow_root {
+        Err(ServeError::Root)
+    } else {
+        Ok(())
+    }
+}
+
+/// Prints and flushes the text.
+fn print(text: &str) -> Result<(), CommandError> {
+    use std::io::Write;
+    let mut out = io::stdout().lock();
+    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
+}

@@ -8,12 +8,12 @@ use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
 use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
 
-use crate::peerd::changed::Changed;
+use crate::peerd::trust::Changed;
 
 /// Why a request to the daemon failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OnlineError {
-    /// It has just started, and its ports do not answer yet.
+    /// The daemon has just started, and its ports do not answer yet.
     #[error("peerd is still starting (pid {0}); try again")]
     Starting(u32),
     /// The home cannot be used.
@@ -22,7 +22,7 @@ pub enum OnlineError {
     /// There is no connection to it.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// It refuses, or does not answer.
+    /// The daemon refuses, or does not answer.
     #[error(transparent)]
     Ask(#[from] AskError),
     /// There is no single known key with the given digits.
@@ -56,7 +56,7 @@ impl Online {
     ///
     /// # Errors
     /// [`OnlineError`] if the home cannot be read, or the daemon is still starting.
-    pub fn of(home: &Home) -> Result<Option<Self>, OnlineError> {
+    pub fn find(home: &Home) -> Result<Option<Self>, OnlineError> {
         let identity = home.identity()?;
         let Some(pid) = home.daemon()? else {
             return Ok(None);

@@ -12,15 +12,15 @@ use flotilla_messages::port::local::{
 };
 use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_net::trust::identity::Home;
+use flotilla_report::format::counted;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
 use crate::host;
-use crate::peerd::config;
 use crate::peerd::error::CommandError;
-use crate::peerd::online::{Online, OnlineError};
-use crate::peerd::out::print;
+use crate::peerd::online::Online;
 use crate::peerd::peers::{refuses, trusts_me};
+use crate::peerd::{config, print};
 
 /// How often the daemon is asked for news.
 const POLL: Duration = Duration::from_millis(200);
@@ -31,7 +31,7 @@ const MAX_LISTED: usize = 16;
 
 /// Pairs this machine with `host`, or with all on which `peerd pair` runs as well.
 pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
-    let daemon = Online::of(home)?.ok_or(CommandError::NotRunning)?;
+    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
     if !io::stdin().is_terminal() {
         return Err(CommandError::NoTerminal);
     }
@@ -40,13 +40,14 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             Some(host) => Some(find(client, host).await?),
             None => None,
         };
-        let before = peers(client)
+        let before = client
+            .peers()
             .await?
             .into_iter()
             .filter(is_trusted)
             .map(|peer| peer.fingerprint)
             .collect();
-        ask(client, Question::Pair { with }).await?;
+        client.ask(Question::Pair { with }).await?;
         let there = host.unwrap_or("the other machine");
         print(&format!(
             "Run `peerd pair` on {there} too. Press Ctrl-C to stop.\n"
@@ -62,27 +63,16 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
         print(&summary(
             &conversation.paired,
             &before,
-            &peers(client).await?,
+            &client.peers().await?,
         ))?;
         Ok::<_, CommandError>(with)
     })?;
     if let (Some(PairWith::Address(_)), Some(host)) = (paired, host) {
         // Discovery does not hear that machine by itself.
-        let port = config::load(home, std::env::vars_os(), &[])?
-            .settings
-            .discovery
-            .port;
-        home.remember_host(host::split(host).map_err(CommandError::Host)?.0, port.get())?;
+        let port = config::current(home)?.discovery.port;
+        home.remember_host(host::split(host)?.0, port.get())?;
     }
     Ok(())
-}
-
-async fn ask(client: &mut Client, question: Question) -> Result<Answer, CommandError> {
-    Ok(client.ask(question).await.map_err(OnlineError::from)?)
-}
-
-async fn peers(client: &mut Client) -> Result<Vec<PeerView>, CommandError> {
-    Ok(client.peers().await.map_err(OnlineError::from)?)
 }
 
 fn is_trusted(peer: &PeerView) -> bool {
@@ -91,7 +81,7 @@ fn is_trusted(peer: &PeerView) -> bool {
 
 /// Finds the machine that a person has named: by its name, address or fingerprint if it was heard, else by its address.
 async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError> {
-    let peers = peers(client).await?;
+    let peers = client.peers().await?;
     let is_meant = |peer: &&PeerView| {
         let digits = host.len() >= MIN_DIGITS;
         peer.name.as_deref() == Some(host)
@@ -111,16 +101,17 @@ async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError>
         [peer] => Ok(PairWith::Key(peer.fingerprint)),
         [] => {
             let address = host::look_up(host, STATUS_PORT).await;
-            let why = |why| CommandError::Host(format!("cannot find {host}: {why}"));
-            Ok(PairWith::Address(address.map_err(why)?))
+            let no_host = |source| CommandError::NoHost {
+                host: host.into(),
+                source,
+            };
+            address.map(PairWith::Address).map_err(no_host)
         }
-        [first, second, ..] => {
-            let why = format!(
-                "several machines are called {host}: give the fingerprint, {} or {}",
-                first.fingerprint, second.fingerprint
-            );
-            Err(CommandError::Host(why))
-        }
+        [first, second, ..] => Err(CommandError::SeveralHosts(
+            host.into(),
+            first.fingerprint,
+            second.fingerprint,
+        )),
     }
 }
 
@@ -128,8 +119,8 @@ async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError>
 fn lines() -> UnboundedReceiver<String> {
     let (sender, lines) = unbounded_channel();
     std::thread::spawn(move || {
-        for line in io::stdin().lock().lines() {
-            if line.is_err() || line.is_ok_and(|line| sender.send(line).is_err()) {
+        for line in io::stdin().lock().lines().map_while(Result::ok) {
+            if sender.send(line).is_err() {
                 return;
             }
         }
@@ -158,9 +149,8 @@ impl Conversation {
             if poll.is_multiple_of(POLLS_PER_LOOK) {
                 self.report_idle(client).await?;
             }
-            let Answer::Pairing(events) = ask(client, Question::PairingNews { after }).await?
-            else {
-                return Err(OnlineError::from(AskError::Other).into());
+            let Answer::Pairing(events) = client.ask(Question::PairingNews { after }).await? else {
+                return Err(AskError::Other.into());
             };
             for event in events {
                 after += 1;
@@ -193,7 +183,7 @@ impl Conversation {
         if self.idle_reported {
             return Ok(());
         }
-        match idle(&peers(client).await?, self.with) {
+        match idle(&client.peers().await?, self.with) {
             Some(text) => {
                 self.idle_reported = true;
                 print(&text)
@@ -264,7 +254,9 @@ impl Conversation {
                 return print("Please answer y or n: ");
             }
         };
-        ask(client, Question::CodesCompared { attempt, same }).await?;
+        client
+            .ask(Question::CodesCompared { attempt, same })
+            .await?;
         if same {
             print(&format!("Waiting for {machine} to confirm.\n"))
         } else {
@@ -308,11 +300,7 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
 /// The machines that were paired in all, and those that are trusted through them. `before` are the keys that were trusted
 /// when pairing began.
 fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[PeerView]) -> String {
-    let count = if paired.len() == 1 {
-        "1 machine"
-    } else {
-        &format!("{} machines", paired.len())
-    };
+    let count = counted(paired.len(), "machine");
     let mut text = format!(
         "\nPaired with {count}: {}.\n",
         listed(paired.iter().map(shown))

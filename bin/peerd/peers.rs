@@ -4,7 +4,7 @@ use flotilla_cluster::proxy::shown_address;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView, RunRefusal};
 use flotilla_messages::port::status::Load;
-use flotilla_report::format::date;
+use flotilla_report::format::{clause, counted, date};
 use serde::Serialize;
 
 /// One line of `peers --json`.
@@ -42,7 +42,7 @@ pub struct PeerJson<'a> {
     reason: Option<&'a str>,
     /// What can be done about that, such as a command.
     remedy: Option<&'a str>,
-    /// Its speed, in thousandths of this machine's.
+    /// The peer's speed, in thousandths of this machine's.
     performance: Option<u32>,
     refuses_every_run: bool,
     last_refusal: Option<&'a RunRefusal>,
@@ -259,11 +259,7 @@ pub fn trouble(peer: &PeerView) -> Option<String> {
 /// Why a peer cannot be used, and what can be done about that.
 fn unusable(peer: &PeerView) -> Option<String> {
     let obstacle = peer.obstacle.as_deref()?;
-    let remedy = peer
-        .remedy
-        .as_ref()
-        .map(|remedy| format!("; {remedy}"))
-        .unwrap_or_default();
+    let remedy = clause("; ", peer.remedy.as_ref(), "");
     Some(format!("{obstacle}{remedy}"))
 }
 
@@ -273,11 +269,7 @@ fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
 }
 
 fn jobs(jobs: u16) -> String {
-    if jobs == 1 {
-        "1 job".to_owned()
-    } else {
-        format!("{jobs} jobs")
-    }
+    counted(jobs, "job")
 }
 
 fn paragraph(peer: &PeerView) -> String {
@@ -306,7 +298,7 @@ fn paragraph(peer: &PeerView) -> String {
     text
 }
 
-/// Its name, address, platform, jobs and load, as far as they are known.
+/// The peer's name, address, platform, jobs and load, as far as they are known.
 fn whereabouts(peer: &PeerView) -> Option<String> {
     let parts = [
         peer.name.clone(),
@@ -336,10 +328,8 @@ pub fn busy(
     if claimed > 0 {
         text.push_str(&format!(", {claimed} reserved for local runs"));
     }
-    match waiting {
-        0 => {}
-        1 => text.push_str(", 1 client"),
-        clients => text.push_str(&format!(", {clients} clients")),
+    if waiting > 0 {
+        text.push_str(&format!(", {}", counted(waiting, "client")));
     }
     if let Some(hundredths) = average {
         text.push_str(&format!(", load {:.1}", hundredths as f32 / 100.0));

@@ -19,13 +19,13 @@ use crate::peerd::config::{self, PeerdConfig};
 use crate::peerd::error::{CLOSE_TIMEOUT, CommandError, ServeError};
 use crate::peerd::logging::{Logs, Terminal};
 use crate::peerd::web::WebServer;
-use crate::peerd::{launch, user};
+use crate::peerd::{self, control};
 
 /// Runs the daemon until a signal or a command ends it.
 pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), CommandError> {
-    user::check(args.allow_root)?;
+    peerd::refuse_root(args.allow_root)?;
     if background {
-        launch::leave_session();
+        control::leave_session();
     }
     let PeerdConfig { settings, warnings } = config::load(home, std::env::vars_os(), &args.set)?;
     // Before any file is created: without an identity there is nothing to serve.
@@ -197,7 +197,7 @@ async fn run_daemon(
     log::info!("fingerprint {}", daemon.fingerprint());
     notify_manager(NotifyState::Ready);
     if background {
-        launch::report_ready(logs, &daemon.fingerprint());
+        control::report_ready(logs, &daemon.fingerprint());
     }
     let reason = tokio::select! {
         ended = daemon.ended() => match ended {

@@ -3,12 +3,16 @@
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::{
+    Activities, Activity, JobActivity, JobStage, RunProgress, Sample, StoreSize, Subject, TestTally,
+};
 use flotilla_messages::port::local::{
     HeardView, LinkFailure, LinkView, Overview, PeerView, PortView, RefusalView, RunRefusal,
 };
 use flotilla_messages::port::status::Load;
 use insta::assert_snapshot;
 
+use super::cluster::Cluster;
 use crate::peerd::{peers, status};
 
 /// 2023-11-14 22:13:20 UTC.
@@ -252,4 +256,70 @@ fn a_spare_peer_is_usable_but_not_shown_as_ready() {
         "{status}"
     );
     assert!(peers::text(&known, false).ends_with("  usable, as far as is known without a link\n"));
+}
+
+/// This machine has a run in this tree, and a peer helps. Another peer of the same name is silent.
+pub fn cluster(tree: &str) -> Cluster {
+    let subject = Subject::new(tree, "mjsunit");
+    let tests = TestTally {
+        queued: 0,
+        running: 3,
+        ran: 700,
+        unexpected: 1,
+    };
+    let store = Some(StoreSize {
+        used: 52_000_000,
+        limit: 10 << 30,
+    });
+    let busy = Activity {
+        tests,
+        per_minute: 1500,
+        store,
+        ..Activity::default()
+    };
+    let job = JobActivity {
+        client: key(1),
+        subject: subject.clone(),
+        stage: JobStage::Working,
+        tests,
+    };
+    let run = RunProgress {
+        subject,
+        seconds: 28,
+        total: Some(5000),
+        finished: 1400,
+        unexpected: 2,
+        here: tests,
+    };
+    let sample = |rate| {
+        Some(Sample {
+            machines: 2.0,
+            rate,
+            running: 6.0,
+            queued: 0.0,
+        })
+    };
+    let activities = Activities {
+        own: Activity {
+            own_runs: 1,
+            runs: vec![run],
+            ..busy.clone()
+        },
+        neighbours: vec![(
+            key(2),
+            Activity {
+                served: 1,
+                waiting: 2,
+                jobs: vec![job],
+                ..busy
+            },
+        )],
+        hour: [
+            vec![None; 90],
+            vec![sample(20.0); 15],
+            vec![sample(50.0); 15],
+        ]
+        .concat(),
+    };
+    Cluster::new(NOW, overview(), known(), activities)
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::port::local::{HeardView, Overview, PeerView, PortView, RefusalView};
-use flotilla_report::format::{date, span};
+use flotilla_report::format::{clause, counted, date, span};
 use flotilla_report::terminal::is_capable;
 use serde::Serialize;
 
@@ -13,7 +13,7 @@ use crate::peerd::peers::{self, LoadLine, PeerJson};
 /// The interval of `--watch`.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many refused connections are shown.
-pub const MAX_REFUSALS: usize = 8;
+const MAX_REFUSALS: usize = 8;
 
 /// If there are more unknown machines than this, they are only counted: anybody can announce any number of them.
 const MAX_UNKNOWN: usize = 5;
@@ -165,11 +165,7 @@ pub fn text(
         .duration_since(SystemTime::UNIX_EPOCH)
         .map_or(0, |since| since.as_secs());
     let up = span(now.saturating_sub(overview.since));
-    let name = overview
-        .name
-        .as_ref()
-        .map(|name| format!(" on {name}"))
-        .unwrap_or_default();
+    let name = clause(" on ", overview.name.as_ref(), "");
     let Overview {
         software,
         pid,
@@ -188,11 +184,7 @@ pub fn text(
     }
     if verbose {
         for port in &overview.ports {
-            let links = if port.links == 1 {
-                "1 link"
-            } else {
-                &format!("{} links", port.links)
-            };
+            let links = counted(port.links, "link");
             let refused = if port.refused > 0 {
                 format!(", {} refused", port.refused)
             } else {
@@ -296,11 +288,7 @@ fn heard(heard: HeardView) -> String {
 }
 
 fn trust(overview: &Overview) -> String {
-    let keys = if overview.trusted == 1 {
-        "1 key"
-    } else {
-        &format!("{} keys", overview.trusted)
-    };
+    let keys = counted(overview.trusted, "key");
     match overview.statement {
         Some((serial, expires)) => {
             format!(
@@ -314,34 +302,34 @@ fn trust(overview: &Overview) -> String {
 
 /// The latest refused connections of all ports, newest first.
 fn refusals(overview: &Overview, now: u64) -> String {
-    let of = |port: &'_ PortView| {
-        let name = port.name.clone();
-        let line = move |refusal: &RefusalView| {
-            let key = refusal
-                .key
-                .map_or(String::new(), |key| format!(" (key {key})"));
-            let ago = span(now.saturating_sub(refusal.time));
-            let RefusalView {
-                address, reason, ..
-            } = refusal;
-            (
-                refusal.time,
-                format!("  {ago} ago, {name}, {address}{key}: {reason}\n"),
-            )
-        };
-        port.refusals.iter().map(line).collect::<Vec<_>>()
-    };
-    let mut all: Vec<(u64, String)> = overview.ports.iter().flat_map(of).collect();
-    if all.is_empty() {
-        return String::new();
+    let mut text = String::new();
+    for (port, refusal) in latest_refusals(overview) {
+        let RefusalView {
+            address, reason, ..
+        } = refusal;
+        let key = clause(" (key ", refusal.key, ")");
+        let ago = span(now.saturating_sub(refusal.time));
+        text.push_str(&format!("  {ago} ago, {port}, {address}{key}: {reason}\n"));
     }
-    all.sort_by_key(|(time, _)| std::cmp::Reverse(*time));
-    let shown: String = all
-        .into_iter()
-        .take(MAX_REFUSALS)
-        .map(|(_, line)| line)
-        .collect();
-    format!("\nrecently refused\n{shown}")
+    if text.is_empty() {
+        return text;
+    }
+    format!("\nrecently refused\n{text}")
+}
+
+/// Returns the latest refused connections, each with the name of its port, newest first.
+pub fn latest_refusals(overview: &Overview) -> Vec<(&str, &RefusalView)> {
+    let mut all = Vec::new();
+    for port in &overview.ports {
+        all.extend(
+            port.refusals
+                .iter()
+                .map(|refusal| (port.name.as_str(), refusal)),
+        );
+    }
+    all.sort_by_key(|(_, refusal)| std::cmp::Reverse(refusal.time));
+    all.truncate(MAX_REFUSALS);
+    all
 }
 
 /// The text before each status of `--watch`: on a terminal, it clears the screen.

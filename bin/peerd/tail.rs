@@ -48,7 +48,7 @@ pub fn tail(path: &Path, lines: usize, follow: bool) -> Result<(), TailError> {
     }
     let mut out = io::stdout().lock();
     let mut tail = match File::open(path) {
-        Ok(file) => Some(Tail::of(file, lines).map_err(failed)?),
+        Ok(file) => Some(Tail::new(file, lines).map_err(failed)?),
         // The file may still be created.
         Err(error) if follow && error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(failed(error)),
@@ -85,7 +85,7 @@ struct Tail {
 
 impl Tail {
     /// Starts at the last `lines` lines of the file.
-    fn of(mut file: File, lines: usize) -> io::Result<Self> {
+    fn new(mut file: File, lines: usize) -> io::Result<Self> {
         let start = last_lines(&mut file, lines)?;
         file.seek(SeekFrom::Start(start))?;
         Ok(Self { file })
@@ -166,7 +166,7 @@ mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         let mut out = Vec::new();
-        Tail::of(file, lines).unwrap().print(&mut out).unwrap();
+        Tail::new(file, lines).unwrap().print(&mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 

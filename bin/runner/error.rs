@@ -1,9 +1,12 @@
-//! The errors that end `runner` before any test runs.
+//! The errors that end `runner` without a conclusion of its tests.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_actors::RunError;
 use flotilla_history::DatabaseError;
+use flotilla_messages::ExitCode;
+use flotilla_report::ReportError;
 use flotilla_report::record::RecordError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 
@@ -13,11 +16,12 @@ use crate::runner::cli::modes::SpecialError;
 use crate::runner::cli::node::NodeError;
 use crate::runner::cli::selection::TestListError;
 use crate::runner::commands;
+use crate::runner::linux::{ExecutorsError, NoPeers, SandboxError};
 use crate::runner::session::debugger::DebuggerError;
-use crate::runner::session::run;
+use crate::runner::session::run::TooFewDescriptors;
 use crate::runner::tree::ForeignTree;
 
-/// An error that ends the command before any test runs.
+/// An error that ends the command before any test runs, or that breaks its run off.
 #[derive(Debug, thiserror::Error)]
 pub enum AppError {
     #[error("cannot open the tree {}: {source}", path.display())]
@@ -91,12 +95,24 @@ pub enum AppError {
     Unreadable(String),
     #[error("invalid test name {0}: not UTF-8")]
     NotText(String),
+    #[error("cannot find the path of this program: {0}")]
+    Program(#[source] io::Error),
     #[error(transparent)]
-    Run(#[from] run::Error),
+    Report(#[from] ReportError),
+    #[error(transparent)]
+    Slots(#[from] TooFewDescriptors),
+    #[error("cannot run tests with --local-jobs=0: {0}")]
+    NoExecutors(#[source] NoPeers),
+    #[error(transparent)]
+    Executors(#[from] ExecutorsError),
+    #[error("cannot use --sandbox: {0}")]
+    Sandbox(#[from] SandboxError),
+    #[error(transparent)]
+    Run(#[from] RunError),
     #[error(transparent)]
     Debugger(#[from] DebuggerError),
     #[error("cannot write the list: {0}")]
-    List(io::Error),
+    List(#[source] io::Error),
     #[error(
         "there was no earlier run of this configuration ({configuration}){}",
         if .others.is_empty() {
@@ -125,7 +141,7 @@ pub enum AppError {
     #[error("cannot read the history: {0}")]
     History(#[from] DatabaseError),
     #[error("cannot catch signals: {0}")]
-    Signals(#[from] io::Error),
+    Signals(#[source] io::Error),
 }
 
 impl AppError {
@@ -171,15 +187,19 @@ impl AppError {
         }
     }
 
-    /// 2 for errors that the user can fix on the command line, 5 for errors of the tree or the machine.
-    pub fn exit_code(&self) -> u8 {
+    /// Tells errors that the user can mend on the command line from those of the tree or the machine.
+    pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Open(error) => error.exit_code(),
-            Self::Product { source, .. } => source.exit_code(),
-            Self::Builds(BuildsError::Missing { .. }) => 5,
-            Self::Run(error) => error.exit_code(),
+            Self::Open(error) => error.exit_code().into(),
+            Self::Product { source, .. } => source.exit_code().into(),
+            Self::Builds(BuildsError::Missing { .. }) => ExitCode::Broken,
+
             Self::Debugger(error) => error.exit_code(),
             Self::List(_)
+            | Self::Program(_)
+            | Self::Slots(_)
+            | Self::Sandbox(_)
+            | Self::Run(_)
             | Self::Foreign(_)
             | Self::Config(ConfigError::OtherOwner { .. })
             | Self::NoData(_)
@@ -188,8 +208,8 @@ impl AppError {
             | Self::Unreadable(_)
             | Self::Engine(_)
             | Self::History(_)
-            | Self::Signals(_) => 5,
-            _ => 2,
+            | Self::Signals(_) => ExitCode::Broken,
+            _ => ExitCode::Usage,
         }
     }
 }

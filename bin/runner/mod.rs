@@ -1,5 +1,14 @@
-//! `runner`: the command that runs tests. Options, configuration, wiring and presentation are here; the crate `suites` finds
-//! the tests, the crate `actors` runs them.
+//! `runner`, the command that runs tests.
+//!
+//! A command line becomes a run in these steps, each with its folder:
+//!
+//! 1. `cli` parses the words; `config` merges them with the environment and `runner.toml` into settings.
+//! 2. `tree` finds the root, and has `flotilla-suites` open the tree with these settings.
+//! 3. `session` lists the selected tests or runs them: it connects the tree with the actors, the reporters, the history
+//!    and the record.
+//!
+//! [`commands`] has the subcommands, such as `why` and `runs`. `linux` has all that involves other machines or the
+//! sandbox; a local run needs none of it.
 
 pub(crate) mod cli;
 pub mod commands;
@@ -10,41 +19,43 @@ mod session;
 mod tree;
 
 use std::ffi::OsString;
-use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
+use cli::{Cli, joined_args, rerun_command};
+use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
 use log::LevelFilter;
 
-use self::cli::{Cli, command_line, rerun_command};
 use crate::helper_process;
 
 /// Runs a command line, given without the program's name.
-pub fn main(words: Vec<OsString>) -> ExitCode {
+pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     keep_descriptors();
     explain_thread_panics();
-    if let Some(code) = helper_process::run(&words) {
-        return code;
-    }
-    match commands::find(&words, &std::env::current_dir().unwrap_or_default()) {
-        Ok(Some(words)) => return commands::run_subcommand(words),
+    helper_process::run(&words).unwrap_or_else(|| u8::from(run(&words)).into())
+}
+
+/// Runs a subcommand, or the tests.
+fn run(words: &[OsString]) -> ExitCode {
+    match commands::find(words, &std::env::current_dir().unwrap_or_default()) {
+        Ok(Some(words)) => return commands::run(words),
         Ok(None) => {}
         Err(error) => {
             notice!("runner: {error}");
-            return ExitCode::from(2);
+            return ExitCode::Usage;
         }
     }
     match parse() {
         Ok(cli) => {
             start_logging();
-            ExitCode::from(session::main(cli))
+            session::main(cli)
         }
         // clap does not tell -h from --help, which may be abbreviated.
         Err(error) if error.kind() == ErrorKind::DisplayHelp && !words.iter().any(is_long_help) => {
             commands::print_brief();
-            ExitCode::SUCCESS
+            ExitCode::Success
         }
         Err(error) => error.exit(),
     }
@@ -53,7 +64,7 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
 /// Parses the command line of a run.
 fn parse() -> Result<Cli, clap::Error> {
     let mut command = Cli::command();
-    let words = command_line();
+    let words = joined_args();
     let mut matches = command.try_get_matches_from_mut(&words)?;
     let rerun = words
         .into_iter()
@@ -69,7 +80,7 @@ fn is_long_help(word: &OsString) -> bool {
 }
 
 /// Starts logging. Warns of an invalid level and ignores it.
-pub fn start_logging() {
+fn start_logging() {
     let given = std::env::var("FLOTILLA_LOG").ok();
     let level = match given.as_deref().map(str::parse) {
         None => LevelFilter::Warn,

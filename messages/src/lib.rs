@@ -76,7 +76,8 @@ pub use pairing::{Label, MachineName};
 pub use progress::{Moment, Progress};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use run::{
-    Asked, BuildHeader, Conclusion, Counts, FlakyTest, Forecast, InfraError, Omission, PeerShare,
-    Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason, Summary,
+    Asked, BuildHeader, Conclusion, Counts, ExitCode, FlakyTest, Forecast, InfraError, Omission,
+    PeerShare, Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason,
+    Summary,
 };
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};

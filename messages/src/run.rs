@@ -112,7 +112,7 @@ pub enum StopReason {
     /// An error came before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
     CouldNotStart {
         /// The exit code for that error.
-        exit_code: u8,
+        exit_code: ExitCode,
     },
 }
 
@@ -396,6 +396,61 @@ pub struct PeerShare {
     pub out: Option<String>,
 }
 
+/// The exit code of `runner` or `peerd`. The numbers are those of V8's runner; of two codes, the greater one prevails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "u8", into = "u8")]
+pub enum ExitCode {
+    /// 0: the command has succeeded.
+    Success,
+    /// 1: tests failed or were left out, or a command was refused.
+    Failed,
+    /// 2: an option is wrong, or no test ran.
+    Usage,
+    /// 3: the user has interrupted the command.
+    Interrupted,
+    /// 4: the command was terminated.
+    Terminated,
+    /// 5: the tree or a machine is at fault, or a report could not be written.
+    Broken,
+    /// A greater number, from the log of a newer runner.
+    Unknown(u8),
+}
+
+impl From<ExitCode> for u8 {
+    fn from(code: ExitCode) -> Self {
+        match code {
+            ExitCode::Success => 0,
+            ExitCode::Failed => 1,
+            ExitCode::Usage => 2,
+            ExitCode::Interrupted => 3,
+            ExitCode::Terminated => 4,
+            ExitCode::Broken => 5,
+            ExitCode::Unknown(number) => number,
+        }
+    }
+}
+
+impl From<u8> for ExitCode {
+    fn from(number: u8) -> Self {
+        match number {
+            0 => Self::Success,
+            1 => Self::Failed,
+            2 => Self::Usage,
+            3 => Self::Interrupted,
+            4 => Self::Terminated,
+            5 => Self::Broken,
+            _ => Self::Unknown(number),
+        }
+    }
+}
+
+/// Tests compare with the numbers, which are what users rely on.
+impl PartialEq<u8> for ExitCode {
+    fn eq(&self, number: &u8) -> bool {
+        u8::from(*self) == *number
+    }
+}
+
 /// How a run ended, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -428,7 +483,7 @@ pub struct Omission {
     /// What is left out, and why.
     pub reason: String,
     /// The lowest exit code of a run that leaves it out.
-    pub exit_code: u8,
+    pub exit_code: ExitCode,
 }
 
 /// What a run amounts to. No report decides for itself whether a run is green: each shows this.
@@ -436,11 +491,10 @@ pub struct Omission {
 pub struct Conclusion {
     /// How the run ended.
     pub status: RunOutcome,
-    /// The exit code of the process, as in V8. 0: passed; 1: failed, or tests were left out; 2: no test ran, or an
-    /// option is wrong; 3: interrupted; 4: terminated; 5: aborted, or the tree or a machine is at fault.
+    /// The exit code of the process.
     ///
     /// An incomplete run has 0 in one case: the total timeout ended it, and [`Summary::timeout_fails`] is not set.
-    pub exit_code: u8,
+    pub exit_code: ExitCode,
     /// What counts against the engine: `2 tests failed`.
     pub failures: Vec<String>,
     /// Why the run says less than it was asked to: `5 not run (interrupted)`. Empty if the run is complete.
@@ -463,10 +517,10 @@ impl Conclusion {
         let exit_code = omissions
             .iter()
             .map(|omission| omission.exit_code)
-            .fold(tests_code, u8::max);
+            .fold(tests_code, ExitCode::max);
         let status = if matches!(summary.stopped, Some(StopReason::CouldNotStart { .. })) {
             RunOutcome::CouldNotStart
-        } else if exit_code == 1 && !failures.is_empty() {
+        } else if exit_code == ExitCode::Failed && !failures.is_empty() {
             RunOutcome::Failed
         } else if gaps.is_empty() {
             RunOutcome::Passed
@@ -547,19 +601,23 @@ fn early_end(summary: &Summary, cause: Option<&str>) -> Option<String> {
 }
 
 /// Returns the exit code of a run without omissions.
-fn exit_code(summary: &Summary, has_failures: bool) -> u8 {
+fn exit_code(summary: &Summary, has_failures: bool) -> ExitCode {
     // The first arm that applies counts. A run that could not do its work says so even if tests have failed too, because
     // its list of failures is not complete.
     match summary.stopped {
         Some(StopReason::CouldNotStart { exit_code }) => exit_code,
-        Some(StopReason::Interrupted) => 3,
-        Some(StopReason::Terminated) => 4,
-        Some(StopReason::Broken | StopReason::Infrastructure | StopReason::EngineChanged) => 5,
-        _ if summary.counts.infra_errors > 0 => 5,
-        _ if has_failures => 1,
-        Some(StopReason::TotalTimeout) if summary.timeout_fails && summary.is_partial() => 1,
-        _ if summary.counts.finished() == 0 => 2,
-        _ => 0,
+        Some(StopReason::Interrupted) => ExitCode::Interrupted,
+        Some(StopReason::Terminated) => ExitCode::Terminated,
+        Some(StopReason::Broken | StopReason::Infrastructure | StopReason::EngineChanged) => {
+            ExitCode::Broken
+        }
+        _ if summary.counts.infra_errors > 0 => ExitCode::Broken,
+        _ if has_failures => ExitCode::Failed,
+        Some(StopReason::TotalTimeout) if summary.timeout_fails && summary.is_partial() => {
+            ExitCode::Failed
+        }
+        _ if summary.counts.finished() == 0 => ExitCode::Usage,
+        _ => ExitCode::Success,
     }
 }
 
@@ -591,7 +649,7 @@ mod tests {
 
     fn ended(summary: Summary) -> (RunOutcome, u8) {
         let conclusion = Conclusion::new(&summary, None, &[]);
-        (conclusion.status, conclusion.exit_code)
+        (conclusion.status, conclusion.exit_code.into())
     }
 
     #[test]
@@ -654,7 +712,7 @@ mod tests {
         };
         let refused = Omission {
             reason: "odd is refused".into(),
-            exit_code: 5,
+            exit_code: ExitCode::Broken,
         };
         assert_eq!(
             Conclusion::new(&summary, Some("no disk"), &[refused]).to_string(),
@@ -670,7 +728,9 @@ mod tests {
             StopReason::Broken,
             StopReason::Infrastructure,
             StopReason::EngineChanged,
-            StopReason::CouldNotStart { exit_code: 2 },
+            StopReason::CouldNotStart {
+                exit_code: ExitCode::Usage,
+            },
         ]))
     }
 
@@ -685,7 +745,7 @@ mod tests {
             let mut summary = Summary { flaky_fails, timeout_fails, ..summary(expected, unexpected, stopped) };
             summary.counts.flaky = flaky.min(expected);
             summary.not_run = if stopped.is_some() { not_run } else { 0 };
-            let omission = |exit_code| Omission { reason: "a suite".into(), exit_code };
+            let omission = |code: u8| Omission { reason: "a suite".into(), exit_code: code.into() };
             let conclusion = Conclusion::new(&summary, None, &Vec::from_iter(omitted.into_iter().map(omission)));
 
             let has_reasons = !conclusion.failures.is_empty() || !conclusion.gaps.is_empty();

@@ -177,7 +177,7 @@ impl Ran {
     }
 
     pub fn exit_code(&self) -> u8 {
-        self.end().conclusion().exit_code
+        self.end().conclusion().exit_code.into()
     }
 
     fn end(&self) -> &RunEnd {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::{mem, ptr};
 
-use flotilla_messages::StopReason;
+use flotilla_messages::{ExitCode, StopReason};
 use rustix::process::{Signal, getpgrp, getpid, kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
 use tokio::signal::unix;
@@ -112,7 +112,7 @@ impl InterruptWatch {
     ///
     /// # Errors
     /// No descriptor or thread is left.
-    pub fn start(end: impl Fn(StopReason) -> u8 + Send + 'static) -> io::Result<Self> {
+    pub fn start(end: impl Fn(StopReason) -> ExitCode + Send + 'static) -> io::Result<Self> {
         let (waiting, waking) = io::pipe()?;
         let mut signals = Vec::new();
         for (signal, reason) in ending_signals() {
@@ -156,11 +156,11 @@ impl InterruptWatch {
 }
 
 impl WatchState {
-    fn wait(&self, mut waiting: PipeReader, end: &dyn Fn(StopReason) -> u8) {
+    fn wait(&self, mut waiting: PipeReader, end: &dyn Fn(StopReason) -> ExitCode) {
         while waiting.read(&mut [0; 64]).is_ok_and(|count| count > 0) {
             let ending = self.ending();
             if let Some(reason) = self.received(*ending) {
-                std::process::exit(i32::from(end(reason)));
+                std::process::exit(u8::from(end(reason)).into());
             }
         }
     }

@@ -96,7 +96,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         }
     })?;
     println!("{:?} whole {:?}", end.summary, begun.elapsed());
-    Ok(end.conclusion().exit_code)
+    Ok(end.conclusion().exit_code.into())
 }
 
 /// Prints the time of the first test, failures and notices.

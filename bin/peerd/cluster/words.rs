@@ -3,9 +3,9 @@
 use flotilla_messages::port::activity::{
     Activity, JobActivity, JobStage, RunProgress, SAMPLE_SECONDS, Sample, Subject,
 };
-use flotilla_report::format::span;
+use flotilla_report::format::{counted, span};
 
-use super::snapshot::{Cluster, Member};
+use super::{Cluster, Member};
 
 /// The headings of [`numbers`].
 pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];
@@ -24,7 +24,7 @@ pub struct HourChart {
     pub now: f32,
     /// What it is a part of, such as `of 8 slots`; may be empty.
     pub of: String,
-    /// Its averages over the [`period`], oldest first; `None` where nobody watched.
+    /// The sum's averages over the [`period`], oldest first; `None` where nobody watched.
     pub hour: Vec<Option<f32>>,
 }
 
@@ -71,7 +71,7 @@ pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
         chart("Tests per second", String::new(), |sample| sample.rate),
         chart(
             "Running",
-            format!("in {slots} slot{}", if slots == 1 { "" } else { "s" }),
+            format!("in {}", counted(slots, "slot")),
             |sample| sample.running,
         ),
         chart("Queued", String::new(), |sample| sample.queued),
@@ -161,12 +161,7 @@ fn others(activity: &Activity) -> impl Iterator<Item = (String, String)> {
         (activity.waiting.into(), "waiting for a turn"),
     ];
     let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-    counts.map(|(count, what)| {
-        (
-            format!("{count} run{}", if count == 1 { "" } else { "s" }),
-            what.to_owned(),
-        )
-    })
+    counts.map(|(count, what)| (counted(count, "run"), what.to_owned()))
 }
 
 fn stage(job: &JobActivity) -> String {

@@ -16,37 +16,19 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::host;
-use crate::options::{Declares, Section};
+use crate::options::{Declares, Entries, Section};
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[
+    Section::new("local", Local::OPTIONS),
+    Section::new("work", Work::OPTIONS),
+    Section::new("status", Status::OPTIONS),
+    Section::new("discovery", Discovery::OPTIONS),
+    Section::new("trust", Trust::OPTIONS),
+    Section::new("web", Web::OPTIONS),
     Section {
-        name: "local",
-        options: Local::OPTIONS,
-    },
-    Section {
-        name: "work",
-        options: Work::OPTIONS,
-    },
-    Section {
-        name: "status",
-        options: Status::OPTIONS,
-    },
-    Section {
-        name: "discovery",
-        options: Discovery::OPTIONS,
-    },
-    Section {
-        name: "trust",
-        options: Trust::OPTIONS,
-    },
-    Section {
-        name: "web",
-        options: Web::OPTIONS,
-    },
-    Section {
-        name: "log",
-        options: Log::OPTIONS,
+        entries: Entries::Lowercase,
+        ..Section::new("log", Log::OPTIONS)
     },
 ];
 
@@ -547,7 +529,7 @@ mod tests {
 
     fn known() -> Vec<(String, Vec<String>)> {
         let mut table = toml::Table::new();
-        for Section { name, options } in SECTIONS {
+        for Section { name, options, .. } in SECTIONS {
             let keys = crate::options::all(options)
                 .into_iter()
                 .map(|option| (option.key(), true.into()));

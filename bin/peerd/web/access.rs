@@ -4,19 +4,27 @@
 //! can remove it. The URL has a random *place*, the path for which the cookie is valid. Browsers send cookies to
 //! all ports of a host, so a cookie for `/` would reach any other user's server.
 
-use std::fs;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{fs, io};
 
 use blake3::Hash;
 use flotilla_net::trust::identity::{Home, HomeError};
+use flotilla_report::format::span;
+use flotilla_report::terminal::is_capable;
 use flotilla_sandbox::confine::is_installed;
 
+use super::page;
 use crate::host;
+use crate::peerd::cli::WebArgs;
 use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};
+use crate::peerd::online::{Online, OnlineError};
+use crate::peerd::{config, print};
 
 /// How long the URL of a login is valid.
-pub const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
+const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
 const LOGINS: &str = "data/logins";
 const COOKIE: &str = "flotilla=";
 
@@ -107,7 +115,7 @@ pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
 
 /// Makes a login at `origin`, and removes expired ones. Returns its URL and its file, whose text `content` makes
 /// of the URL.
-pub fn new_login(
+fn new_login(
     home: &Home,
     origin: &str,
     content: fn(&str) -> String,
@@ -121,7 +129,9 @@ pub fn new_login(
         .filter(|file| has_expired(file))
     {
         // One that stays is still not accepted.
-        let _ = fs::remove_file(file);
+        if let Err(error) = fs::remove_file(&file) {
+            log::debug!("cannot remove {}: {error}", file.display());
+        }
     }
     let login = format!("{}/?token={}", random_word()?, random_word()?);
     let url = format!("{origin}/{login}");
@@ -160,4 +170,44 @@ fn random<const N: usize>() -> Result<[u8; N], HomeError> {
 
 fn random_word() -> Result<String, HomeError> {
     Ok(format!("{:032x}", u128::from_le_bytes(random()?)))
+}
+
+/// Prints the URL of a new login, and opens it if there is a desktop.
+pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
+    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    // The question makes the neighbours report, so that the page is complete when it opens.
+    daemon.ask(async |client| client.activities().await.map_err(OnlineError::from))?;
+    let server = home.ports()?.and_then(|ports| ports.web);
+    let mut server = server.ok_or_else(|| CommandError::NoPage(home.path().join(config::NAME)))?;
+    if let Some(port) = args.port {
+        server.set_port(port.get());
+    }
+    let (url, file) = new_login(home, &format!("http://{server}"), page::opener)?;
+    print(&format!("{url}\n"))?;
+    if is_capable() {
+        print(&format!(
+            "This URL works once and expires in {}.\n",
+            span(LOGIN_TIME.as_secs())
+        ))?;
+    }
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let opens =
+        !args.no_open && args.port.is_none() && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"));
+    if opens && let Err(error) = browse(&file) {
+        notice!("peerd: warning: cannot run xdg-open: {error}; open the URL yourself");
+    }
+    Ok(())
+}
+
+/// Opens the file of a login. The URL itself must not be an argument, which all users could read.
+fn browse(file: &Path) -> io::Result<()> {
+    let mut command = Command::new("xdg-open");
+    command.arg(std::path::absolute(file)?).process_group(0);
+    // The command may last as long as the browser.
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .map(drop)
 }

@@ -19,16 +19,16 @@ type ByLabel<M> = Family<[(&'static str, String); 1], M>;
 /// All metrics.
 pub fn text(cluster: &Cluster) -> String {
     let mut registry = Registry::with_prefix("peerd");
-    of_daemon(&mut registry, &cluster.own);
-    of_work(&mut registry, &cluster.activities.own);
-    of_network(&mut registry, cluster);
+    register_daemon(&mut registry, &cluster.own);
+    register_work(&mut registry, &cluster.activities.own);
+    register_network(&mut registry, cluster);
     let mut text = String::new();
     // Writing to a `String` cannot fail.
     let _ = encode(&mut text, &registry);
     text
 }
 
-fn of_daemon(all: &mut Registry, own: &Overview) {
+fn register_daemon(all: &mut Registry, own: &Overview) {
     all.register(
         "build",
         "The version of the daemon",
@@ -58,7 +58,7 @@ fn of_daemon(all: &mut Registry, own: &Overview) {
     );
 }
 
-fn of_work(all: &mut Registry, own: &Activity) {
+fn register_work(all: &mut Registry, own: &Activity) {
     let tests = own.tests;
     let outcomes = [
         ("expected", tests.ran.saturating_sub(tests.unexpected)),
@@ -109,7 +109,7 @@ fn of_work(all: &mut Registry, own: &Activity) {
     }
 }
 
-fn of_network(all: &mut Registry, cluster: &Cluster) {
+fn register_network(all: &mut Registry, cluster: &Cluster) {
     let states: Vec<_> = cluster
         .trusted
         .iter()
@@ -181,7 +181,7 @@ fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
 /// The table in `docs/watching.md`, made of what a scrape returns.
 #[cfg(test)]
 pub fn table_of_metrics() -> String {
-    let text = text(&crate::peerd::cluster::example::cluster("v8"));
+    let text = text(&crate::peerd::snapshots::cluster("v8"));
     let mut table = "| metric | type | label | meaning |\n|---|---|---|---|\n".to_owned();
     for family in text.split("# HELP ").skip(1) {
         let mut lines = family.lines();

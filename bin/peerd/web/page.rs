@@ -287,7 +287,7 @@ mod tests {
     use flotilla_messages::port::local::PeerView;
 
     use super::*;
-    use crate::peerd::cluster::example::cluster;
+    use crate::peerd::snapshots::cluster;
 
     #[test]
     fn the_page_without_its_script() {

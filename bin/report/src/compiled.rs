@@ -1,4 +1,5 @@
-//! Files that are put together for tests, written to where people find them.
+//! Files that are put together for tests, written to where people find them: those of failed tests into the cache, and
+//! with `--keep-compiled` all of them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use crate::record::RecordedCases;
 /// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
 const MAX_TESTS: usize = 100;
 /// The number of runs whose files stay.
-const RUNS: usize = 10;
+const MAX_RUNS: usize = 10;
 
 /// Writes a test's file below `dir`, the harness that is read first, and links to what the test imports. Returns the path
 /// of the file.
@@ -132,8 +133,10 @@ fn remove_old(place: &Path) {
         |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
     let mut runs: Vec<_> = entries.flatten().filter_map(changed).collect();
     runs.sort();
-    for (_, path) in runs.iter().rev().skip(RUNS - 1) {
-        let _ = fs::remove_dir_all(path);
+    for (_, path) in runs.iter().rev().skip(MAX_RUNS - 1) {
+        if let Err(error) = fs::remove_dir_all(path) {
+            log::debug!("cannot remove {}: {error}", path.display());
+        }
     }
 }
 
@@ -194,7 +197,7 @@ mod tests {
     #[test]
     fn the_files_of_the_last_runs_stay() {
         let dir = tempfile::tempdir().unwrap();
-        for run in 0..2 * RUNS {
+        for run in 0..2 * MAX_RUNS {
             fs::create_dir(dir.path().join(format!("run-{run}"))).unwrap();
         }
         let recipe = Recipe {
@@ -212,7 +215,7 @@ mod tests {
             first.ends_with("a/0.default.js") && first.is_file(),
             "{first:?}"
         );
-        assert_eq!(dir.path().read_dir().unwrap().count(), RUNS);
+        assert_eq!(dir.path().read_dir().unwrap().count(), MAX_RUNS);
         assert!((1..MAX_TESTS).all(|n| path(n).is_some()));
         assert_eq!((path(MAX_TESTS), path(0)), (None, Some(first)));
         assert_eq!(

@@ -302,7 +302,7 @@ impl Scorer {
     }
 
     /// Creates the scorer for a recorded run; `None` if its tests have no labels.
-    pub fn of_record(info: &RunInfo, lookup: Lookup) -> Option<Self> {
+    pub fn from_record(info: &RunInfo, lookup: Lookup) -> Option<Self> {
         match &info.proposed_features {
             Some(proposed) => Some(Self::new(lookup, proposed.clone())),
             None => info.by_module.then(|| Self::by_module(lookup)),

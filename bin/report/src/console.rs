@@ -79,9 +79,10 @@ impl Console {
             return;
         }
         let text = printable(text, self.color);
-        match self.github {
-            true => self.send(&[control, &without_commands(&text)].concat()),
-            false => self.send(&[control, &text].concat()),
+        if self.github {
+            self.send(&[control, &without_commands(&text)].concat())
+        } else {
+            self.send(&[control, &text].concat())
         }
     }
 

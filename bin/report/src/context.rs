@@ -31,7 +31,7 @@ impl Default for ShownOutput {
 }
 
 /// The data that reporters need to show failures.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
@@ -43,7 +43,7 @@ pub struct Context {
     pub reported: Reported,
     /// The directory for the files that are put together for tests, if all are kept.
     pub kept: Option<PathBuf>,
-    /// Those files of tests that failed.
+    /// The assembled files of tests that failed.
     pub failed_files: FailedFiles,
     /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
     pub again: Vec<OsString>,
@@ -59,7 +59,7 @@ impl Context {
     /// The [selection](Self::selection) of a run without TESTS and filters.
     pub const ALL_TESTS: &str = "all tests";
 
-    /// Returns `info` with what [`Self::of_record`] needs.
+    /// Returns `info` with what [`Self::from_record`] needs.
     pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
         RunInfo {
@@ -78,7 +78,7 @@ impl Context {
     }
 
     /// Returns the context of a recorded run. Its paths are only to be shown.
-    pub fn of_record(reader: &RunReader) -> Self {
+    pub fn from_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
         let is_repeated = reader
@@ -110,14 +110,10 @@ impl Context {
         Self {
             root: "/root-of-tree".into(),
             builtin: vec!["runner".into(), "shell".into()],
-            shows: ShownOutput::default(),
-            reported: Reported::default(),
-            kept: None,
-            failed_files: FailedFiles::default(),
             again: vec!["runner".into()],
-            selection: String::new(),
             shard: (0, 1),
             framework: "standard_runner",
+            ..Self::default()
         }
     }
 
@@ -157,11 +153,13 @@ impl Context {
 
     /// Returns the command of a test that failed: its own, if its file can be kept.
     pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
-        let recipe = case.recipe.as_ref().filter(|_| self.kept.is_none());
-        match recipe.and_then(|recipe| self.failed_files.path(&self.root, case, recipe)) {
-            Some(path) => self.direct(case, &self.argv_with(case, &path)),
-            None => self.command(case),
+        if self.kept.is_none()
+            && let Some(recipe) = &case.recipe
+            && let Some(path) = self.failed_files.path(&self.root, case, recipe)
+        {
+            return self.direct(case, &self.argv_with(case, &path));
         }
+        self.command(case)
     }
 
     fn direct(&self, case: &TestCase, argv: &[OsString]) -> Vec<u8> {

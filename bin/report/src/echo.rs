@@ -1,4 +1,4 @@
-//! `-v`: prints each command before it runs, as V8 does.
+//! Shows tests while they run: their commands with `-v`, and with `--no-capture` what they print.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -128,7 +128,10 @@ impl Reporter for WithoutOutput {
         let kind = match &event.kind {
             EventKind::Finished(report) => EventKind::Finished(Box::new(without_output(report))),
             EventKind::Rerun(report) => EventKind::Rerun(Box::new(without_output(report))),
-            _ => return self.0.event(event),
+            _ => {
+                self.0.event(event);
+                return;
+            }
         };
         self.0.event(&Event {
             at: event.at,

@@ -12,9 +12,8 @@ use flotilla_messages::{
 
 use crate::console::Console;
 use crate::failed_tests::{FailedTests, joined};
-use crate::format::{bytes, seconds};
+use crate::format::{bytes, counted, seconds};
 use crate::printable::on_one_line;
-use crate::record::RerunForm;
 
 /// Maximum number of tests that are named in each list but that of failures.
 const MAX_NAMED: usize = 10;
@@ -30,8 +29,10 @@ pub struct Ending {
     skips: Skips,
     /// The lines of the first tests that left processes behind.
     leaks: Vec<String>,
-    /// The lines of the first tests that rest on changed files, and the number of the others.
-    changed: (Vec<String>, u64),
+    /// The lines of the first tests that rest on changed files.
+    changed: Vec<String>,
+    /// The number of further such tests.
+    more_changed: u64,
     /// The line of the first test that passed only in a warm engine.
     refuted: Option<String>,
 }
@@ -63,42 +64,6 @@ impl Rerun {
     }
 }
 
-impl From<Rerun> for RerunForm {
-    fn from(
-        Rerun {
-            command,
-            is_exact,
-            limit,
-            unlimited,
-        }: Rerun,
-    ) -> Self {
-        Self {
-            command,
-            unlimited,
-            is_exact,
-            limit,
-        }
-    }
-}
-
-impl From<RerunForm> for Rerun {
-    fn from(
-        RerunForm {
-            command,
-            unlimited,
-            is_exact,
-            limit,
-        }: RerunForm,
-    ) -> Self {
-        Self {
-            command,
-            is_exact,
-            limit,
-            unlimited,
-        }
-    }
-}
-
 impl Ending {
     /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. `lists_failures` is false
     /// if another reporter sums failures up, because tests run several times. `rerun` tells how to run the failed
@@ -117,7 +82,8 @@ impl Ending {
             rerun,
             skips: Skips::default(),
             leaks: Vec::new(),
-            changed: (Vec::new(), 0),
+            changed: Vec::new(),
+            more_changed: 0,
             refuted: None,
         }
     }
@@ -136,8 +102,8 @@ impl Ending {
         if let more @ 1.. = end.summary.counts.leaked.saturating_sub(MAX_NAMED as u64) {
             lines.push(format!("  ... and {more} more leaked"));
         }
-        lines.append(&mut self.changed.0);
-        if let more @ 1.. = self.changed.1 {
+        lines.append(&mut self.changed);
+        if let more @ 1.. = self.more_changed {
             lines.push(format!("  ... and {more} more with changed files"));
         }
         lines.extend(self.without_verdict(end));
@@ -174,12 +140,12 @@ impl Ending {
             return Vec::new();
         };
         let Some(rerun) = &self.rerun else {
-            let all = "Use --json-test-results=FILE or --junitout=FILE to get all failures.";
-            return failed
-                .is_grouped()
-                .then(|| all.to_owned())
-                .into_iter()
-                .collect();
+            if !failed.is_grouped() {
+                return Vec::new();
+            }
+            return vec![
+                "Use --json-test-results=FILE or --junitout=FILE to get all failures.".into(),
+            ];
         };
         let tests = match (failed.count(), end.flaky.len()) {
             (0, 0) => return Vec::new(),
@@ -192,19 +158,19 @@ impl Ending {
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
         let command = rerun.command_for(failed.count());
-        let list = failed
-            .is_grouped()
-            .then(|| format!("List {tests}: {command} --list"));
-        list.into_iter()
-            .chain([format!("Rerun {tests}: {command}")])
-            .collect()
+        let mut lines = Vec::new();
+        if failed.is_grouped() {
+            lines.push(format!("List {tests}: {command} --list"));
+        }
+        lines.push(format!("Rerun {tests}: {command}"));
+        lines
     }
 
     /// Returns the first tests without a verdict, below a heading with the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
-        let reason = end.summary.stopped.filter(|_| !end.not_run.is_empty());
-        let Some(reason) = reason else {
-            return Vec::new();
+        let reason = match end.summary.stopped {
+            Some(reason) if !end.not_run.is_empty() => reason,
+            _ => return Vec::new(),
         };
         let tests = if end.not_run.len() == 1 {
             "1 test has"
@@ -244,13 +210,17 @@ impl Reporter for Ending {
                     report.name
                 ));
             }
-            match (report.changed_note(), &mut self.changed) {
-                (Some(note), (lines, _)) if lines.len() < MAX_NAMED => {
-                    lines.push(format!("  {}: {}: {note}", report.name, report.verdict()));
+            if let Some(note) = report.changed_note() {
+                if self.changed.len() < MAX_NAMED {
+                    self.changed
+                        .push(format!("  {}: {}: {note}", report.name, report.verdict()));
+                } else {
+                    self.more_changed += 1;
                 }
-                (note, (_, more)) => *more += u64::from(note.is_some()),
             }
-            if let Some(left) = report.leftovers().filter(|_| self.leaks.len() < MAX_NAMED) {
+            if self.leaks.len() < MAX_NAMED
+                && let Some(left) = report.leftovers()
+            {
                 self.leaks
                     .push(format!("  {}: LEAK: left behind: {left}", report.name));
             }
@@ -340,8 +310,7 @@ pub fn summary_line(summary: &Summary) -> String {
     let ran = match ran {
         0 if summary.is_partial() => "No test finished".to_owned(),
         0 => "No tests ran".to_owned(),
-        1 => "1 test".to_owned(),
-        count => format!("{count} tests"),
+        count => counted(count, "test"),
     };
     let parts = if parts.is_empty() {
         String::new()
@@ -363,10 +332,7 @@ pub fn places(end: &RunEnd) -> Option<String> {
     }
     let there = end.peers.values().map(|peer| peer.tests).sum();
     let here = end.summary.counts.finished().saturating_sub(there);
-    let mut text = match here {
-        1 => "1 test ran on this machine".to_owned(),
-        _ => format!("{here} tests ran on this machine"),
-    };
+    let mut text = format!("{} ran on this machine", counted(here, "test"));
     for (name, peer) in end.peers.iter().filter(|(_, peer)| anywhere(peer)) {
         let sent = match peer.sent {
             Some(0) => " (nothing sent)".to_owned(),
@@ -398,9 +364,9 @@ pub fn places(end: &RunEnd) -> Option<String> {
         .filter_map(|(name, peer)| Some((name, fate(peer)?)))
         .collect();
     let mut counts = BTreeMap::<&str, usize>::new();
-    fates
-        .iter()
-        .for_each(|(_, fate)| *counts.entry(fate).or_default() += 1);
+    for (_, fate) in fates.iter() {
+        *counts.entry(fate).or_default() += 1;
+    }
     for (name, fate) in &fates {
         let stop = if fate.ends_with('?') { "" } else { "." };
         match counts.get(fate.as_str()).copied() {
@@ -423,7 +389,7 @@ const REASONS: usize = 10;
 
 /// The tests that skipped themselves.
 #[derive(Clone, Debug, Default)]
-pub struct Skips {
+struct Skips {
     /// The number of tests for each reason, and the first of them.
     by_reason: BTreeMap<String, (u64, TestName)>,
 }
@@ -434,13 +400,11 @@ impl Skips {
         let Some(reason) = report.skip_reason() else {
             return;
         };
-        match self.by_reason.get_mut(reason) {
-            Some((count, _)) => *count += 1,
-            None => drop(
-                self.by_reason
-                    .insert(reason.to_owned(), (1, report.name.clone())),
-            ),
-        }
+        let (count, _) = self
+            .by_reason
+            .entry(reason.to_owned())
+            .or_insert_with(|| (0, report.name.clone()));
+        *count += 1;
     }
 
     /// Returns one line for each reason, the most frequent first: `  own/a (default): skipped: needs root`.

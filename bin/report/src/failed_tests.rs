@@ -8,13 +8,13 @@ use flotilla_messages::{Outcome, Place, TestName, TestReport};
 use crate::failure;
 
 /// The maximum number of failures that are listed one by one.
-const LISTED: usize = 20;
+const MAX_LISTED: usize = 20;
 /// The maximum number of groups.
-const GROUPS: usize = 10;
+const MAX_GROUPS: usize = 10;
 /// The number of tests that are named of each group.
-const NAMED: usize = 3;
+const MAX_NAMED: usize = 3;
 /// The maximum number of directories in the name of a group, with the suite.
-const DEPTH: usize = 4;
+const MAX_DEPTH: usize = 4;
 
 /// The tests whose outcome was not expected, with the reason of each.
 #[derive(Debug, Default)]
@@ -29,12 +29,13 @@ impl FailedTests {
         if report.as_expected {
             return;
         }
-        let all = match report.earlier.is_empty() {
-            true => String::new(),
-            false => format!(
+        let all = if report.earlier.is_empty() {
+            String::new()
+        } else {
+            format!(
                 " ({})",
                 joined(report.attempts().map(|one| (&one.outcome, &one.place)))
-            ),
+            )
         };
         self.0.insert(
             report.name.clone(),
@@ -54,7 +55,7 @@ impl FailedTests {
 
     /// Returns whether [`Self::lines`] leaves tests out.
     pub fn is_grouped(&self) -> bool {
-        self.count() > LISTED
+        self.count() > MAX_LISTED
     }
 
     /// Returns a line for each test, or for each group of tests that failed for the same reason in the same directory.
@@ -65,15 +66,25 @@ impl FailedTests {
                 .map(|(name, why)| format!("  {name}: {why}"))
                 .collect();
         }
-        let all = (1..=DEPTH).rev().map(|depth| self.groups(depth));
-        let mut groups =
-            all.reduce(|finer, coarser| if finer.len() > GROUPS { coarser } else { finer });
+        // Directories are cut shorter until the groups are few enough to be listed.
+        let all = (1..=MAX_DEPTH).rev().map(|depth| self.groups(depth));
+        let mut groups = all.reduce(|finer, coarser| {
+            if finer.len() > MAX_GROUPS {
+                coarser
+            } else {
+                finer
+            }
+        });
         let groups = groups.get_or_insert_default();
         groups.sort_by_key(|(.., tests)| Reverse(tests.len()));
-        let mut lines: Vec<String> = groups.iter().take(GROUPS).flat_map(group_lines).collect();
+        let mut lines: Vec<String> = groups
+            .iter()
+            .take(MAX_GROUPS)
+            .flat_map(group_lines)
+            .collect();
         let others: Vec<usize> = groups
             .iter()
-            .skip(GROUPS)
+            .skip(MAX_GROUPS)
             .map(|(.., tests)| tests.len())
             .collect();
         if !others.is_empty() {
@@ -116,10 +127,10 @@ fn group_lines((kind, directory, tests): &Group<'_>) -> Vec<String> {
     lines.extend(
         tests
             .iter()
-            .take(NAMED)
+            .take(MAX_NAMED)
             .map(|(name, _)| format!("    {name}")),
     );
-    if let more @ 1.. = tests.len().saturating_sub(NAMED) {
+    if let more @ 1.. = tests.len().saturating_sub(MAX_NAMED) {
         lines.push(format!("    ... and {more} more"));
     }
     lines
@@ -188,11 +199,11 @@ mod tests {
 
     #[test]
     fn a_few_failures_are_listed_one_by_one() {
-        let tests = failed((0..LISTED).map(|n| (format!("s/{n:02}"), "FAIL".into())));
+        let tests = failed((0..MAX_LISTED).map(|n| (format!("s/{n:02}"), "FAIL".into())));
         let lines = tests.lines();
         assert_eq!(
             (lines.len(), lines[1].as_str()),
-            (LISTED, "  s/01 (default): FAIL")
+            (MAX_LISTED, "  s/01 (default): FAIL")
         );
     }
 
@@ -254,9 +265,9 @@ mod tests {
         );
         let reasons =
             failed((0..60).map(|n| (format!("s/{n}"), format!("FAIL: reason {n}")))).lines();
-        assert_eq!(reasons.len(), GROUPS + 1);
+        assert_eq!(reasons.len(), MAX_GROUPS + 1);
         assert_eq!(
-            reasons[GROUPS],
+            reasons[MAX_GROUPS],
             "  ... and 50 more, for other reasons or in other directories"
         );
     }

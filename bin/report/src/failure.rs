@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::outcome::cut_note;
-use flotilla_messages::{Captured, Exit, Outcome, TestReport};
+use flotilla_messages::{Captured, Event, EventKind, Exit, Outcome, TestReport};
 
 use crate::console::Console;
 use crate::context::{Context, Extent};
-use crate::format::seconds;
+use crate::format::{clause, seconds};
 use crate::printable::printable;
 
 /// Returns what is shown of a test that has ended, ready to print: a failure in full, and the output of another test if
@@ -29,12 +29,15 @@ pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u
     )
 }
 
-/// Returns the same followed by an empty line, for styles that show tests between other lines. `None` if it is empty.
-pub fn paragraph(report: &TestReport, context: &Context, console: &Console) -> Option<Vec<u8>> {
-    let mut block = block(report, context, console);
-    if block.is_empty() {
-        return None;
-    }
+/// Returns what is shown of an event's test followed by an empty line, for styles that show tests between other lines.
+pub fn paragraph(event: &Event, context: &Context, console: &Console) -> Option<Vec<u8>> {
+    let mut block = match &event.kind {
+        EventKind::Finished(report) => {
+            Some(block(report, context, console)).filter(|block| !block.is_empty())?
+        }
+        EventKind::Rerun(report) => rerun(report, context, console),
+        _ => return None,
+    };
     block.push(b'\n');
     Some(block)
 }
@@ -52,12 +55,13 @@ pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u
 pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     let flaky = if report.flaky() { " (flaky)" } else { "" };
     let head = format!("=== {}{flaky} ===", report.name);
-    let shown = report
-        .attempts()
-        .flat_map(|attempt| match attempt.as_expected {
-            true => output_of_passed(attempt, context, console),
-            false => headed(&head, attempt, context, console),
-        });
+    let shown = report.attempts().flat_map(|attempt| {
+        if attempt.as_expected {
+            output_of_passed(attempt, context, console)
+        } else {
+            headed(&head, attempt, context, console)
+        }
+    });
     refuted(report, context, console)
         .into_iter()
         .chain(shown)
@@ -136,14 +140,12 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         out.extend_from_slice(bytes);
         out.push(b'\n');
     };
-    if let Some(difference) = report
-        .difference
-        .as_deref()
-        .filter(|_| report.outcome == Outcome::Fail)
+    if report.outcome == Outcome::Fail
+        && let Some(difference) = &report.difference
     {
-        difference_lines(difference, console)
-            .iter()
-            .for_each(|text| line(text.as_bytes()));
+        for text in difference_lines(difference, console).iter() {
+            line(text.as_bytes());
+        }
     }
     if let Some(case) = &report.case {
         line(&[b"Command: ", &*context.failed_command(case)].concat());
@@ -178,7 +180,7 @@ fn times(report: &TestReport) -> String {
 }
 
 /// Maximum number of lines of a difference that are shown.
-const DIFFERENCE: usize = 40;
+const MAX_DIFFERENCE_LINES: usize = 40;
 
 /// Returns the lines of a difference to show, with colours if the console has them.
 fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
@@ -192,8 +194,8 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     };
     let mut lines = vec!["--- difference ---".to_owned()];
     lines.extend(names.iter().map(|line| (*line).to_owned()));
-    lines.extend(body.iter().take(DIFFERENCE).map(colored));
-    if let more @ 1.. = body.len().saturating_sub(DIFFERENCE) {
+    lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
+    if let more @ 1.. = body.len().saturating_sub(MAX_DIFFERENCE_LINES) {
         lines.push(format!(
             "[... {more} more lines: --json-test-results=FILE (error_details) and --junitout=FILE have them]"
         ));
@@ -207,26 +209,14 @@ pub fn expectation(report: &TestReport) -> String {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
     };
-    let why = report
-        .why
-        .as_ref()
-        .map(|why| format!(": {why}"))
-        .unwrap_or_default();
-    let reason = report
+    let why = clause(": ", report.why.as_ref(), "");
+    let rule = report
         .case
         .as_ref()
-        .and_then(|case| case.expectation.reason.as_ref())
-        .map(|reason| format!("\n{reason}"))
-        .unwrap_or_default();
-    let doubt = report
-        .doubt()
-        .map(|doubt| format!("\nDoubtful: {doubt}"))
-        .unwrap_or_default();
-    let changed = report
-        .changed
-        .note()
-        .map(|note| format!("\nIt {note}."))
-        .unwrap_or_default();
+        .and_then(|case| case.expectation.reason.as_ref());
+    let reason = clause("\n", rule, "");
+    let doubt = clause("\nDoubtful: ", report.doubt(), "");
+    let changed = clause("\nIt ", report.changed.note(), ".");
     format!(
         "expected {expected}, got {}{why}{reason}{doubt}{changed}",
         report.outcome

@@ -1,9 +1,12 @@
-//! How sizes, durations and dates read, in what `runner` and `peerd` print for people.
+//! How numbers, durations, dates and names read in what `runner` and `peerd` print for people.
 
 use std::borrow::Cow;
+use std::ffi::OsStr;
+use std::fmt::Display;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
+use flotilla_messages::shell_words;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 pub use flotilla_messages::amount::bytes;
@@ -78,6 +81,23 @@ fn taken(chars: impl Iterator<Item = char>, columns: usize) -> usize {
         width <= columns
     });
     fit.map(char::len_utf8).sum()
+}
+
+/// Formats a number with its noun: `1 test`, `2 tests`.
+pub fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    let plural = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}
+
+/// Formats an optional part of a sentence: the value between `before` and `after`, or nothing.
+pub fn clause(before: &str, value: Option<impl Display>, after: &str) -> String {
+    value.map_or_else(String::new, |value| format!("{before}{value}{after}"))
+}
+
+/// Formats a command for pasting into a shell.
+pub fn command_line(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> String {
+    String::from_utf8_lossy(&shell_words::words(words)).into_owned()
 }
 
 #[cfg(test)]

@@ -2,20 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::{Arg, Event, EventKind, Reporter, RunEnd, TestCase, TestReport};
+use flotilla_messages::{Arg, Event, EventKind, ExitCode, Reporter, RunEnd, TestCase, TestReport};
 
 use crate::console::Console;
 use crate::context::Context;
 use crate::failed_tests::FailedTests;
 use crate::files::{AddedReport, ReportFiles};
 use crate::format::sentence;
-use crate::printable::printable;
+use crate::printable::{is_in_github_actions, printable};
 use crate::{ending, failure};
 
 /// The number of annotations of errors that GitHub shows for each step.
-const ANNOTATIONS: usize = 10;
+const MAX_ANNOTATIONS: usize = 10;
 /// The number of flaky tests that the summary names.
-const NAMED_FLAKY: usize = 20;
+const MAX_FLAKY: usize = 20;
 /// The maximum size of the summary in bytes. GitHub takes 1 MiB from each step.
 const MAX_SUMMARY: usize = 100_000;
 
@@ -36,8 +36,7 @@ impl GithubStep {
                 .filter(|value| !value.is_empty())
                 .map(PathBuf::from)
         };
-        let is_there = std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true");
-        is_there.then(|| Self {
+        is_in_github_actions().then(|| Self {
             summary: path("GITHUB_STEP_SUMMARY"),
             workspace: path("GITHUB_WORKSPACE"),
         })
@@ -60,22 +59,21 @@ impl Github {
     pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
         let GithubStep { summary, workspace } = step;
         let summary = summary.map(|path| files.added_to(&path));
-        let failed = FailedTests::default();
-        let annotations = Vec::new();
+
         Self {
             console,
             context,
             workspace,
             summary,
-            failed,
-            annotations,
+            failed: FailedTests::default(),
+            annotations: Vec::new(),
         }
     }
 
     /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: ended with exit code 1`.
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
-        if let Some(SourcePlace { file, line }) = SourcePlace::of(report, &self.context.root) {
+        if let Some(SourcePlace { file, line }) = SourcePlace::find(report, &self.context.root) {
             let path = self.in_workspace(self.context.root.join(file));
             properties.push(format!("file={}", property(&path.display().to_string())));
             properties.extend(line.map(|line| format!("line={line}")));
@@ -112,7 +110,7 @@ impl Github {
         let is_explained =
             conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
         if !is_explained {
-            let level = if conclusion.exit_code == 0 {
+            let level = if conclusion.exit_code == ExitCode::Success {
                 "warning"
             } else {
                 "error"
@@ -122,7 +120,7 @@ impl Github {
             self.console
                 .command(&format!("::{level} title={title}::{text}"));
         }
-        let most = ANNOTATIONS - usize::from(!is_explained);
+        let most = MAX_ANNOTATIONS - usize::from(!is_explained);
         if self.failed.count() > most {
             // The last one stands for all others.
             self.annotations.truncate(most - 1);
@@ -146,7 +144,7 @@ impl Reporter for Github {
         match &event.kind {
             EventKind::Finished(report) if !report.as_expected => {
                 self.failed.note(report);
-                if self.annotations.len() < ANNOTATIONS {
+                if self.annotations.len() < MAX_ANNOTATIONS {
                     let annotation = self.annotation(report);
                     self.annotations.push(annotation);
                 }
@@ -191,9 +189,9 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
         let names = end
             .flaky
             .iter()
-            .take(NAMED_FLAKY)
+            .take(MAX_FLAKY)
             .map(|test| code(&test.name.to_string(), true));
-        let more = if end.flaky.len() > NAMED_FLAKY {
+        let more = if end.flaky.len() > MAX_FLAKY {
             ", ..."
         } else {
             ""
@@ -261,9 +259,9 @@ pub struct SourcePlace {
 
 impl SourcePlace {
     /// Returns the place at which a test failed; `None` if the test has no file.
-    pub fn of(report: &TestReport, root: &Path) -> Option<Self> {
+    pub fn find(report: &TestReport, root: &Path) -> Option<Self> {
         let Some(case) = &report.case else {
-            // Its file cannot be read or is invalid.
+            // The test's file cannot be read or is invalid.
             return Self::named_in(report.why.as_deref()?, &report.name.name);
         };
         let file = file(case)?.to_owned();

@@ -3,6 +3,7 @@
 use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Reporter, Rounds, RunHeader};
 
 use crate::console::Console;
+use crate::format::clause;
 
 /// A reporter that prints the first lines of a run.
 pub struct Header {
@@ -20,9 +21,9 @@ impl Header {
 impl Reporter for Header {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunStarted(header) = &event.kind {
-            lines(header, self.quiet)
-                .iter()
-                .for_each(|line| self.console.line(line));
+            for line in lines(header, self.quiet).iter() {
+                self.console.line(line);
+            }
         }
     }
 }
@@ -67,10 +68,7 @@ fn build(build: &BuildHeader) -> Vec<String> {
         variants,
         ..
     } = build;
-    let of = product
-        .as_ref()
-        .map(|product| format!(" for {product}"))
-        .unwrap_or_default();
+    let of = clause(" for ", product.as_ref(), "");
     let variants = match variants.as_slice() {
         [only] if product.is_none() && only == "default" => String::new(),
         variants => format!("; variants: {}", variants.join(", ")),

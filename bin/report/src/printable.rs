@@ -37,7 +37,9 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
             continue;
         }
         let mut chars = from.chars();
-        if let Some(char) = chars.next().filter(|_| !from.starts_with("\r\n")) {
+        if let Some(char) = chars.next()
+            && !from.starts_with("\r\n")
+        {
             push_escaped(&mut out, char);
         }
         rest = chars.as_str();

@@ -1,14 +1,16 @@
 //! `--stress` and `--random-seed-stress-count`: in how many of its runs each test failed.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 use flotilla_suites::Repeats as Repeating;
 
 use crate::console::Console;
+use crate::format::counted;
 
 /// Maximum number of seeds named per test.
-const SEEDS: usize = 10;
+const MAX_SEEDS: usize = 10;
 
 /// A reporter that counts the runs of each test, and prints the counts at the end.
 pub struct Repeats {
@@ -33,6 +35,40 @@ struct Failed {
     seeds: Vec<i64>,
 }
 
+impl Failed {
+    fn count(&self) -> u64 {
+        self.outcomes.values().sum()
+    }
+
+    /// Formats `  mjsunit/a (default): 2 of 10 unexpected: 2 FAIL; with --random-seed 7, 9`.
+    fn line(&self, runs: u64) -> String {
+        let kinds: Vec<String> = self
+            .outcomes
+            .iter()
+            .map(|(kind, count)| format!("{count} {kind}"))
+            .collect();
+        let mut text = format!(
+            "  {}: {} of {runs} unexpected: {}",
+            self.name,
+            self.count(),
+            kinds.join(", ")
+        );
+        if !self.seeds.is_empty() {
+            let named: Vec<String> = self
+                .seeds
+                .iter()
+                .take(MAX_SEEDS)
+                .map(i64::to_string)
+                .collect();
+            text.push_str(&format!("; with --random-seed {}", named.join(", ")));
+        }
+        if self.seeds.len() > MAX_SEEDS {
+            text.push_str(&format!(" and {} more", self.seeds.len() - MAX_SEEDS));
+        }
+        text
+    }
+}
+
 impl Repeats {
     /// Creates a reporter that writes to `console`.
     pub fn new(console: Console, repeating: Repeating) -> Self {
@@ -44,83 +80,45 @@ impl Repeats {
     }
 
     fn note(&mut self, report: &TestReport) {
-        let counted = match self.tests.get_mut(&report.id) {
-            Some(counted) => counted,
-            None => self.tests.entry(report.id.clone()).or_default(),
-        };
-        counted.runs += 1;
+        let test = self.tests.entry(report.id.clone()).or_default();
+        test.runs += 1;
         if report.as_expected {
             return;
         }
         let shared = || self.repeating.shared_name(&report.name).to_string();
-        let failed = counted.failed.get_or_insert_with(|| Failed {
+        let failed = test.failed.get_or_insert_with(|| Failed {
             name: shared(),
             ..Failed::default()
         });
         *failed.outcomes.entry(word(report.outcome)).or_default() += 1;
-        let seeded = self.repeating.has_seeds();
-        if let Some(seed) = report
-            .case
-            .as_ref()
-            .and_then(|case| case.random_seed)
-            .filter(|_| seeded)
+        if self.repeating.has_seeds()
+            && let Some(case) = &report.case
         {
-            failed.seeds.push(seed);
+            failed.seeds.extend(case.random_seed);
         }
     }
 
     /// Returns the lines of the summary, the tests that failed most often first.
     fn lines(&self) -> Vec<String> {
-        let with_failures = self
+        let mut failed: Vec<(&Failed, u64)> = self
             .tests
             .values()
-            .filter_map(|counted| Some((counted.runs, counted.failed.as_ref()?)));
-        let mut lines: Vec<(u64, &str, String)> = with_failures
-            .map(|(runs, failed)| {
-                let count = failed.outcomes.values().sum();
-                let kinds: Vec<String> = failed
-                    .outcomes
-                    .iter()
-                    .map(|(kind, count)| format!("{count} {kind}"))
-                    .collect();
-                let mut text = format!(
-                    "  {}: {count} of {runs} unexpected: {}",
-                    failed.name,
-                    kinds.join(", ")
-                );
-                if !failed.seeds.is_empty() {
-                    let named: Vec<String> = failed
-                        .seeds
-                        .iter()
-                        .take(SEEDS)
-                        .map(i64::to_string)
-                        .collect();
-                    let more = failed.seeds.len().saturating_sub(SEEDS);
-                    let more = if more > 0 {
-                        format!(" and {more} more")
-                    } else {
-                        String::new()
-                    };
-                    text.push_str(&format!("; with --random-seed {}{more}", named.join(", ")));
-                }
-                (count, failed.name.as_str(), text)
-            })
+            .filter_map(|test| Some((test.failed.as_ref()?, test.runs)))
             .collect();
-        lines.sort_by(|one, other| other.0.cmp(&one.0).then_with(|| one.1.cmp(other.1)));
-        let clean = self
-            .tests
-            .values()
-            .filter(|counted| counted.failed.is_none())
-            .count();
-        let mut texts: Vec<String> = lines.into_iter().map(|(_, _, text)| text).collect();
-        match (clean, texts.len()) {
-            (0, _) => {}
-            (1, _) => texts.push("  1 test had the expected outcome in every run.".into()),
-            (clean, _) => texts.push(format!(
-                "  {clean} tests had the expected outcome in every run."
-            )),
+        failed.sort_by_key(|(failed, _)| (Reverse(failed.count()), &failed.name));
+
+        let mut lines: Vec<String> = failed
+            .iter()
+            .map(|(failed, runs)| failed.line(*runs))
+            .collect();
+        let clean = self.tests.len() - failed.len();
+        if clean > 0 {
+            lines.push(format!(
+                "  {} had the expected outcome in every run.",
+                counted(clean, "test")
+            ));
         }
-        texts
+        lines
     }
 }
 

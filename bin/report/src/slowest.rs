@@ -1,7 +1,7 @@
-//! `--time`: the slowest runs, printed at the end.
+//! The runs with the largest values: the slowest ones for `--time`, and also the largest ones for the JSON results.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use flotilla_messages::{Event, EventKind, Memory, Reporter, TestReport};
@@ -31,7 +31,7 @@ struct SlowRun {
 }
 
 impl SlowRun {
-    fn of(report: &TestReport, context: &Context) -> Self {
+    fn new(report: &TestReport, context: &Context) -> Self {
         let case = report.case.as_ref();
         Self {
             name: report.name.to_string(),
@@ -67,7 +67,7 @@ impl Times {
         Self {
             console,
             context,
-            slowest: Top::slowest(cutoff, SlowRun::of),
+            slowest: Top::slowest(cutoff, SlowRun::new),
         }
     }
 }
@@ -104,9 +104,8 @@ pub struct Top<T> {
     size: usize,
     key: Key,
     make: Make<T>,
-    /// The value and the number of each run. The numbers keep runs with equal values apart, earlier ones first.
-    kept: BTreeSet<(u64, Reverse<u64>)>,
-    records: BTreeMap<u64, T>,
+    /// The records by the value and the number of their runs. The numbers keep runs with equal values apart, earlier ones first.
+    kept: BTreeMap<(u64, Reverse<u64>), T>,
     next: u64,
 }
 
@@ -133,17 +132,16 @@ impl<T> Top<T> {
             size,
             key,
             make,
-            kept: BTreeSet::new(),
-            records: BTreeMap::new(),
+            kept: BTreeMap::new(),
             next: 0,
         }
     }
 
     /// Adds all attempts at a test.
     pub fn note(&mut self, report: &TestReport, context: &Context) {
-        report
-            .attempts()
-            .for_each(|attempt| self.note_run(attempt, context));
+        for attempt in report.attempts() {
+            self.note_run(attempt, context);
+        }
     }
 
     fn note_run(&mut self, report: &TestReport, context: &Context) {
@@ -152,28 +150,22 @@ impl<T> Top<T> {
         if full
             && self
                 .kept
-                .first()
-                .is_none_or(|(least, _)| *least >= measured)
+                .first_key_value()
+                .is_none_or(|((least, _), _)| *least >= measured)
         {
             return;
         }
-        self.kept.insert((measured, Reverse(self.next)));
-        self.records.insert(self.next, (self.make)(report, context));
+        self.kept
+            .insert((measured, Reverse(self.next)), (self.make)(report, context));
         self.next += 1;
-        if self.kept.len() > self.size
-            && let Some((_, Reverse(number))) = self.kept.pop_first()
-        {
-            self.records.remove(&number);
+        if self.kept.len() > self.size {
+            self.kept.pop_first();
         }
     }
 
     /// Returns the runs that were kept, the largest first.
     pub fn records(&self) -> Vec<&T> {
-        self.kept
-            .iter()
-            .rev()
-            .filter_map(|(_, Reverse(number))| self.records.get(number))
-            .collect()
+        self.kept.values().rev().collect()
     }
 }
 

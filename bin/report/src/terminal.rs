@@ -54,7 +54,7 @@ pub fn is_capable() -> bool {
 }
 
 /// Returns true if TERM says that the terminal understands no control sequences, or says nothing.
-pub fn is_dumb() -> bool {
+fn is_dumb() -> bool {
     std::env::var_os("TERM").is_none_or(|name| name.is_empty() || name == "dumb")
 }
 

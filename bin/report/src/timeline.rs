@@ -1,4 +1,9 @@
-//! When and where each attempt of a run ran, and what happened to the machines.
+//! When and where each attempt of a run ran, and what happened to the machines. The HTML report draws this timeline, and
+//! [`trace`] writes it for Perfetto.
+//!
+//! Events name no slots, and they come late: those of a peer in batches, so that a start and its end may seem
+//! simultaneous. But they keep their order, and the durations are exact. So the order decides the slot, and each attempt
+//! then gets the latest time at which it can have run there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +24,7 @@ use crate::styles;
 pub struct Track {
     /// The machine's name.
     pub name: String,
-    /// The job slots that were used, each with its attempts in the order of time.
+    /// The slots that were used, each with its attempts in the order of time.
     pub slots: Vec<Vec<Span>>,
     /// What else happened, in the order of time.
     pub marks: Vec<TrackMark>,
@@ -34,7 +39,7 @@ pub struct TrackMark {
     pub start: Duration,
     /// When it ended; only a transfer takes time.
     pub end: Duration,
-    /// Its description. Except for a notice, it reads well after the machine's name.
+    /// The mark's description. Except for a notice, it reads well after the machine's name.
     pub text: String,
 }
 
@@ -100,9 +105,10 @@ impl SeenMachine {
 
     fn leave(&mut self, now: Duration, reason: &str) {
         self.break_off_transfer(now);
-        match std::mem::take(&mut self.has_joined) {
-            true => self.mark(MarkKind::Loss, now, format!("left the run: {reason}")),
-            false => self.mark(MarkKind::Unused, now, format!("is not used: {reason}")),
+        if std::mem::take(&mut self.has_joined) {
+            self.mark(MarkKind::Loss, now, format!("left the run: {reason}"))
+        } else {
+            self.mark(MarkKind::Unused, now, format!("is not used: {reason}"))
         }
     }
 }
@@ -117,9 +123,9 @@ struct OpenSpan {
 }
 
 /// A reporter that collects the timeline of a run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Timeline {
-    /// The name of the runner's machine, and its number of job slots if that is known.
+    /// The name of the runner's machine, and its number of slots if that is known.
     local: (String, Option<usize>),
     /// By the peer's name; the runner's machine is the first.
     machines: BTreeMap<Option<String>, SeenMachine>,
@@ -132,15 +138,11 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Creates the timeline of a runner on this machine, with its number of job slots, if known.
+    /// Creates the timeline of a runner on this machine, with its number of slots, if known.
     pub fn new(machine: String, jobs: Option<usize>) -> Self {
         Self {
             local: (machine, jobs),
-            machines: BTreeMap::new(),
-            open: BTreeMap::new(),
-            reruns: BTreeMap::new(),
-            announced: None,
-            now: Duration::ZERO,
+            ..Self::default()
         }
     }
 
@@ -219,7 +221,7 @@ impl Timeline {
 
     fn placed(&mut self, placement: &Placement) {
         match (&placement.why, self.open.get_mut(&placement.test)) {
-            // It has ended, and no event says when.
+            // The attempt on the peer has ended, and no event says when.
             (Why::Confirmation { .. }, Some(open)) => open.until = Some(open.span.start),
             (Why::Late { .. }, _) => {}
             _ => self.abandon(placement.test),
@@ -240,7 +242,7 @@ impl Timeline {
             PeerPart::Idle { .. } => machine.break_off_transfer(now),
             PeerPart::Out { reason } => {
                 machine.leave(now, reason);
-                // They stay open: some may have ended long ago, with results that wait for their confirmation.
+                // The attempts of this peer stay open: some may have ended long ago, with results that wait for their confirmation.
                 for test in std::mem::take(&mut machine.started) {
                     if let Some(open) = self
                         .open
@@ -299,7 +301,7 @@ impl Reporter for Timeline {
             EventKind::Sending { peer, sent, .. } => {
                 self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;
             }
-            // It repeats the event before it.
+            // This notice only repeats the news of a peer that came just before it.
             EventKind::Notice(text) if announced.is_some_and(|peer| text.starts_with(&peer)) => {}
             EventKind::Notice(text) => self.machine(None).mark(MarkKind::Notice, now, text.clone()),
             EventKind::Stopping(reason) => {
@@ -319,13 +321,13 @@ impl Reporter for Timeline {
 pub struct Span {
     /// The test.
     pub test: CaseId,
-    /// Its names.
+    /// The test's names.
     pub name: TestName,
     /// The time between the run's start and its own.
     pub start: Duration,
     /// How long its process ran. Without a verdict: how long it was believed to run.
     pub duration: Duration,
-    /// Its result; `None` if it had none that counts.
+    /// The test's result; `None` if it had none that counts.
     pub verdict: Option<Verdict>,
     /// The time that it took besides.
     pub times: Times,
@@ -354,8 +356,8 @@ impl SeenSpan {
 }
 
 /// Returns the slots, each with its attempts in the order of time and without overlaps. `jobs` is the machine's number of
-/// job slots, if it is known.
-pub fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
+/// slots, if it is known.
+fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
     seen.sort_by_key(|one| (one.span.start, one.ended));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
     // The slots by the reported end of their last attempts, and by the latest possible one.
@@ -413,7 +415,9 @@ pub fn trace(tracks: &[Track]) -> String {
         };
         add(0, naming("process_name", &track.name));
         add(0, naming("thread_name", "events"));
-        track.marks.iter().for_each(|mark| add(0, of_mark(mark)));
+        for mark in &track.marks {
+            add(0, mark_event(mark));
+        }
         // Viewers sort threads by name.
         let digits = track.slots.len().to_string().len();
         for (slot, spans) in (1..).zip(&track.slots) {
@@ -421,7 +425,9 @@ pub fn trace(tracks: &[Track]) -> String {
                 slot,
                 naming("thread_name", &format!("slot {slot:0digits$}")),
             );
-            spans.iter().for_each(|span| add(slot, of_span(span)));
+            for span in spans.iter() {
+                add(slot, span_event(span));
+            }
         }
         pid += 1 + track.slots.len();
     }
@@ -435,7 +441,7 @@ fn naming(what: &str, name: &str) -> Value {
     json!({"ph": "M", "name": what, "args": {"name": shown(name)}})
 }
 
-fn of_mark(mark: &TrackMark) -> Value {
+fn mark_event(mark: &TrackMark) -> Value {
     let name = shown(&mark.text);
     let start = micros(mark.start);
     match mark.kind {
@@ -446,7 +452,7 @@ fn of_mark(mark: &TrackMark) -> Value {
     }
 }
 
-fn of_span(span: &Span) -> Value {
+fn span_event(span: &Span) -> Value {
     let category = match span.verdict {
         Some(Verdict {
             as_expected: true, ..

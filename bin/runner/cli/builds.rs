@@ -1,10 +1,13 @@
-//! The builds that a run tests: one, or one for each requested architecture and mode.
+//! The builds that a run tests: one, or one for each requested architecture and mode; and how a build was configured if it
+//! has no `v8_build_config.json`, by V8's own options of 2012 to 2017.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use flotilla_suites::{Options, Shell, Tree, host_arch};
 
+use super::given;
+use crate::runner::cli::heading;
 use crate::runner::config::settings::Settings;
 
 /// Where V8's `gn` puts builds (V8 9.2 `base_runner.py`).
@@ -17,11 +20,11 @@ const CONFIG: &str = "v8_build_config.json";
 options! {
     /// Options that choose builds, besides `--outdir`, `--arch` and `--mode`.
     #[derive(Clone, Debug, Default, Args)]
-    #[command(next_help_heading = "Tree and engine")]
+    #[command(next_help_heading = heading::TREE)]
     pub struct Builds {
         /// Architectures with modes, separated by commas, such as x64.release,ia32.debug.
         [program] #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
-        arch_and_mode: Option<String>,
+        pub arch_and_mode: Option<String>,
         /// Use the latest build in out.gn.
         [program] #[arg(long, conflicts_with_all = ["outdir", "buildbot"])]
         gn: bool,
@@ -42,7 +45,7 @@ pub enum BuildsError {
     Empty {
         /// The option.
         option: &'static str,
-        /// Its value.
+        /// The option's value.
         value: String,
     },
     /// `--buildbot` without a name for the directory.
@@ -54,7 +57,7 @@ pub enum BuildsError {
     /// One of several products has no build.
     #[error("no build for {product} in {}", .outdir.display())]
     Missing {
-        /// Its label, such as x64.release.
+        /// The product's label, such as x64.release.
         product: String,
         /// The directory where it should be.
         outdir: PathBuf,
@@ -85,7 +88,7 @@ impl Choice {
         }
     }
 
-    /// Its name in messages.
+    /// The build's name in messages.
     pub fn label(&self) -> String {
         let words = [self.arch.as_deref(), self.mode.as_deref()];
         let label = words.into_iter().flatten().collect::<Vec<_>>().join(".");
@@ -107,9 +110,10 @@ impl Builds {
     /// # Errors
     /// [`BuildsError`] for invalid values, and for `--gn` if there is no build.
     pub fn choose(&self, settings: &Settings, root: &Path) -> Result<Vec<Choice>, BuildsError> {
-        let outdirs = match self.gn {
-            true => vec![Some(latest(&root.join(OUT_GN))?)],
-            false => outdirs(settings.outdir.as_deref(), root)?,
+        let outdirs = if self.gn {
+            vec![Some(latest(&root.join(OUT_GN))?)]
+        } else {
+            outdirs(settings.outdir.as_deref(), root)?
         };
         let pairs: Vec<(Option<String>, Option<String>)> = match &self.arch_and_mode {
             Some(pairs) => pairs
@@ -140,7 +144,9 @@ impl Builds {
                 outdir: outdir.clone(),
                 shell_dir: None,
             };
-            if let Some(folder) = mode.filter(|_| !self.gn) {
+            if !self.gn
+                && let Some(folder) = mode
+            {
                 let dir = outdir.as_deref().unwrap_or(Path::new(OUT)).join(folder);
                 // A configured build is found without --buildbot (as in V8 7.0 to 8).
                 match root.join(&dir).join(CONFIG).is_file() {
@@ -206,7 +212,7 @@ fn outdirs(value: Option<&Path>, root: &Path) -> Result<Vec<Option<PathBuf>>, Bu
     }
 }
 
-/// `auto` and `native` mean this host's architecture (V8 5.4 `run-tests.py`).
+/// `auto` and `native` mean this machine's architecture (V8 5.4 `run-tests.py`).
 fn resolved_arch(arch: String) -> String {
     if matches!(arch.as_str(), "auto" | "native") {
         host_arch().to_owned()
@@ -274,7 +280,7 @@ options! {
         [harmless] #[arg(long)]
         pub novfp3: bool,
         /// Also run tests that status files skip on simulators because they are slow there.
-        [harmless] #[arg(long, help_heading = "Test selection")]
+        [harmless] #[arg(long, help_heading = heading::SELECTION)]
         pub dont_skip_slow_simulator_tests: bool,
     }
 }
@@ -283,22 +289,18 @@ impl BuildFlags {
     /// The status file variables of the options that were given.
     pub fn variables(&self) -> Vec<String> {
         let flags = [
-            ("asan", self.asan),
-            ("msan", self.msan),
-            ("tsan", self.tsan),
-            ("ubsan_vptr", self.ubsan_vptr),
-            ("cfi_vptr", self.cfi_vptr),
-            ("no_i18n", self.no_i18n),
-            ("no_snap", self.no_snap),
-            ("dcheck_always_on", self.dcheck_always_on),
-            ("predictable", self.predictable),
-            ("gcov_coverage", self.gcov_coverage),
+            (self.asan, "asan"),
+            (self.msan, "msan"),
+            (self.tsan, "tsan"),
+            (self.ubsan_vptr, "ubsan_vptr"),
+            (self.cfi_vptr, "cfi_vptr"),
+            (self.no_i18n, "no_i18n"),
+            (self.no_snap, "no_snap"),
+            (self.dcheck_always_on, "dcheck_always_on"),
+            (self.predictable, "predictable"),
+            (self.gcov_coverage, "gcov_coverage"),
         ];
-        flags
-            .into_iter()
-            .filter(|(_, given)| *given)
-            .map(|(variable, _)| variable.to_owned())
-            .collect()
+        given(flags)
     }
 }
 

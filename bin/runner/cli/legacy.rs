@@ -3,6 +3,8 @@
 
 use clap::Args;
 
+use super::given;
+
 options! {
     /// The options. Each one that is given gets a line on standard error ([`Legacy::notes`]).
     #[derive(Debug, Default, Args)]
@@ -62,7 +64,7 @@ options! {
 
 options! {
     /// The other options of V8's number fuzzer, which runs tests with random flags.
-    #[derive(Debug, Default, Args)]
+    #[derive(Debug, Default, PartialEq, Args)]
     #[command(next_help_heading = "Compatibility with V8's runners")]
     struct Fuzzer {
         [harmless] #[arg(long, hide = true)]
@@ -157,48 +159,15 @@ impl Legacy {
                 "--device has no effect: tests run on this machine and its peers",
             ),
             (
-                self.tests_count.is_some() || self.fuzzer.is_given(),
-                match num_fuzzer {
-                    true => {
-                        "--framework=num_fuzzer runs only what V8's number fuzzer runs first: its other \
+                self.tests_count.is_some() || self.fuzzer != Fuzzer::default(),
+                if num_fuzzer {
+                    "--framework=num_fuzzer runs only what V8's number fuzzer runs first: its other \
                          options have no effect"
-                    }
-                    false => {
-                        "options of V8's number fuzzer have no effect: --framework=num_fuzzer runs what it runs first"
-                    }
+                } else {
+                    "options of V8's number fuzzer have no effect: --framework=num_fuzzer runs what it runs first"
                 },
             ),
         ];
-        notes
-            .into_iter()
-            .filter(|(given, _)| *given)
-            .map(|(_, note)| note.to_owned())
-            .collect()
-    }
-}
-
-impl Fuzzer {
-    fn is_given(&self) -> bool {
-        let numbers = [
-            self.allocation_offset,
-            self.scavenge_chaos,
-            self.stress_bytecode_budget,
-            self.stress_marking,
-            self.stress_scavenge,
-            self.stress_compaction,
-            self.stress_gc,
-            self.stress_stack_size,
-            self.stress_delay_tasks,
-            self.stress_thread_pool_size,
-            self.stress_deopt,
-            self.stress_deopt_min,
-            self.stress_interrupt_budget,
-            self.combine_max,
-            self.combine_min,
-        ];
-        numbers.iter().any(Option::is_some)
-            || self.fuzzer_random_seed.is_some()
-            || self.skip_rare_tests_prob.is_some()
-            || self.combine_tests
+        given(notes)
     }
 }

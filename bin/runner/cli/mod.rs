@@ -16,14 +16,27 @@ use clap::Parser;
 use flotilla_report::Rerun;
 use flotilla_report::record::RunRef;
 
-use self::builds::{BuildFlags, Builds};
-use self::legacy::Legacy;
-use self::modes::{Control, Special, Test262};
-use self::node::Node;
-use self::selection::{Choosing, TestList, TestListError};
 use crate::manual;
-use crate::runner::config::executors::ElsewhereOptions;
+use crate::runner::config::executors::ExecutorOptions;
 use crate::runner::config::settings::{Framework, ListFormat, Settings};
+use builds::{BuildFlags, Builds};
+use legacy::Legacy;
+use modes::{Control, Special, Test262};
+use node::Node;
+use selection::{Choosing, TestList, TestListError};
+
+/// The headings of `--help` by which other code picks options.
+pub mod heading {
+    pub const REPEATS: &str = "Repeats and reruns";
+    pub const LISTING: &str = "Listing";
+    pub const REPORTS: &str = "Reports";
+    pub const SPECIAL_RUNS: &str = "Special runs";
+    pub const OUTPUT: &str = "Output";
+    pub const OTHER_MACHINES: &str = "Other machines";
+    pub const SELECTION: &str = "Test selection";
+    pub const TREE: &str = "Tree and engine";
+    pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
+}
 
 /// The end of `runner --help`. The manual page keeps only lines that begin with a blank, and empty ones.
 const AFTER_HELP: &str = "\
@@ -84,22 +97,22 @@ options! {
         pub choosing: Choosing,
 
         /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
-        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         pub root: Option<PathBuf>,
 
         /// Do not read runner.toml.
-        [harmless] #[arg(long, help_heading = "Tree and engine")]
+        [harmless] #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
 
         /// Refuse settings in the tree's runner.toml that choose programs or peers, and read nothing through links
         /// that leave the tree. Tests still run as you: --sandbox confines them. Without that, do not let Python evaluate V8's tables, and if no test runs, run no command to list
         /// tests.
-        [harmless] #[arg(long, help_heading = "Tree and engine")]
+        [harmless] #[arg(long, help_heading = heading::TREE)]
         pub untrusted_tree: bool,
 
         /// Apply [profile.NAME] in runner.toml, which overrides the file's other settings [env:
         /// FLOTILLA_RUNNER__PROFILE].
-        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = heading::TREE)]
         pub profile: Option<String>,
 
         /// The builds to test.
@@ -115,12 +128,12 @@ options! {
         pub control: Control,
 
         /// Split the tests into N shards; --shard-run selects the one to run.
-        [harmless] #[arg(long, value_name = "N", requires = "shard_run", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
         pub shard_count: Option<u32>,
 
         /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX (from 0)
         /// override both options.
-        [harmless] #[arg(long, value_name = "N", requires = "shard_count", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
         pub shard_run: Option<u32>,
 
         /// Options for a plain checkout of test262.
@@ -132,15 +145,15 @@ options! {
         pub node: Node,
 
         /// List tests instead of running them. Some suites run a command for that, which -v prints.
-        [harmless] #[arg(long, help_heading = "Listing")]
+        [harmless] #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 
         /// Output format of --list, which this option implies.
-        [harmless] #[arg(long, value_name = "FORMAT", help_heading = "Listing")]
+        [harmless] #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
         pub list_format: Option<ListFormat>,
 
         /// Print the sources of tests instead of running them.
-        [harmless] #[arg(long, help_heading = "Listing")]
+        [harmless] #[arg(long, help_heading = heading::LISTING)]
         pub cat: bool,
 
         /// Options that runner.toml may set as well.
@@ -149,7 +162,7 @@ options! {
 
         /// Options for ssh, Slurm and Remote Execution.
         [group] #[command(flatten)]
-        pub elsewhere: ElsewhereOptions,
+        pub executors: ExecutorOptions,
 
         /// Whether this is the command line of `runner peers`.
         [none] #[arg(skip)]
@@ -168,24 +181,24 @@ options! {
         pub rerun: Option<Rerun>,
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub report: bool,
 
         /// Before the run, print status file rules that match no test. With --list, run nothing.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub warn_unused: bool,
 
         /// Run only the variants stress and default, and skip tests that are slow or may pass or fail.
-        [harmless] #[arg(long, conflicts_with = "variants", help_heading = "Test selection")]
+        [harmless] #[arg(long, conflicts_with = "variants", help_heading = heading::SELECTION)]
         pub quickcheck: bool,
 
         /// Directory with this machine's identity (see peerd) [default: FLOTILLA_HOME, or flotilla in the user's data
         /// directory].
-        [network] #[arg(long, value_name = "DIR", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "DIR", help_heading = heading::OTHER_MACHINES)]
         pub home: Option<PathBuf>,
 
         /// Print each command before it runs.
-        [harmless] #[arg(short, long, help_heading = "Output")]
+        [harmless] #[arg(short, long, help_heading = heading::OUTPUT)]
         pub verbose: bool,
 
         /// Start tests in random order; SEED repeats an earlier order [default: a new seed].
@@ -229,7 +242,7 @@ impl Cli {
 
 /// Returns this process's command line, with `--shuffle 5` and `--rerun-failed 12` as one word each: clap cannot tell a
 /// seed or a run from a suite.
-pub fn command_line() -> Vec<OsString> {
+pub fn joined_args() -> Vec<OsString> {
     let mut words: Vec<OsString> = Vec::new();
     for word in std::env::args_os() {
         match (
@@ -256,6 +269,12 @@ pub fn is_run(word: &OsStr) -> bool {
         && path
             .extension()
             .is_some_and(|end| end == "zip" || end == "ndjson" || end == "zst")
+}
+
+/// Returns the texts of those options that are given.
+pub fn given<'a>(options: impl IntoIterator<Item = (bool, &'a str)>) -> Vec<String> {
+    let given = options.into_iter().filter(|(is_given, _)| *is_given);
+    given.map(|(_, text)| text.to_owned()).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Options for special runs: each test many times, under Valgrind, for coverage, or to update expected files.
+//! Options that only the command line has, and that change what kind of run it is: repeats, further logs, Valgrind,
+//! coverage, a debugger, updates of expected files, and test262 on any engine.
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
@@ -9,13 +10,15 @@ use flotilla_report::record::RunRef;
 use flotilla_suites::{Repeats, Warming};
 use serde::{Deserialize, Serialize};
 
+use crate::runner::cli::heading;
+
 /// V8's script that runs a command under Valgrind and fails on leaks (V8 3 to 6).
 const RUN_VALGRIND: &str = "tools/run-valgrind.py";
 
 options! {
     /// Options for special runs.
     #[derive(Debug, Default, Args)]
-    #[command(next_help_heading = "Special runs")]
+    #[command(next_help_heading = heading::SPECIAL_RUNS)]
     pub struct Special {
         /// Run each test N times, and print how often each one failed. Failures do not stop the run, unless
         /// --exit-after-n-failures is given.
@@ -38,14 +41,14 @@ options! {
         /// Run one test at a time, on this machine, and print its output as it arrives. Verdicts do not change.
         /// Prints a line per test, unless --progress is given.
         [harmless]
-        #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"], help_heading = "Output")]
+        #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"], help_heading = heading::OUTPUT)]
         pub no_capture: bool,
 
         /// Run a single test in a debugger, as in --debugger "gdb --args". These words come before the test's
         /// command. The debugger gets the terminal; there is no time limit and no verdict.
         [program]
         #[arg(long, value_name = "WORDS", conflicts_with_all = ["list", "list_format", "cat", "until_fail", "no_capture"],
-              help_heading = "Special runs")]
+              help_heading = heading::SPECIAL_RUNS)]
         pub debugger: Option<String>,
     }
 }
@@ -147,37 +150,37 @@ options! {
         /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The
         /// first unexpected outcome ends the round, unless --exit-after-n-failures is given.
         [harmless]
-        #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Repeats and reruns")]
+        #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::REPEATS)]
         pub until_fail: bool,
 
         /// Run only the tests that failed, were flaky or did not run last time in this configuration, or in RUN (see
         /// runner runs).
         [path]
-        #[arg(long, value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = "Repeats and reruns")]
+        #[arg(long, value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
         pub rerun_failed: Option<Option<RunRef>>,
 
         /// Write the events of the run to this file as they happen, one JSON object per line; see docs/events.md.
         /// With -, they go to standard output, and everything else to standard error.
         [path]
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = "Reports")]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = heading::REPORTS)]
         pub events: Option<PathBuf>,
 
         /// Append a line for each verdict to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub ci_test_completion: Option<PathBuf>,
 
         /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub flakiness_results: Option<PathBuf>,
 
         /// Write the start and end time of every attempt to this file [default: test_schedule.log beside the file of
         /// --json-test-results, if the tree's own runner writes one].
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub log_test_schedule: Option<PathBuf>,
 
         /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
         /// of --json-test-results, if the tree's own runner writes one].
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub log_system_memory: Option<PathBuf>,
     }
 }

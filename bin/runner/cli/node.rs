@@ -3,14 +3,15 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
-use flotilla_os::ReadRoot;
-use flotilla_os::process::RunId;
-use flotilla_os::process::preparation::check_isolation;
-use flotilla_report::refuse_links;
+use clap::{Args};
+use flotilla_os::{ReadRoot};
+use flotilla_os::process::{RunId};
+use flotilla_os::process::preparation::{check_isolation};
+use flotilla_report::{refuse_links};
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
 
 use crate::runner::config::settings::{OnFlaky, Progress, Settings};
+use super::{given};
 
 options! {
     /// The options.
@@ -45,7 +46,7 @@ options! {
 /// Why an option cannot be followed.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// `--suite` was given.
+    /// `--suite` was settings.
     #[error("--suite is not supported: link {} into test/, or name its parent with --test-root", .0.display())]
     Suite(PathBuf),
     /// The directory for temporary files cannot be used.
@@ -68,11 +69,11 @@ fn shard(text: &str) -> Result<Shard, &'static str> {
 }
 
 impl Node {
-    /// Returns a line for each option that has no effect. `given` are the settings of the command line alone.
+    /// Returns a line for each option that has no effect. `settings` are those of the command line alone.
     ///
     /// # Errors
     /// [`NodeError::Suite`]: without those suites, the run would be smaller than requested.
-    pub fn notes(&self, given: &Settings, root: &Path) -> Result<Vec<String>, NodeError> {
+    pub fn notes(&self, settings: &Settings, root: &Path) -> Result<Vec<String>, NodeError> {
         if let Some(dir) = self.suite.first() {
             return Err(NodeError::Suite(dir.clone()));
         }
@@ -100,33 +101,31 @@ impl Node {
             ),
         ];
         let of_node = [
-            (!given.node_args.is_empty(), "--node-args"),
-            (given.special_command.is_some(), "--special-command"),
-            (given.expect_fail, "--expect-fail"),
-            (given.worker, "--worker"),
-            (given.check_deopts, "--check-deopts"),
-            (given.abort_on_timeout, "--abort-on-timeout"),
-            (given.build_type.is_some(), "--build-type"),
-            (given.flaky_from_history, "--flaky-from-history"),
-            (given.isolate_network, "--isolate-network"),
+            (!settings.node_args.is_empty(), "--node-args"),
+            (settings.special_command.is_some(), "--special-command"),
+            (settings.expect_fail, "--expect-fail"),
+            (settings.worker, "--worker"),
+            (settings.check_deopts, "--check-deopts"),
+            (settings.abort_on_timeout, "--abort-on-timeout"),
+            (settings.build_type.is_some(), "--build-type"),
+            (settings.flaky_from_history, "--flaky-from-history"),
+            (settings.isolate_network, "--isolate-network"),
             (self.skip_tests.is_some(), "--skip-tests"),
         ];
         let elsewhere = !TreeFeatures::at(root).takes_node_options;
         notes.push((
-            elsewhere && given.flaky_tests.is_some(),
+            elsewhere && settings.flaky_tests.is_some(),
             "--flaky-tests has no effect: use --pass-fail-tests",
         ));
-        let ignored = of_node
-            .into_iter()
-            .filter(|(is_given, _)| *is_given && elsewhere);
-        let ignored = ignored
-            .map(|(_, option)| format!("{option} has no effect: it is for a checkout of Node.js"));
-        Ok(notes
-            .into_iter()
-            .filter(|(is_given, _)| *is_given)
-            .map(|(_, note)| note.to_owned())
-            .chain(ignored)
-            .collect())
+        let mut notes = given(notes);
+        if elsewhere {
+            for option in given(of_node) {
+                notes.push(format!(
+                    "{option} has no effect: it is for a checkout of Node.js"
+                ));
+            }
+        }
+        Ok(notes)
     }
 
     /// Returns the texts of `--skip-tests`.
@@ -217,11 +216,10 @@ pub fn isolates_serial(settings: &Settings, program: &Path) -> bool {
     }
     let reason = if settings.sandbox {
         "the sandbox allows no further namespaces".to_owned()
+    } else if let Err(error) = check_isolation(program.as_os_str()) {
+        error.to_string()
     } else {
-        match check_isolation(program.as_os_str()) {
-            Ok(()) => return true,
-            Err(error) => error.to_string(),
-        }
+        return true;
     };
     notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
     false

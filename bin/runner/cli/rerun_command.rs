@@ -5,31 +5,26 @@ use std::num::NonZeroU64;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use flotilla_messages::shell_words;
 use flotilla_report::Rerun;
+use flotilla_report::format::command_line;
 
+use super::{Cli, heading};
 use crate::runner::cli::is_run;
 use crate::runner::session::run::MAX_FAILURES;
 
 /// The headings of options that the command leaves out. The others choose the tree, the engine, and how tests run.
 const HEADINGS: [&str; 5] = [
-    "Repeats and reruns",
-    "Listing",
-    "Reports",
-    "Special runs",
-    "Output",
+    heading::REPEATS,
+    heading::LISTING,
+    heading::REPORTS,
+    heading::SPECIAL_RUNS,
+    heading::OUTPUT,
 ];
 /// Further options that it leaves out, by their ids.
-const OPTIONS: [&str; 6] = [
-    "conformance",
-    "keep_compiled",
-    "node_shard",
-    "shard_count",
-    "shard_run",
-    "total_timeout_sec",
-];
+const OPTIONS: &[&str] = option_ids!(Cli: shard_count, shard_run, node.node_shard, settings.total_timeout_sec,
+    test262.conformance, test262.keep_compiled);
 /// The option that limits the number of failures, by its id.
-const LIMIT: &str = "exit_after_n_failures";
+const LIMIT: &str = option_ids!(Cli: settings.exit_after_n_failures)[0];
 /// The maximum length of the TESTS that it repeats, in bytes. Without them, it also runs tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
 
@@ -59,7 +54,9 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
     if is_exact {
         let is_ambiguous =
             |test: &&OsStr| test.as_encoded_bytes().starts_with(b"-") || is_run(test);
-        again.extend(tests.iter().any(is_ambiguous).then(|| "--".into()));
+        if tests.iter().any(is_ambiguous) {
+            again.push("--".into());
+        }
         again.extend(tests.into_iter().map(OsString::from));
     }
     let given = matches.get_one::<u64>(LIMIT).copied();
@@ -71,7 +68,7 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
             .cloned()
             .chain(option.into_iter().flatten());
         let words = words.chain(again[before..].iter().cloned());
-        String::from_utf8_lossy(&shell_words::words(words)).into_owned()
+        command_line(words)
     };
     let command = with_limit(given);
     let unlimited = with_limit(Some(0));

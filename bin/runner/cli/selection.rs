@@ -1,4 +1,5 @@
-//! `--test-list`, `--exclude` and `--filter`, which choose tests besides TESTS, and the seed of `--shuffle`.
+//! What chooses tests besides TESTS: `--test-list`, `--exclude`, `--filter` and the seed of `--shuffle`; and TESTS in the
+//! form in which reports print them, where `mjsunit/a (stress)` is the test in that variant alone.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsString;
@@ -7,14 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
-use flotilla_messages::history_key;
 use flotilla_messages::name::PrintedName;
+use flotilla_messages::{CaseId, history_key};
 use flotilla_report::Context;
 use flotilla_suites::{
     ChangedFiles, Filter, FilterError, FilterFacts, FlakyTests, Options, Products, TestFilter,
     TestProperty,
 };
 
+use super::given;
+use crate::runner::cli::heading;
 use crate::runner::error::AppError;
 use crate::runner::session::history::LastRun;
 use crate::runner::tree::git::Git;
@@ -24,16 +27,16 @@ options! {
     #[derive(Debug, Default, Args)]
     pub struct Choosing {
         /// Read further TESTS from this file, one on each line; # starts a comment.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Test selection")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         pub test_list: Option<PathBuf>,
 
         /// Do not run these tests; takes the same forms as TESTS. Can be repeated.
-        [harmless] #[arg(long, value_name = "TESTS", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
         pub exclude: Vec<OsString>,
 
         /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see docs/selecting.md.
         /// Can be repeated: a test must match every expression.
-        [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = "Test selection")]
+        [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
         pub filter: Vec<String>,
     }
 }
@@ -61,19 +64,14 @@ pub fn selection(options: &Options, filters: &[String], reruns: bool) -> String 
         }
     }
     let switches = [
-        ("--rerun-failed", reruns),
-        ("--run-skipped", options.run_skipped),
+        (reruns, "--rerun-failed"),
+        (options.run_skipped, "--run-skipped"),
         (
-            "--flaky-tests=skip",
             options.node.flaky_tests == FlakyTests::Skip,
+            "--flaky-tests=skip",
         ),
     ];
-    words.extend(
-        switches
-            .into_iter()
-            .filter(|(_, is_on)| *is_on)
-            .map(|(option, _)| option.to_owned()),
-    );
+    words.extend(given(switches));
 
     let mut tests = BTreeSet::from_iter(options.tests.iter().cloned());
     if tests.is_empty() {
@@ -118,9 +116,9 @@ impl Choosing {
             for (predicate, _) in filter.expr.predicates() {
                 match &predicate.property {
                     TestProperty::Changed(revision) if !changed.contains_key(revision) => {
-                        let files = git
-                            .changed_files(tests, revision)
-                            .map_err(|reason| filter.error(predicate.at, reason, Vec::new()))?;
+                        let files = git.changed_files(tests, revision).map_err(|error| {
+                            filter.error(predicate.at, error.to_string(), Vec::new())
+                        })?;
                         changed.insert(revision.clone(), ChangedFiles::new(files));
                     }
                     TestProperty::FailedLast => asks_history = true,
@@ -217,7 +215,7 @@ pub struct PrintedNames {
 
 impl PrintedNames {
     /// Reads TESTS.
-    pub fn of(tests: &[String]) -> Self {
+    pub fn new(tests: &[String]) -> Self {
         let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for printed in tests.iter().filter_map(|text| PrintedName::parse(text)) {
             limits
@@ -254,9 +252,22 @@ impl PrintedNames {
 
     /// True if the test is not limited to other variants. A test that is skipped in all variants has none.
     pub fn allow(&self, path: &str, variation: &str) -> bool {
-        let limits = self.limits.get(path).filter(|_| !variation.is_empty());
-        !self.shadowed.contains(path)
-            && limits.is_none_or(|variations| variations.contains(variation))
+        if self.shadowed.contains(path) {
+            return false;
+        }
+        variation.is_empty()
+            || self
+                .limits
+                .get(path)
+                .is_none_or(|limits| limits.contains(variation))
+    }
+
+    /// True if this test of the tree is not limited to other variants.
+    pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
+        !self.any()
+            || tree
+                .name_of(id)
+                .is_none_or(|name| self.allow(&name.path(), &name.variation()))
     }
 
     /// True if any test is limited to a variant.
@@ -318,7 +329,7 @@ mod tests {
             "s/c* (x)",
             "\"s/d e*\" (stress)",
         ];
-        let names = PrintedNames::of(&texts(&tests));
+        let names = PrintedNames::new(&texts(&tests));
         assert!(names.allow("s/d e*", "stress") && !names.allow("s/d e*", "default"));
         assert!(names.allow("s/a", "stress") && names.allow("s/a", "default, strict"));
         assert!(!names.allow("s/a", "default"));
@@ -337,7 +348,7 @@ mod tests {
     fn one_reading_of_a_name_is_enough() {
         let unmatched = |list: &[&str]| {
             let mut left = texts(list);
-            PrintedNames::of(&texts(&["s/a (fast)"])).retain_unmatched(&mut left, |text| text);
+            PrintedNames::new(&texts(&["s/a (fast)"])).retain_unmatched(&mut left, |text| text);
             left
         };
         assert_eq!(unmatched(&["s/a (fast)"]), texts(&[]), "a variant of s/a");

@@ -2,24 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::{self, Write};
 
 use chrono::{DateTime, Local, SecondsFormat, Utc};
-use clap::{Command, CommandFactory, FromArgMatches, Parser, ValueEnum};
-use flotilla_history::{DatabaseError, HistoryReader, KeptTest, Record};
+use clap::{Command, CommandFactory, Parser, ValueEnum};
+use flotilla_history::{HistoryReader, KeptTest, Record};
 use flotilla_messages::Outcome;
 use flotilla_messages::name::typed;
-use flotilla_report::printable::for_stdout;
+use flotilla_report::format::counted;
 use flotilla_suites::{Options, Wanted};
 use serde::Serialize;
 
+use super::{CommandError, from_matches, print, showing_only};
 use crate::runner::cli::Cli;
 use crate::runner::cli::selection::PrintedNames;
 use crate::runner::config::settings::Settings;
 use crate::runner::error::AppError;
-use crate::runner::session::history::{self, Name};
-use crate::runner::session::{self};
-use crate::runner::tree;
+use crate::runner::session::history::{self, IdParts};
+use crate::runner::{config, tree};
 
 options! {
     /// The options of `runner history`.
@@ -51,72 +50,14 @@ enum HistoryView {
 
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
-const VISIBLE: [&str; 17] = [
-    "what",
-    "json",
-    "n",
-    "tests",
-    "root",
-    "no_config",
-    "outdir",
-    "arch",
-    "mode",
-    "arch_and_mode",
-    "test_root",
-    "shell",
-    "shell_dir",
-    "isolates",
-    "gc_stress",
-    "extra_flags",
-    "command_prefix",
-];
-
-#[derive(Debug, thiserror::Error)]
-enum HistoryError {
-    #[error(transparent)]
-    App(#[from] AppError),
-    #[error("cannot read the history: {0}")]
-    Database(#[from] DatabaseError),
-    #[error("no history: {0} has no runs of this tree")]
-    None(String),
-    #[error("no history of this configuration ({wanted}); available: {known}")]
-    Configuration { wanted: String, known: String },
-    #[error("no test in the history matches {0}")]
-    NoTests(String),
-    #[error("--exclude and --filter do not work on the history: use TESTS")]
-    Narrowed,
-    #[error("cannot write the output: {0}")]
-    Write(#[from] io::Error),
-}
-
-impl HistoryError {
-    fn exit_code(&self) -> u8 {
-        match self {
-            Self::App(error) => error.exit_code(),
-            Self::None(_) | Self::NoTests(_) | Self::Narrowed | Self::Configuration { .. } => 2,
-            Self::Database(_) | Self::Write(_) => 5,
-        }
-    }
-}
-
-/// Runs the command; the first of `words` is `history`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> u8 {
-    let parsed = HistoryCommand::from_arg_matches(&command().get_matches_from(words));
-    let command_line = parsed.unwrap_or_else(|error| error.exit());
-    match show(command_line) {
-        Ok(()) => 0,
-        // The reader has closed the pipe.
-        Err(HistoryError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
-        Err(error) => {
-            notice!("runner: {error}");
-            error.exit_code()
-        }
-    }
-}
+const VISIBLE: &[&str] = option_ids!(HistoryCommand: what, json, n, run.tests, run.root, run.no_config,
+    run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
+    run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
+    run.settings.extra_flags, run.settings.command_prefix);
 
 /// Returns the command line of `runner history`.
 pub fn command() -> Command {
-    HistoryCommand::command()
+    showing_only(HistoryCommand::command(), VISIBLE)
         .name("runner history")
         .bin_name("runner history")
         .override_usage("runner history [OPTIONS] <slowest|flaky|changed> [TESTS]...")
@@ -132,27 +73,23 @@ pub fn command() -> Command {
              2  no matching history, or an invalid option\n  \
              5  the history cannot be read",
         )
-        .mut_args(|arg| {
-            let shown = VISIBLE.contains(&arg.get_id().as_str());
-            arg.hide(!shown)
-        })
 }
 
-fn show(
-    HistoryCommand {
+/// Runs the command; the first of `words` is `history`.
+pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
+    let HistoryCommand {
         what,
         json,
         n,
         mut run,
-    }: HistoryCommand,
-) -> Result<(), HistoryError> {
+    } = from_matches(&command().get_matches_from(words));
     if run.choosing.narrows() {
-        return Err(HistoryError::Narrowed);
+        return Err(CommandError::Narrowed);
     }
     run.add_listed_tests().map_err(AppError::from)?;
     let chooses = chooses(&run);
     let root = tree::locate(run.root.as_deref(), run.settings.test_root.is_some())?;
-    let settings = session::settings(&mut run, &root)?;
+    let settings = config::resolve(&mut run, &root)?;
     let root = tree::tree_root(&root, &run, &settings)?;
     // Opened without tests: the requested ones may no longer be in the tree.
     let options = Options {
@@ -165,9 +102,9 @@ fn show(
         .map_err(AppError::from)?;
     let descriptions = tree::describe(&choices, &options)?;
     let file = history::place(&descriptions, &root);
-    let file = file.ok_or_else(|| HistoryError::None("this machine".into()))?;
+    let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
     let reader = HistoryReader::open(&file)?
-        .ok_or_else(|| HistoryError::None(file.display().to_string()))?;
+        .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
     let mut known = reader.configurations()?;
     if chooses {
         let wanted = history::configuration(&descriptions, &settings);
@@ -177,19 +114,19 @@ fn show(
             } else {
                 known.join("; ")
             };
-            return Err(HistoryError::Configuration { wanted, known });
+            return Err(CommandError::Configuration { wanted, known });
         }
         known.retain(|name| *name == wanted);
     }
     let tests = tree::texts("TESTS", &run.tests)?;
-    let printed_names = PrintedNames::of(&tests);
+    let printed_names = PrintedNames::new(&tests);
     let tests = PrintedNames::selectors(&tests);
     let wanted = Wanted::read(&Options { tests, ..options }).map_err(AppError::from)?;
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();
     for configuration in known {
         let kept = reader.tests(&configuration, |test| {
-            let name = Name::of(&test.id);
+            let name = IdParts::new(&test.id);
             printed_names.allow(name.path, &variation(test))
                 && wanted.takes(name.path, |text| {
                     matched.insert(text.to_owned());
@@ -205,54 +142,27 @@ fn show(
         .collect();
     printed_names.retain_unmatched(&mut unknown, |text| text);
     if !unknown.is_empty() {
-        return Err(HistoryError::NoTests(unknown.join(", ")));
+        return Err(CommandError::NoTests(unknown.join(", ")));
     }
     let text = if json {
         as_json(&all, n)
     } else {
         as_text(what, &all, n)
     };
-    io::stdout()
-        .lock()
-        .write_all(for_stdout(&text).as_bytes())?;
-    Ok(())
+    Ok(print(&text)?)
 }
 
 /// Whether the command line chooses a configuration.
 fn chooses(cli: &Cli) -> bool {
     let Settings {
-        arch,
-        mode,
-        shell,
-        isolates,
-        gc_stress,
-        no_harness,
-        command_prefix,
-        extra_flags,
-        ..
+        arch, mode, shell, ..
     } = &cli.settings;
-    let any = [arch, mode, shell, command_prefix]
-        .into_iter()
-        .any(Option::is_some);
-    let Settings {
-        worker,
-        expect_fail,
-        check_deopts,
-        node_args,
-        special_command,
-        ..
-    } = &cli.settings;
-    let of_node = *worker
-        || *expect_fail
-        || *check_deopts
-        || !node_args.is_empty()
-        || special_command.is_some();
-    any || cli.builds.any()
-        || *isolates
-        || *gc_stress
-        || *no_harness
-        || !extra_flags.is_empty()
-        || of_node
+    arch.is_some()
+        || mode.is_some()
+        || shell.is_some()
+        || cli.builds.any()
+        || cli.settings.command_prefix.is_some()
+        || !history::options_in_configuration(&cli.settings).is_empty()
 }
 
 /// Whether a list of this kind has this record.
@@ -260,34 +170,25 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
     match what {
         HistoryView::Slowest => record.mean.millis().is_some(),
         HistoryView::Flaky => record.is_flaky(),
-        HistoryView::Changed => changed_from(record).is_some(),
+        HistoryView::Changed => record.changed_from.is_some(),
     }
-}
-
-/// The outcome before the last change; `None` if there was no change. Older versions of this program took a new
-/// expectation for one.
-fn changed_from(record: &Record) -> Option<Outcome> {
-    let from = record
-        .changed_from
-        .or(record.previous.map(|previous| previous.outcome));
-    from.filter(|from| record.last_change > 0 && *from != record.last.outcome)
 }
 
 /// The part of a test's printed name in brackets.
 fn variation(test: &KeptTest) -> String {
     test.variation
         .clone()
-        .unwrap_or_else(|| Name::of(&test.id).variation())
+        .unwrap_or_else(|| IdParts::new(&test.id).variation())
 }
 
 /// Sorts the tests as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
 /// by the variant's number, which depends on the variants of the run.
 fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
     kept.sort_by(|a, b| {
-        let names = Name::of(&a.id).cmp(&Name::of(&b.id));
+        let names = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
         names.then(b.record.last_run.cmp(&a.record.last_run))
     });
-    kept.dedup_by(|next, first| Name::of(&next.id) == Name::of(&first.id));
+    kept.dedup_by(|next, first| IdParts::new(&next.id) == IdParts::new(&first.id));
     kept.sort_by(|a, b| {
         let a = &a.record;
         let b = &b.record;
@@ -336,19 +237,15 @@ fn limit(n: usize) -> usize {
 fn line(what: HistoryView, test: &KeptTest) -> String {
     let record = &test.record;
     let name = match variation(test) {
-        none if none.is_empty() => typed(Name::of(&test.id).path).into_owned(),
-        variation => format!("{} ({variation})", typed(Name::of(&test.id).path)),
+        none if none.is_empty() => typed(IdParts::new(&test.id).path).into_owned(),
+        variation => format!("{} ({variation})", typed(IdParts::new(&test.id).path)),
     };
     let unexpected = if record.last.as_expected {
         ""
     } else {
         ", unexpected"
     };
-    let runs = if record.runs == 1 {
-        "1 run".to_owned()
-    } else {
-        format!("{} runs", record.runs)
-    };
+    let runs = counted(record.runs, "run");
     match what {
         HistoryView::Slowest => {
             let seconds = record.mean.millis().unwrap_or_default() / 1000.0;
@@ -379,7 +276,7 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
             )
         }
         HistoryView::Changed => {
-            let from = changed_from(record).map_or("?", Outcome::as_str);
+            let from = record.changed_from.map_or("?", Outcome::as_str);
             format!(
                 "{}  {name}: {from} -> {}{unexpected}",
                 local(record.last_change),
@@ -445,14 +342,14 @@ fn as_json(all: &[(String, Vec<KeptTest>)], n: usize) -> String {
             let KeptTest { id, record, .. } = test;
             shown.push(Shown {
                 configuration,
-                name: Name::of(id).path,
+                name: IdParts::new(id).path,
                 variant: variation(test),
                 id,
                 mean_seconds: record.mean.millis().map(|millis| millis / 1000.0),
                 outcome: record.last.outcome.as_str(),
                 as_expected: record.last.as_expected,
                 previous_outcome: record.previous.map(|previous| previous.outcome.as_str()),
-                changed_from: changed_from(record).map(Outcome::as_str),
+                changed_from: record.changed_from.map(Outcome::as_str),
                 runs: record.runs,
                 unexpected: record.unexpected,
                 changes: record.changes,
@@ -482,7 +379,12 @@ mod tests {
 
     #[test]
     fn names_are_read_from_identities() {
-        let shown = |id: &str| (Name::of(id).path.to_owned(), Name::of(id).variation());
+        let shown = |id: &str| {
+            (
+                IdParts::new(id).path.to_owned(),
+                IdParts::new(id).variation(),
+            )
+        };
         let names = |path: &str, variation: &str| (path.to_owned(), variation.to_owned());
         assert_eq!(
             shown("mjsunit/a.b.VariantProc-stress-0"),

@@ -1,4 +1,7 @@
 //! The subcommands of `runner`, and the help of all of them.
+//!
+//! Only the first word can be a subcommand, and only if the tree has no suite of that name. Nothing of the tree is opened
+//! to find that out.
 
 pub mod diff;
 pub(crate) mod history;
@@ -9,20 +12,24 @@ pub(crate) mod why;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
-use clap::{Arg, Args, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches};
+use flotilla_history::DatabaseError;
+use flotilla_messages::ExitCode;
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_report::ReportError;
+use flotilla_report::printable::for_stdout;
+use flotilla_report::record::RecordError;
 use flotilla_suites::{find_root, has_suite};
 
-use crate::helper_process::run_shell;
 use crate::manual::{self, CompletionsArgs, ManArgs, PagesError};
-use crate::runner::cli::Cli;
+use crate::runner::cli::{Cli, heading};
+use crate::runner::error::AppError;
 use crate::runner::linux::worker;
 use crate::runner::{self, session};
 
 /// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns. `--help` has every option.
-pub(crate) const BRIEF: &str = "\
+const BRIEF: &str = "\
 Runs a JavaScript engine's test suites: V8's, Node's, test262 and your own.
 
 Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
@@ -47,60 +54,113 @@ TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 --help                      print all options
 ";
 
-/// Why a subcommand that is about the program itself failed.
+/// Why a subcommand failed.
 #[derive(Debug, thiserror::Error)]
-enum AboutError {
+pub(crate) enum CommandError {
+    #[error(transparent)]
+    App(#[from] AppError),
     #[error(transparent)]
     Subcommand(#[from] SubcommandError),
     #[error(transparent)]
     Pages(#[from] PagesError),
+    #[error(transparent)]
+    Record(#[from] RecordError),
+    #[error(transparent)]
+    Report(#[from] ReportError),
+    #[error("{0} is already a file: only recorded runs can be exported")]
+    NotRecorded(String),
+    #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
+    NoTree,
+    #[error("cannot read the history: {0}")]
+    Database(#[from] DatabaseError),
+    #[error("no history: {0} has no runs of this tree")]
+    NoHistory(String),
+    #[error("no history of this configuration ({wanted}); available: {known}")]
+    Configuration { wanted: String, known: String },
+    #[error("no test in the history matches {0}")]
+    NoTests(String),
+    #[error("--exclude and --filter do not work on the history: use TESTS")]
+    Narrowed,
+    #[error("cannot write the output: {0}")]
+    Output(#[from] io::Error),
     #[error("cannot print: {0}")]
-    Print(#[from] io::Error),
+    Help(#[source] io::Error),
 }
 
-/// Runs a subcommand. Its name is the first word.
-pub(crate) fn run_subcommand(words: Vec<OsString>) -> ExitCode {
-    let (name, rest) = words.split_first().map_or(("", &[][..]), |(name, rest)| {
-        (name.to_str().unwrap_or(""), rest)
-    });
-    let result = match name {
-        "why" => return ExitCode::from(why::main(words)),
-        "runs" => return ExitCode::from(runs::main(words)),
-        "history" => return ExitCode::from(history::main(words)),
-        "diff" => return ExitCode::from(diff::main(words)),
-        "peers" => return ExitCode::from(peers(words)),
-        "verify" => return ExitCode::from(verify(words)),
-        "worker" => return ExitCode::from(worker::main(words)),
-        "shell" => return run_shell(rest),
-        "completions" => {
-            let script = manual::completions(whole(), parse::<CompletionsArgs>(&words).shell);
-            print(&script).map_err(AboutError::from)
-        }
-        "man" => {
-            manual::write_pages(whole(), &parse::<ManArgs>(&words).dir).map_err(AboutError::from)
-        }
-        _ => help(rest),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        // The reader has closed the pipe.
-        Err(AboutError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            notice!("runner: {error}");
-            ExitCode::from(if matches!(error, AboutError::Subcommand(_)) {
-                2
-            } else {
-                5
-            })
+impl CommandError {
+    /// Tells whether another command line may help.
+    fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::App(error) => error.exit_code(),
+            Self::Record(RecordError::Write(..))
+            | Self::Pages(_)
+            | Self::Report(_)
+            | Self::Database(_)
+            | Self::Output(_)
+            | Self::Help(_) => ExitCode::Broken,
+            _ => ExitCode::Usage,
         }
     }
 }
 
+/// Runs a subcommand. Its name is the first word.
+pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
+    match dispatch(words) {
+        Ok(code) => code,
+        // The reader has closed the pipe, as `head` does.
+        Err(CommandError::Output(error) | CommandError::Help(error))
+            if error.kind() == io::ErrorKind::BrokenPipe =>
+        {
+            ExitCode::Success
+        }
+        Err(error) => {
+            notice!("runner: {error}");
+            error.exit_code()
+        }
+    }
+}
+
+fn dispatch(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
+    let name = words.first().and_then(|name| name.to_str());
+    let rest = words.get(1..).unwrap_or_default();
+    match name.unwrap_or_default() {
+        "runs" => return runs::main(words),
+        "diff" => return Ok(diff::main(words)),
+        "worker" => return Ok(worker::main(words)),
+        "shell" => return Ok(flotilla_shell::run(rest).into()),
+        "peers" => {
+            let cli = options_of_run(peers_command(), words);
+            return Ok(session::main(Cli {
+                shows_peers: true,
+                ..cli
+            }));
+        }
+        "verify" => {
+            let cli = options_of_run(verify_command(), words);
+            return Ok(session::main(Cli {
+                verifies: true,
+                ..cli
+            }));
+        }
+        "why" => why::main(words)?,
+        "history" => history::main(words)?,
+        "completions" => {
+            let script = manual::completions(whole(), parse::<CompletionsArgs>(&words).shell);
+            io::stdout()
+                .write_all(&script)
+                .map_err(CommandError::Help)?;
+        }
+        "man" => manual::write_pages(whole(), &parse::<ManArgs>(&words).dir)?,
+        _ => help(rest)?,
+    }
+    Ok(ExitCode::Success)
+}
+
 /// Prints [`BRIEF`].
 pub(crate) fn print_brief() {
-    let _ = print(BRIEF.as_bytes());
+    if let Err(error) = print(BRIEF) {
+        log::debug!("cannot print the help: {error}");
+    }
 }
 
 /// The command line with its subcommands, for documents. A run itself is parsed without them, since any word can be the
@@ -119,15 +179,16 @@ pub(crate) fn whole() -> Command {
         about("worker", worker::WorkerCommand::command()),
         Command::new("shell")
             .about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
-        about("completions", of::<CompletionsArgs>()).about("Prints completions for a shell"),
-        about("man", of::<ManArgs>()).about("Writes manual pages to a directory"),
+        about("completions", command_with::<CompletionsArgs>())
+            .about("Prints completions for a shell"),
+        about("man", command_with::<ManArgs>()).about("Writes manual pages to a directory"),
         Command::new("help").about("Prints help for runner or for one of these commands"),
     ])
 }
 
 /// The command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
 pub(crate) fn peers_command() -> Command {
-    const SHOWN: [&str; 2] = ["Other machines", "ssh, Slurm and Remote Execution"];
+    const SHOWN: [&str; 2] = [heading::OTHER_MACHINES, heading::EXECUTORS];
     Cli::command()
         .name("runner peers")
         .bin_name("runner peers")
@@ -143,9 +204,10 @@ pub(crate) fn peers_command() -> Command {
 }
 
 /// The command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
-pub(crate) fn verify_command() -> Command {
-    const SHOWN: [&str; 2] = ["Test selection", "Tree and engine"];
-    const HIDDEN: [&str; 4] = ["exclude", "filter", "untrusted_tree", "list_timeout"];
+fn verify_command() -> Command {
+    const SHOWN: [&str; 2] = [heading::SELECTION, heading::TREE];
+    const HIDDEN: &[&str] =
+        option_ids!(Cli: untrusted_tree, choosing.exclude, choosing.filter, settings.list_timeout);
     Cli::command()
         .name("runner verify")
         .bin_name("runner verify")
@@ -171,29 +233,14 @@ fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
     arg.hide(!is_shown)
 }
 
-fn peers(words: Vec<OsString>) -> u8 {
-    session::main(Cli {
-        shows_peers: true,
-        ..options_of_run(peers_command(), words)
-    })
-}
-
-fn verify(words: Vec<OsString>) -> u8 {
-    session::main(Cli {
-        verifies: true,
-        ..options_of_run(verify_command(), words)
-    })
-}
-
 /// Parses the command line of a subcommand that takes the options of a run, and starts logging.
 fn options_of_run(command: Command, words: Vec<OsString>) -> Cli {
-    let cli = Cli::from_arg_matches(&command.get_matches_from(words))
-        .unwrap_or_else(|error| error.exit());
+    let cli = from_matches(&command.get_matches_from(words));
     runner::start_logging();
     cli
 }
 
-fn of<A: Args>() -> Command {
+fn command_with<A: Args>() -> Command {
     A::augment_args(Command::new("runner"))
 }
 
@@ -202,23 +249,25 @@ fn parse<A: Args + FromArgMatches>(words: &[OsString]) -> A {
         .first()
         .map(|word| word.to_string_lossy())
         .unwrap_or_default();
-    let mut command = of::<A>().bin_name(format!("runner {name}"));
-    let matches = command.clone().get_matches_from(words);
-    A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
+    from_matches(
+        &command_with::<A>()
+            .bin_name(format!("runner {name}"))
+            .get_matches_from(words),
+    )
 }
 
 /// `help`, or `help COMMAND`.
-fn help(words: &[OsString]) -> Result<(), AboutError> {
+fn help(words: &[OsString]) -> Result<(), CommandError> {
     let mut command = whole();
     command.build();
     let Some(name) = words.first() else {
-        return Ok(Cli::command().print_long_help()?);
+        return Cli::command().print_long_help().map_err(CommandError::Help);
     };
     match name
         .to_str()
         .and_then(|name| command.find_subcommand_mut(name))
     {
-        Some(command) => Ok(command.print_long_help()?),
+        Some(command) => command.print_long_help().map_err(CommandError::Help),
         None => Err(SubcommandError::Unknown {
             name: name.to_string_lossy().into_owned(),
         }
@@ -226,8 +275,22 @@ fn help(words: &[OsString]) -> Result<(), AboutError> {
     }
 }
 
-fn print(text: &[u8]) -> io::Result<()> {
-    io::stdout().lock().write_all(text)
+/// Prints a text that may have names from outside.
+fn print(text: &str) -> io::Result<()> {
+    io::stdout().lock().write_all(for_stdout(text).as_bytes())
+}
+
+/// Reads the values of a command line that clap has accepted.
+fn from_matches<A: FromArgMatches>(matches: &ArgMatches) -> A {
+    A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
+}
+
+/// Hides all options of a command but those with these ids.
+fn showing_only(command: Command, ids: &[&str]) -> Command {
+    command.mut_args(|arg| {
+        let is_shown = ids.contains(&arg.get_id().as_str());
+        arg.hide(!is_shown)
+    })
 }
 
 /// All subcommands.

@@ -1,4 +1,5 @@
-//! Machines that are not peers of a daemon: ssh, Slurm, any command, and Remote Execution.
+//! The settings of machines without a daemon (ssh, Slurm, any command, and Remote Execution): the tables `[launch]` and
+//! `[remote]` of `runner.toml`, and the options that override them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,9 +10,11 @@ use std::str::FromStr;
 use clap::{Args, ValueEnum};
 use flotilla_cluster::launch::SshHost;
 use flotilla_suites::split_words;
+use flotilla_suites::syntax::shlex::SplitError;
 use serde::{Deserialize, Serialize};
 
-pub use crate::runner::linux::{Executors, credentials};
+use super::settings::Settings;
+use crate::runner::cli::{given, heading};
 
 /// Declares a table all of whose keys are optional.
 macro_rules! table {
@@ -188,9 +191,12 @@ impl FromStr for RemoteUrl {
         if authority.contains('@') {
             return Err("credentials belong into remote.headers in runner.toml");
         }
-        let port = authority
-            .rsplit_once(':')
-            .filter(|_| !authority.ends_with(']'));
+        // The colons of an IPv6 address are in brackets.
+        let port = if authority.ends_with(']') {
+            None
+        } else {
+            authority.rsplit_once(':')
+        };
         let is_odd = |letter: char| !letter.is_ascii_graphic();
         if authority.is_empty()
             || text.contains(is_odd)
@@ -210,8 +216,8 @@ impl FromStr for RemoteUrl {
 options! {
     /// The options.
     #[derive(Debug, Default, Args)]
-    #[command(next_help_heading = "ssh, Slurm and Remote Execution")]
-    pub struct ElsewhereOptions {
+    #[command(next_help_heading = heading::EXECUTORS)]
+    pub struct ExecutorOptions {
         /// Also run tests on these hosts by ssh, separated by commas. They need nothing installed. Can be repeated.
         [network] #[arg(long, value_name = "[USER@]HOST[:PORT][*JOBS]", value_delimiter = ',', conflicts_with = "no_network")]
         ssh: Vec<Checked<SshHost>>,
@@ -255,54 +261,49 @@ options! {
 #[derive(Clone, Debug)]
 struct SbatchWords(Vec<String>);
 
-fn words(text: &str) -> Result<SbatchWords, String> {
-    split_words(text)
-        .map(SbatchWords)
-        .map_err(|error| error.to_string())
+fn words(text: &str) -> Result<SbatchWords, SplitError> {
+    split_words(text).map(SbatchWords)
 }
 
-impl ElsewhereOptions {
+impl ExecutorOptions {
     /// Whether they name any machine.
-    pub fn names_any(&self) -> bool {
+    fn names_any(&self) -> bool {
         !(self.ssh.is_empty() && self.launch_commands.is_empty())
             || self.slurm > Some(0)
             || self.remote_url.is_some()
     }
 
     /// Returns warnings about those that have no effect with these settings.
-    pub fn warnings(&self, launch: &LaunchTable, remote: &RemoteTable) -> Vec<String> {
+    fn warnings(&self, launch: &LaunchTable, remote: &RemoteTable) -> Vec<String> {
         let no_slurm = launch.slurm.pilots == 0;
         let no_remote = remote.url.is_none();
-        let idle = [
+        given([
             (
-                "--slurm-args",
                 no_slurm && !self.slurm_args.is_empty(),
-                "--slurm",
+                "warning: --slurm-args has no effect without --slurm",
             ),
             (
-                "--slurm-listen",
                 no_slurm && self.slurm_listen.is_some(),
-                "--slurm",
+                "warning: --slurm-listen has no effect without --slurm",
             ),
             (
-                "--remote-jobs",
                 no_remote && self.remote_jobs.is_some(),
-                "--remote",
+                "warning: --remote-jobs has no effect without --remote",
             ),
             (
-                "--remote-cache",
                 no_remote && self.remote_cache.is_some(),
-                "--remote",
+                "warning: --remote-cache has no effect without --remote",
             ),
-        ];
-        idle.iter()
-            .filter(|it| it.1)
-            .map(|(option, _, needed)| format!("warning: {option} has no effect without {needed}"))
-            .collect()
+        ])
     }
 
-    /// Replaces settings of the files by those that were given. Arguments for sbatch are added.
-    pub fn apply(&self, launch: &mut LaunchTable, remote: &mut RemoteTable) {
+    /// Replaces settings of the files by those that were given. Arguments for sbatch are added. Returns warnings.
+    pub fn apply(&self, settings: &mut Settings) -> Vec<String> {
+        if self.names_any() {
+            settings.no_network = false;
+        }
+        let launch = settings.launch.get_or_insert_default();
+        let remote = settings.remote.get_or_insert_default();
         if !self.ssh.is_empty() {
             launch.ssh.hosts.clone_from(&self.ssh);
         }
@@ -333,6 +334,7 @@ impl ElsewhereOptions {
         }
         remote.jobs = self.remote_jobs.or(remote.jobs);
         remote.cache = self.remote_cache.or(remote.cache);
+        self.warnings(launch, remote)
     }
 }
 

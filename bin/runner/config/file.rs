@@ -1,4 +1,5 @@
-//! One `runner.toml`: the user's, or that of a tree.
+//! One `runner.toml`: the user's, or that of a tree. The tree's comes with the checkout, so each option's [`Class`] decides
+//! whether it may be set there.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -22,9 +23,9 @@ const MAX_BYTES: u64 = 1 << 20;
 pub struct ConfigFile {
     /// Where it is.
     pub path: PathBuf,
-    /// Its settings, without the profiles.
+    /// The file's settings, without the profiles.
     pub settings: Table,
-    /// Its profiles, by name.
+    /// The file's profiles, by name.
     pub profiles: Table,
     /// Whether it is the user's, closed to others, and not a link to some other private file.
     pub private: bool,
@@ -57,7 +58,7 @@ impl ConfigFile {
         };
         let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
         let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
-            if config::are_in(&text) {
+            if config::may_have_credentials(&text) {
                 config::without_values(error)
             } else {
                 error
@@ -112,9 +113,30 @@ fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
     Ok(Some((file, found)))
 }
 
-/// Where a refused setting is accepted.
-const ELSEWHERE: &str =
-    "set it on the command line, in the environment or in ~/.config/flotilla/runner.toml";
+/// A setting that a tree's file may not have.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{key} {source}; set it on the command line, in the environment or in ~/.config/flotilla/runner.toml"
+)]
+pub struct RefusedSetting {
+    key: String,
+    source: Refusal,
+}
+
+/// Why a setting is refused; reads well after its key.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("is refused with --untrusted-tree and --sandbox (--no-config ignores the file)")]
+    Untrusted,
+    #[error("sends private data to peers, which a tree's file may do only with mode 0600")]
+    NotPrivate,
+    #[error("is too long to be shown to you")]
+    TooLong,
+    #[error("is not a path")]
+    NoPath(#[from] toml::de::Error),
+    #[error("must stay below the root, but {value} {how}")]
+    Outside { value: String, how: &'static str },
+}
 
 /// The rights of a tree's file.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +154,7 @@ impl TreeRights<'_> {
     ///
     /// # Errors
     /// Which setting is refused, why, and the way out.
-    pub fn admit(self, layer: &mut Table) -> Result<(), String> {
+    pub fn admit(self, layer: &mut Table) -> Result<(), RefusedSetting> {
         // A tree may switch the sandbox on, but not off.
         layer.retain(|key, value| key != "sandbox" || value.as_bool() == Some(true));
         for option in all(Settings::OPTIONS) {
@@ -142,34 +164,31 @@ impl TreeRights<'_> {
             };
             let admitted = match option.class {
                 Class::Path => self.anchor(value),
-                Class::Program | Class::Network | Class::Secret if self.untrusted => Err(
-                    "is refused with --untrusted-tree and --sandbox (--no-config ignores the file)"
-                        .to_owned(),
-                ),
-                Class::Secret if !self.private => Err(
-                    "sends private data to peers, which a tree's file may do only with mode 0600"
-                        .to_owned(),
-                ),
+                Class::Program | Class::Network | Class::Secret if self.untrusted => {
+                    Err(Refusal::Untrusted)
+                }
+                Class::Secret if !self.private => Err(Refusal::NotPrivate),
                 Class::Program | Class::Network | Class::Secret
                     if value.to_string().len() > LONG / 2 =>
                 {
-                    Err("is too long to be shown to you".to_owned())
+                    Err(Refusal::TooLong)
                 }
                 Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
             };
-            admitted.map_err(|why| format!("{key} {why}; {ELSEWHERE}"))?;
+            admitted.map_err(|source| RefusedSetting { key, source })?;
         }
         Ok(())
     }
 
     /// Replaces a path by the absolute one, if that is below the root.
-    fn anchor(self, value: &mut Value) -> Result<(), String> {
+    fn anchor(self, value: &mut Value) -> Result<(), Refusal> {
         // Read as the settings will read it: a path may be written in hexadecimal digits.
-        let path: Option<PathBuf> =
-            paths::deserialize(value.clone()).map_err(|_| "is not a path")?;
+        let path: Option<PathBuf> = paths::deserialize(value.clone())?;
         let path = below(self.root, &path.unwrap_or_default());
-        let path =
-            path.map_err(|why| format!("must stay below the root, but {} {why}", shown(value)))?;
+        let path = path.map_err(|how| Refusal::Outside {
+            value: shown(value),
+            how,
+        })?;
         *value = Value::String(paths::text(&path));
         Ok(())
     }

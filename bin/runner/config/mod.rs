@@ -8,16 +8,21 @@ pub mod settings;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use executors::RemoteUrl;
+use file::{ConfigFile, TreeRights, notable};
 use flotilla_messages::with_bytes_shown;
 use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use serde::de::Error as _;
+use settings::Settings;
 use toml::{Table, Value};
 
-use self::executors::RemoteUrl;
-use self::file::{ConfigFile, TreeRights, notable};
-use self::settings::Settings;
-use crate::options::{ConfigError, Declares, Section, environment, hint_for, lay};
+use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay};
+use crate::runner::cli::{Cli, node};
+use crate::runner::error::AppError;
+use executors::CacheMode;
+use file::RefusedSetting;
+use settings::Filter;
 
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
@@ -30,6 +35,7 @@ const SECTION: &str = "runner";
 const SECTIONS: &[Section] = &[Section {
     name: SECTION,
     options: Settings::OPTIONS,
+    entries: Entries::Nested,
 }];
 /// The prefix of variables that are settings, or that look like one and get a warning.
 const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
@@ -76,6 +82,92 @@ struct Sections {
     runner: Settings,
 }
 
+/// Returns the settings of a command line, which are taken out of `cli`: merged with the environment and `runner.toml`,
+/// and with all that its other options imply.
+///
+/// # Errors
+/// A layer is invalid, or `--valgrind` is not possible.
+pub fn resolve(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
+    resolve_telling(cli, root, &|text| notice!("runner: {text}"))
+}
+
+/// Does what [`resolve`] does, and passes what the user should know to `tell`.
+///
+/// # Errors
+/// As for [`resolve`].
+pub fn resolve_telling(
+    cli: &mut Cli,
+    root: &Path,
+    tell: &dyn Fn(String),
+) -> Result<Settings, AppError> {
+    let config = load(Sources {
+        root,
+        root_given: cli.root.is_some(),
+        untrusted: cli.untrusted_tree,
+        user_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
+        file: !cli.no_config,
+        profile: cli.profile.as_deref(),
+        variables: std::env::vars_os().collect(),
+        options: std::mem::take(&mut cli.settings),
+    })?;
+    cli.asks_for_sandbox = config.asks_for_sandbox;
+    if !config.from_tree.is_empty() {
+        tell(format!(
+            "the tree's runner.toml sets {}",
+            config.from_tree.join(", ")
+        ));
+    }
+    for warning in config.warnings {
+        tell(format!("warning: {warning}"));
+    }
+
+    let mut settings = config.settings;
+    apply_variant_shorthands(cli, &mut settings);
+    node::complete(&mut settings, root);
+    for warning in cli.executors.apply(&mut settings) {
+        tell(warning);
+    }
+    apply_modes(cli, &mut settings);
+    settings.command_prefix = cli.special.command_prefix(root, settings.command_prefix)?;
+    Ok(settings)
+}
+
+/// Applies the options of V8's runners that stand for a choice of variants.
+fn apply_variant_shorthands(cli: &Cli, settings: &mut Settings) {
+    let mut variants = cli.legacy.variants();
+    if cli.quickcheck {
+        // V8 9.2 standard_runner.py.
+        variants.get_or_insert_with(|| "stress,default".into());
+        settings.slow_tests = Some(Filter::Skip);
+        settings.pass_fail_tests = Some(Filter::Skip);
+    }
+    if variants.is_some() {
+        settings.variants = variants;
+        settings.no_variants = false;
+        settings.exhaustive_variants = false;
+    }
+}
+
+/// Applies what `--stress`, `--until-fail` and `--no-capture` imply.
+fn apply_modes(cli: &Cli, settings: &mut Settings) {
+    if cli.special.is_stress() {
+        // Failures are counted, so none ends the run.
+        settings.exit_after_n_failures.get_or_insert(0);
+    }
+    if cli.special.is_stress() || cli.control.until_fail {
+        // These tests are meant to run again, whatever an action cache knows.
+        settings.remote.get_or_insert_default().cache = Some(CacheMode::Off);
+    }
+    if cli.special.no_capture {
+        // The output of one test at a time is shown, and only this machine has it at once.
+        settings.jobs = Some(1);
+        settings.local_jobs = None;
+        settings.network = false;
+        settings.no_network = true;
+        settings.peer.clear();
+    }
+}
+
 /// Merges all layers. The files are `runner.toml` in the root and in the user's configuration directory; both are
 /// optional.
 ///
@@ -87,11 +179,12 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         .iter()
         .find(|(name, value)| name == PROFILE_VARIABLE && !value.is_empty());
     let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
-    // With --no-config, the variable that names a profile is ignored.
-    let profile = sources
-        .profile
-        .map(str::to_owned)
-        .or(named.filter(|_| sources.file));
+    let profile = match sources.profile {
+        Some(name) => Some(name.to_owned()),
+        None if sources.file => named,
+        // With --no-config, the variable that names a profile is ignored.
+        None => None,
+    };
     let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
     let (variables, warnings) = environment(
         SECTIONS,
@@ -100,6 +193,8 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         check,
     )
     .map_err(without_values)?;
+    // The layers above the files are read first: whether they ask for the sandbox decides how far the tree's file is
+    // trusted.
     let mut above = Vec::new();
     for layer in variables {
         // Cannot fail: `check` has read the layer.
@@ -183,6 +278,7 @@ fn file_layers(
         file.as_ref()
             .is_some_and(|file| file.asks_for_sandbox(profile))
     };
+    // If the sandbox is known to be on, the tree's file is read without following links out of the tree.
     let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
     let path = sources.root.join(NAME);
     let root = if is_untrusted {
@@ -213,9 +309,9 @@ fn file_layers(
             } else {
                 Ok(())
             };
-            let refused = |detail| ConfigError::Content {
+            let refused = |error: RefusedSetting| ConfigError::Content {
                 path: file.path.clone(),
-                detail,
+                detail: error.to_string(),
             };
             admitted
                 .map(|()| FileLayer { settings, of_tree })
@@ -229,7 +325,9 @@ fn file_layers(
                 .transpose()?,
         );
     }
-    if let Some(name) = profile.filter(|_| of_profile.is_empty()) {
+    if let Some(name) = profile
+        && of_profile.is_empty()
+    {
         let file = tree
             .or(user)
             .ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
@@ -316,9 +414,10 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     let host = settings.host.map(|host| {
         let is_kind =
             flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
-        match !is_kind && Path::new(&host).is_file() {
-            true => text("host", absolute(host.into())),
-            false => Ok(host),
+        if !is_kind && Path::new(&host).is_file() {
+            text("host", absolute(host.into()))
+        } else {
+            Ok(host)
         }
     });
     settings.host = host.transpose()?;
@@ -351,17 +450,8 @@ fn in_path(name: &str) -> Option<PathBuf> {
     which::which(name).ok()
 }
 
-/// `$XDG_CONFIG_HOME/flotilla`, else `~/.config/flotilla`.
-pub fn user_directory() -> Option<PathBuf> {
-    let base = std::env::var_os("XDG_CONFIG_HOME")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute())
-        .or_else(|| std::env::home_dir().map(|home| home.join(".config")))?;
-    Some(base.join("flotilla"))
-}
-
 /// Removes `[remote]` from all layers below one that names another server. `section` has the settings of a layer.
-pub fn keep_with_their_server(layers: &mut [Table], section: &str) {
+fn keep_with_their_server(layers: &mut [Table], section: &str) {
     let mut known = None;
     for at in 0..layers.len() {
         let url = layers[at]
@@ -374,18 +464,17 @@ pub fn keep_with_their_server(layers: &mut [Table], section: &str) {
             .replace(url.clone())
             .is_some_and(|known| !known.is_same_server(&url))
         {
-            let below = layers[..at]
-                .iter_mut()
-                .filter_map(|layer| layer.get_mut(section));
-            below
-                .filter_map(Value::as_table_mut)
-                .for_each(|settings| drop(settings.remove("remote")));
+            for layer in &mut layers[..at] {
+                if let Some(Value::Table(settings)) = layer.get_mut(section) {
+                    settings.remove("remote");
+                }
+            }
         }
     }
 }
 
 /// Whether the text of a file may have credentials.
-pub fn are_in(text: &str) -> bool {
+pub fn may_have_credentials(text: &str) -> bool {
     let mut lines = text
         .lines()
         .filter(|line| !line.trim_start().starts_with('#'));
@@ -426,12 +515,17 @@ pub fn without_values(error: ConfigError) -> ConfigError {
     }
 }
 
-/// `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
+/// Returns `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
 pub fn cache_directory() -> Option<PathBuf> {
-    let base = std::env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute())
-        .or_else(|| std::env::home_dir().map(|home| home.join(".cache")))?;
+    xdg_directory("XDG_CACHE_HOME", ".cache")
+}
+
+/// Returns our directory below the one that `variable` names, else below `in_home` in the user's home.
+fn xdg_directory(variable: &str, in_home: &str) -> Option<PathBuf> {
+    let base = match std::env::var_os(variable).map(PathBuf::from) {
+        Some(path) if path.is_absolute() => path,
+        _ => std::env::home_dir()?.join(in_home),
+    };
     Some(base.join("flotilla"))
 }
 

@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use flotilla_report::terminal::Color;
 use serde::{Deserialize, Serialize};
 
+use crate::runner::cli::heading;
 use crate::runner::cli::modes::{ChangingInputs, Flaky};
 use crate::runner::config::executors::{LaunchTable, RemoteTable};
 
@@ -19,81 +20,81 @@ options! {
     pub struct Settings {
         /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or DIR/Release contains
         /// node. Separate several with commas [default: out].
-        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub outdir: Option<PathBuf>,
 
         /// Target architecture. It must match the build; without a build, it selects rules in status files. Separate
         /// several with commas: each runs in each mode.
-        [program] #[arg(long, value_name = "ARCH", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "ARCH", help_heading = heading::TREE)]
         pub arch: Option<String>,
 
         /// Build mode, debug or release. Without a build, it selects rules in status files. Separate several with
         /// commas.
-        [program] #[arg(short, long, value_name = "MODE", help_heading = "Tree and engine")]
+        [program] #[arg(short, long, value_name = "MODE", help_heading = heading::TREE)]
         pub mode: Option<String>,
 
         /// Directory that contains the suites [default: test in the root].
-        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test_root: Option<PathBuf>,
 
         /// JavaScript engine to test: builtin, or the name or path of a shell [default: the tree's own, else
         /// builtin].
-        [program] #[arg(long, value_name = "builtin|PATH", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "builtin|PATH", help_heading = heading::TREE)]
         pub shell: Option<String>,
 
         /// For test262 and Node.js: the kind of shell, as in conf/hosts, or a host file [default: by the shell's
         /// name].
-        [program] #[arg(long, value_name = "KIND|FILE", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "KIND|FILE", help_heading = heading::TREE)]
         pub host: Option<String>,
 
         /// Directory with the engine's binaries [default: the build directory].
-        [program] #[arg(long, value_name = "DIR", help_heading = "Tree and engine")]
+        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub shell_dir: Option<PathBuf>,
 
         /// Variants to run, by name or alias, separated by commas [default: dev].
         [harmless, clears "no-variants" "exhaustive-variants"]
-        #[arg(long, value_name = "LIST", help_heading = "Test selection")]
+        #[arg(long, value_name = "LIST", help_heading = heading::SELECTION)]
         pub variants: Option<String>,
 
         /// Same as --variants=default.
         [harmless, clears "variants" "exhaustive-variants"]
-        #[arg(long, alias = "novariants", conflicts_with_all = ["variants", "quickcheck"], help_heading = "Test selection")]
+        #[arg(long, alias = "novariants", conflicts_with_all = ["variants", "quickcheck"], help_heading = heading::SELECTION)]
         pub no_variants: bool,
 
         /// Same as --variants=exhaustive.
         [harmless, clears "variants" "no-variants"]
-        #[arg(long, conflicts_with_all = ["variants", "no_variants", "quickcheck"], help_heading = "Test selection")]
+        #[arg(long, conflicts_with_all = ["variants", "no_variants", "quickcheck"], help_heading = heading::SELECTION)]
         pub exhaustive_variants: bool,
 
         /// What to do with tests marked SLOW [default: dontcare].
-        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = heading::SELECTION)]
         pub slow_tests: Option<Filter>,
 
         /// What to do with tests that are expected to either pass or fail [default: dontcare].
-        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = heading::SELECTION)]
         pub pass_fail_tests: Option<Filter>,
 
         /// Also run tests that status files skip.
-        [harmless] #[arg(long, help_heading = "Test selection")]
+        [harmless] #[arg(long, help_heading = heading::SELECTION)]
         pub run_skipped: bool,
 
         /// What to do if programs of a group's suites are not built. These suites are skipped in any case [default:
         /// fail].
-        [harmless] #[arg(long, value_name = "fail|skip", help_heading = "Test selection")]
+        [harmless] #[arg(long, value_name = "fail|skip", help_heading = heading::SELECTION)]
         pub missing: Option<OnMissing>,
 
         /// Override the tree's expectations with those in this file: a status file, TOML or a plain list. Can be
         /// repeated.
-        [program, append] #[arg(long, value_name = "FILE", help_heading = "Test selection")]
+        [program, append] #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub expectations: Vec<PathBuf>,
 
         /// Time limit for each command that lists tests, in seconds [default: 60].
         [harmless]
-        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Test selection")]
+        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = heading::SELECTION)]
         pub list_timeout: Option<u32>,
 
         /// Flags to pass to every test. Can be repeated.
@@ -140,15 +141,15 @@ options! {
         pub changing_inputs: Option<ChangingInputs>,
 
         /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Repeats and reruns")]
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_count: Option<u32>,
 
         /// Rerun nothing if more than N tests fail [default: 100].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Repeats and reruns")]
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_max: Option<u64>,
 
         /// How to count flaky tests [default: fail in trees of V8 12.0 and later, else pass].
-        [harmless] #[arg(long, value_name = "fail|pass", help_heading = "Repeats and reruns")]
+        [harmless] #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
         pub flaky: Option<Flaky>,
 
         /// Neither use nor record the history of runs. Implies --no-record.
@@ -188,121 +189,121 @@ options! {
 
         /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].
         [network, clears "no-network"]
-        #[arg(long, overrides_with = "no_network", help_heading = "Other machines")]
+        #[arg(long, overrides_with = "no_network", help_heading = heading::OTHER_MACHINES)]
         pub network: bool,
 
         /// Run all tests on this machine.
         [network, clears "network"]
-        #[arg(long, alias = "nonetwork", conflicts_with = "peer", help_heading = "Other machines")]
+        #[arg(long, alias = "nonetwork", conflicts_with = "peer", help_heading = heading::OTHER_MACHINES)]
         pub no_network: bool,
 
         /// Also run tests on this peer, from the start, and on no other peers. The two machines must trust each
         /// other. Can be repeated.
         [network, clears "no-network"]
-        #[arg(long, value_name = "HOST[:PORT]", help_heading = "Other machines")]
+        #[arg(long, value_name = "HOST[:PORT]", help_heading = heading::OTHER_MACHINES)]
         pub peer: Vec<String>,
 
         /// Number of tests to run in parallel on this machine; 0 runs all tests on peers [default: as -j].
-        [network] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "N", help_heading = heading::OTHER_MACHINES)]
         pub local_jobs: Option<usize>,
 
         /// Use peers only in runs that last longer than this, in seconds [default: as soon as they are expected to
         /// save time; 0 with --peer or --local-jobs=0].
-        [network] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "SECONDS", help_heading = heading::OTHER_MACHINES)]
         pub network_min_seconds: Option<u32>,
 
         /// Give up a peer that makes no progress for this many seconds beyond the time limits of its tests [default:
         /// 120].
         [harmless]
-        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Other machines")]
+        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = heading::OTHER_MACHINES)]
         pub peer_timeout: Option<u32>,
 
         /// If peers keep dying under a test, run it alone up to N times before it is an infrastructure error [default: 3].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Other machines")]
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::OTHER_MACHINES)]
         pub infra_retries: Option<u32>,
 
         /// With --local-jobs=0, wait this many seconds for a peer to come back when none is left [default: 60].
-        [harmless] #[arg(long, value_name = "SECONDS", help_heading = "Other machines")]
+        [harmless] #[arg(long, value_name = "SECONDS", help_heading = heading::OTHER_MACHINES)]
         pub infra_wait: Option<u32>,
 
         /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
-        [network] #[arg(long, value_name = "auto|all|off", help_heading = "Other machines")]
+        [network] #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
         /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links lead to
         /// it, and let tests in the sandbox read it. Can be repeated.
-        [secret, append] #[arg(long, value_name = "PATH", help_heading = "Other machines")]
+        [secret, append] #[arg(long, value_name = "PATH", help_heading = heading::OTHER_MACHINES)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub inputs: Vec<PathBuf>,
 
         /// Also pass this environment variable to tests on peers and in the sandbox. Can be repeated.
-        [secret, append] #[arg(long, value_name = "NAME", help_heading = "Other machines")]
+        [secret, append] #[arg(long, value_name = "NAME", help_heading = heading::OTHER_MACHINES)]
         pub env: Vec<String>,
 
         /// How to show progress [default: bar on a terminal, else plain].
-        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
+        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
         pub progress: Option<Progress>,
 
         /// Print no header and, unless --progress is given, no progress: only failures and the summary.
-        [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = "Output")]
+        [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = heading::OUTPUT)]
         pub quiet: bool,
 
         /// Print the usual output even if a variable is set at which V8's own runner turns quiet (V8 15.6).
-        [harmless, clears "quiet"] #[arg(long, help_heading = "Output")]
+        [harmless, clears "quiet"] #[arg(long, help_heading = heading::OUTPUT)]
         pub no_quiet: bool,
 
         /// Which tests' output to show. Without this option, a terminal gets only the first 30 failures in full
         /// [default: failed].
-        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
+        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
         pub show_output: Option<ShowOutput>,
 
         /// When to colour output [default: auto].
-        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = "Output")]
+        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
         pub color: Option<Color>,
 
         /// Do not read keys during the run, and leave the terminal's settings alone.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub no_input_handler: bool,
 
         /// Print where each test runs, why, and where the time goes, as 'runner why' does later.
         /// Without --progress, the style is plain.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub explain: bool,
 
         /// Print the slowest tests at the end.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub time: bool,
 
         /// Number of slowest tests in --time and --json-test-results [default: 100].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Reports")]
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
         pub slow_tests_cutoff: Option<usize>,
 
         /// Write results to this file as JSON, in V8's format.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub json_test_results: Option<PathBuf>,
 
         /// Write a list of the tests that did not pass to this file, for --expectations.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub write_expectations: Option<PathBuf>,
 
         /// Write a JUnit XML report to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub junitout: Option<PathBuf>,
 
         /// Name of the test suite in the JUnit report [default: v8tests].
-        [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
+        [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
         pub junittestsuite: Option<String>,
 
         /// Write results to this file as TAP, while the tests run.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub logfile: Option<PathBuf>,
 
         /// On GitHub Actions, print no annotations and write no job summary.
-        [harmless] #[arg(long, help_heading = "Reports")]
+        [harmless] #[arg(long, help_heading = heading::REPORTS)]
         pub no_github: bool,
 
         /// Run serial tests side by side, each in a network namespace of its own. One that fails runs again alone.
@@ -492,12 +493,12 @@ pub enum ShowOutput {
 
 impl ShowOutput {
     /// Whether the output of tests with an unexpected outcome is shown.
-    pub fn of_failed(self) -> bool {
+    pub fn includes_failed(self) -> bool {
         matches!(self, Self::Failed | Self::All)
     }
 
     /// Whether the output of the other tests is shown.
-    pub fn of_passed(self) -> bool {
+    pub fn includes_passed(self) -> bool {
         matches!(self, Self::Passed | Self::All)
     }
 }
@@ -557,6 +558,15 @@ impl Settings {
             return Err("list-timeout must be at least 1 second");
         }
         Ok(())
+    }
+
+    /// Returns the directory for what runs remember to be quicker, unless `--no-history` forbids that.
+    pub fn cache_directory(&self) -> Option<PathBuf> {
+        if self.no_history {
+            None
+        } else {
+            super::cache_directory()
+        }
     }
 
     /// The value of `--variants`, or of the option that stands for one.

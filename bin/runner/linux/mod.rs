@@ -1,8 +1,18 @@
-//! From the settings to the workers and the gateway of a run.
+//! All of `runner` that involves other machines or the sandbox, and so needs the crates that are only built for Linux.
+//!
+//! The rest of `runner` uses only what this file exports:
+//!
+//! - [`Network`] finds the peers, workers and gateway of a run, and keeps the session with the local daemon.
+//! - [`sandbox_options`] and [`SandboxedCommands`] confine tests, and commands that list them.
+//! - [`home_with_key`] tells what must be kept from tests.
+//! - [`show_peers`] and [`worker`] are the subcommands `runner peers` and `runner worker`.
+//!
+//! This file itself turns the settings `[launch]` and `[remote]` into the executors of a run.
 
-pub mod network;
-pub mod peers_command;
-pub mod sandbox;
+mod grants;
+mod network;
+mod peers_command;
+mod sandbox;
 pub mod worker;
 
 use std::path::{Path, PathBuf};
@@ -12,17 +22,45 @@ use flotilla_cluster::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerSt
 use flotilla_cluster::proxy::{Gateway, Reach, Target};
 
 use super::config::executors::{LaunchTable, RemoteTable, RemoteUrl};
+use crate::runner::config::settings::Settings;
 use crate::runner::config::{cache_directory, expanded};
+
+pub use grants::home_with_key;
+pub use network::{Network, NoPeers, Request};
+pub use peers_command::show_peers;
+pub use sandbox::{SandboxError, SandboxedCommands, sandbox_options};
+
+/// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExecutorsError {
+    #[error("--slurm-args cannot have {0}: runner needs the id of the job at once")]
+    SilentSbatch(String),
+    #[error("--slurm needs a directory that the nodes share: set launch.slurm.directory")]
+    NoSharedDirectory,
+    #[error("--worker-binaries: {} is not a directory", .0.display())]
+    NoBinaries(PathBuf),
+    #[cfg(feature = "remote")]
+    #[error("remote.key needs remote.certificate")]
+    NoCertificate,
+    #[cfg(feature = "remote")]
+    #[error("remote.ca and remote.certificate need an address that begins with grpcs://")]
+    NoTls,
+    #[cfg(not(feature = "remote"))]
+    #[error(
+        "this runner was built without --remote: build it with the feature `remote`, which is a default"
+    )]
+    NotBuilt,
+}
 
 /// The executors that a run starts or calls itself.
 #[derive(Default)]
-pub struct Executors {
+struct Executors {
     /// All of them, with different names.
-    pub targets: Vec<Target>,
+    targets: Vec<Target>,
     /// How the workers are started.
-    pub launch: LaunchOptions,
+    launch: LaunchOptions,
     /// The gateway of `--remote`.
-    pub gateway: Option<Arc<dyn Gateway>>,
+    gateway: Option<Arc<dyn Gateway>>,
 }
 
 /// Arguments with which `sbatch` does not print the id of its job at once, so that the job could not be cancelled.
@@ -33,7 +71,7 @@ fn resolved(path: &Path, root: &Path) -> PathBuf {
 }
 
 /// Returns the files that may have credentials and be among the inputs of a tree.
-pub fn credentials(remote: Option<&RemoteTable>, root: &Path) -> Vec<PathBuf> {
+fn credentials(remote: Option<&RemoteTable>, root: &Path) -> Vec<PathBuf> {
     let keys = remote
         .into_iter()
         .flat_map(|remote| [&remote.key, &remote.certificate])
@@ -48,18 +86,17 @@ impl Executors {
     ///
     /// # Errors
     /// What is wrong with the settings.
-    pub fn of(
-        launch: LaunchTable,
-        remote: RemoteTable,
-        root: &Path,
-        program: &Path,
-    ) -> Result<Self, String> {
+    fn new(settings: &Settings, root: &Path, program: &Path) -> Result<Self, ExecutorsError> {
+        if settings.no_network {
+            return Ok(Self::default());
+        }
+        let remote = settings.remote.clone().unwrap_or_default();
         let LaunchTable {
             commands,
             worker_binaries,
             ssh,
             slurm,
-        } = launch;
+        } = settings.launch.clone().unwrap_or_default();
         let path = |path: &Path| resolved(path, root);
         let mut all = Self::default();
         for host in ssh.hosts {
@@ -88,9 +125,7 @@ impl Executors {
                 .iter()
                 .find(|word| SILENCING.contains(&word.as_str()))
             {
-                return Err(format!(
-                    "--slurm-args cannot have {word}: runner needs the id of the job at once"
-                ));
+                return Err(ExecutorsError::SilentSbatch(word.clone()));
             }
             let directory = slurm
                 .directory
@@ -102,9 +137,7 @@ impl Executors {
                 args: slurm.args,
                 listen: slurm.listen.map(|address| address.value),
                 connect: slurm.connect,
-                directory: directory.ok_or(
-                    "--slurm needs a directory that the nodes share: set launch.slurm.directory",
-                )?,
+                directory: directory.ok_or(ExecutorsError::NoSharedDirectory)?,
                 store: slurm.store,
             });
         }
@@ -121,10 +154,7 @@ impl Executors {
             .as_ref()
             .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
         {
-            return Err(format!(
-                "--worker-binaries: {} is not a directory",
-                dir.display()
-            ));
+            return Err(ExecutorsError::NoBinaries(dir.clone()));
         }
         if let Some(url) = remote.url.clone() {
             all.add(&url.value.authority, Reach::Gateway);
@@ -154,7 +184,7 @@ fn gateway(
     remote: RemoteTable,
     path: &dyn Fn(&Path) -> PathBuf,
     program: &Path,
-) -> Result<Arc<dyn Gateway>, String> {
+) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     use std::num::NonZeroU16;
 
     use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
@@ -165,12 +195,10 @@ fn gateway(
     let [ca, certificate, key] =
         [remote.ca, remote.certificate, remote.key].map(|file| file.as_deref().map(path));
     if key.is_some() && certificate.is_none() {
-        return Err("remote.key needs remote.certificate".into());
+        return Err(ExecutorsError::NoCertificate);
     }
     if !url.tls && (ca.is_some() || certificate.is_some()) {
-        return Err(
-            "remote.ca and remote.certificate need an address that begins with grpcs://".into(),
-        );
+        return Err(ExecutorsError::NoTls);
     }
     if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
         notice!(
@@ -219,7 +247,6 @@ fn gateway(
     _: RemoteTable,
     _: &dyn Fn(&Path) -> PathBuf,
     _: &Path,
-) -> Result<Arc<dyn Gateway>, String> {
-    Err("this runner was built without --remote: build it with the feature `remote`, which is a default"
-        .into())
+) -> Result<Arc<dyn Gateway>, ExecutorsError> {
+    Err(ExecutorsError::NotBuilt)
 }

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client::{Client, ConnectError, DaemonSession, ProgressReporter};
+use flotilla_cluster::daemon_client::{
+    AskError, Client, ConnectError, DaemonSession, ProgressReporter,
+};
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{PeerNames, Reach, Target};
 use flotilla_execution::pool::Permits;
@@ -15,27 +17,33 @@ use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
 use flotilla_net::Endpoint;
 use flotilla_net::link::Timing;
-use flotilla_net::trust::identity::{Home, Identity};
+use flotilla_net::trust::identity::{Home, HomeError, Identity};
 use flotilla_net::trust::{Ledger, Policy};
+use flotilla_os::machine::allow_open_files;
 use flotilla_os::{ReadRoot, unix_seconds};
+use flotilla_report::ReportFiles;
 use flotilla_scheduler::history::DurationEstimates;
 use flotilla_scheduler::scheduler::INFRA_RETRIES;
-use flotilla_store::engine::survey;
+use flotilla_store::engine::{SurveyError, survey};
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, Outside, Products, RESERVED};
+use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
-use crate::host;
+use super::grants::{GrantError, announce, grants};
+use super::{Executors, ExecutorsError, credentials};
+use crate::host::{self, HostError};
 use crate::runner::config::cache_directory;
-use crate::runner::config::executors::{Executors, credentials};
+use crate::runner::config::executors::CacheMode;
 use crate::runner::config::settings::Settings;
-use crate::runner::session::run::affordable_peers;
+use crate::runner::error::AppError;
+use crate::runner::session::history::History;
+use crate::runner::session::run::descriptors_for;
 use crate::runner::tree::environment::{self, library_path};
 use crate::runner::tree::root::TreeRoot;
 
 /// How long the daemon may take to answer; tests then start without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
-/// The same if the user has asked for its peers: a busy machine needs them most.
+/// How long the daemon may take if the user has asked for its peers: a busy machine needs them most.
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the first test waits for durations from the daemon.
 const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
@@ -57,31 +65,75 @@ pub struct Network {
     pub why_no_daemons: Option<NoPeers>,
     /// Machines that the daemon knows but the run cannot use, with the reasons.
     pub unusable: Vec<PeerNews>,
-    /// The session with the local daemon, which holds this run's claim on job slots and reports changes of peers.
+    /// The executors that the run starts or calls itself.
+    executors: Executors,
+    /// The session with the local daemon, which holds this run's claim on slots and reports changes of peers.
     daemon: Option<(DaemonSession, JoinHandle<()>)>,
 }
 
-/// Why a run uses no peers.
+/// Why a run uses no peers. The text reads well after "all tests run on this machine: ".
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
 pub struct NoPeers {
-    /// The reason; reads well after "all tests run on this machine: ".
-    pub reason: String,
+    #[source]
+    reason: Box<PeersError>,
     /// True if the user does not count on peers. Then only `runner why` shows the reason.
     pub is_expected: bool,
 }
 
 impl NoPeers {
-    fn new(reason: impl Into<String>, is_expected: bool) -> Self {
+    fn new(reason: PeersError, is_expected: bool) -> Self {
         Self {
-            reason: reason.into(),
+            reason: Box::new(reason),
             is_expected,
         }
     }
 }
 
-impl From<String> for NoPeers {
-    fn from(reason: String) -> Self {
+impl From<PeersError> for NoPeers {
+    fn from(reason: PeersError) -> Self {
         Self::new(reason, false)
     }
+}
+
+/// What keeps a run from using peers.
+#[derive(Debug, thiserror::Error)]
+enum PeersError {
+    #[error("--no-network is set")]
+    Off,
+    #[error("on this system, peers are used only with --network")]
+    OffByDefault,
+    #[error("expected files are updated from the output on this machine")]
+    WritesExpected,
+    #[error("no home directory found")]
+    NoHome,
+    #[error("no identity in {}: create one with `peerd setup`", .0.display())]
+    NoIdentity(PathBuf),
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error("{source} (this home is {})", home.display())]
+    OtherIdentity { home: PathBuf, source: ConnectError },
+    #[error("the peerd at {0} did not answer within {millis} ms", millis = .1.as_millis())]
+    Silent(Endpoint, Duration),
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    /// The daemon knows no usable peer. The text is empty, or has a colon and what is wrong with each.
+    #[error("no usable peers{0}")]
+    NoneUsable(String),
+    #[error("cannot look up {name} (--peer): {source}")]
+    Lookup { name: String, source: HostError },
+    #[error(transparent)]
+    Bound(#[from] Bound),
+    #[error("cannot {0}")]
+    Survey(#[from] SurveyError),
+    #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
+    Script(PathBuf),
+    #[error(transparent)]
+    Grant(#[from] GrantError),
+    #[error("cannot open the tree: {0}")]
+    Tree(#[source] std::io::Error),
 }
 
 /// The parts of a run that the search for peers needs.
@@ -95,33 +147,93 @@ pub struct Request<'a> {
     /// The tree's root.
     pub root: &'a TreeRoot,
     /// The number of tests that run at a time on this machine.
-    pub jobs: usize,
+    pub slots: usize,
     /// Whether the run writes expected files: then only what tests print on this machine counts.
     pub writes_expected: bool,
-    /// The executors that the run starts or calls itself.
-    pub executors: Executors,
+    /// The path of this program.
+    pub program: &'a Path,
 }
 
 impl Network {
-    /// Looks for peers, and claims job slots from the local daemon.
-    pub async fn find(request: Request<'_>) -> Self {
-        let mut network = Self::default();
-        match network.find_peers(&request).await {
-            Ok(_) if request.writes_expected => {
-                network.why_not = Some(NoPeers::new(
-                    "expected files are updated from the output on this machine",
-                    false,
-                ));
-            }
-            Ok(peers) => network.peers = Some(peers),
-            Err(why) => network.why_not = Some(why),
-        }
-        network
+    /// Prepares for the executors that the settings name. Nothing is started or asked yet.
+    ///
+    /// # Errors
+    /// The settings cannot be followed.
+    pub fn new(request: &Request<'_>) -> Result<Self, ExecutorsError> {
+        let executors = Executors::new(request.settings, request.root, request.program)?;
+        Ok(Self {
+            executors,
+            ..Self::default()
+        })
     }
 
-    /// Whether the local daemon answers.
-    pub fn has_daemon(&self) -> bool {
-        self.daemon.is_some()
+    /// Whether results may come from an action cache.
+    pub fn uses_cache(&self, settings: &Settings) -> bool {
+        let cache = settings.remote.as_ref().and_then(|remote| remote.cache);
+        self.executors.gateway.is_some() && cache.is_some_and(|cache| cache != CacheMode::Off)
+    }
+
+    /// Looks for the peers of a run, says why there are none if the user counts on them, and exchanges durations with
+    /// the local daemon.
+    ///
+    /// # Errors
+    /// No test could run anywhere.
+    pub async fn join(
+        &mut self,
+        request: &Request<'_>,
+        history: Option<&History>,
+    ) -> Result<(), AppError> {
+        self.find(request).await;
+        if let Some(why) = &self.why_no_daemons
+            && !why.is_expected
+        {
+            notice!("runner: paired machines are not used: {why}");
+        }
+        if let Some(why) = self
+            .why_not
+            .take_if(|why| !why.is_expected && request.slots == 0)
+        {
+            return Err(AppError::NoExecutors(why));
+        }
+        match &self.why_not {
+            Some(why) if why.is_expected => log::debug!("no peers are used: {why}"),
+            Some(why) => notice!("runner: all tests run on this machine: {why}"),
+            None => {}
+        }
+        if let Some(history) = history
+            && self.daemon.is_some()
+        {
+            history.keep_durations();
+            self.learn(&history.known(), history.configuration()).await;
+        }
+        Ok(())
+    }
+
+    /// Looks for peers, and claims slots from the local daemon.
+    pub(super) async fn find(&mut self, request: &Request<'_>) {
+        match self.find_peers(request).await {
+            Ok(_) if request.writes_expected => {
+                self.why_not = Some(PeersError::WritesExpected.into())
+            }
+            Ok(peers) => self.peers = Some(peers),
+            Err(why) => self.why_not = Some(why),
+        }
+    }
+
+    /// Keeps what a run writes, perhaps into the tree, from being sent. As inputs, these files would differ in each run,
+    /// and the action cache would never hit.
+    pub fn withhold_outputs(&mut self, files: &ReportFiles, root: &Path) {
+        let Some(peers) = &mut self.peers else { return };
+        let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
+        peers
+            .inputs
+            .withheld
+            .extend(files.paths().chain(streams).chain(cache_directory()));
+        // The reports of an earlier run were there when the inputs were chosen.
+        peers
+            .inputs
+            .chosen
+            .retain(|place| files.paths().all(|report| report != root.join(place)));
     }
 
     /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
@@ -138,7 +250,7 @@ impl Network {
     }
 
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.
-    pub async fn learn(&self, known: &DurationEstimates, configuration: &str) {
+    async fn learn(&self, known: &DurationEstimates, configuration: &str) {
         let Some((daemon, _)) = &self.daemon else {
             return;
         };
@@ -169,9 +281,9 @@ impl Network {
     async fn find_peers(&mut self, request: &Request<'_>) -> Result<PeersOptions, NoPeers> {
         let settings = request.settings;
         if settings.no_network {
-            return Err(NoPeers::new("--no-network is set", true));
+            return Err(NoPeers::new(PeersError::Off, true));
         }
-        let has_others = !request.executors.targets.is_empty();
+        let has_others = !self.executors.targets.is_empty();
         let (found, is_expected) = match self.find_daemons(request, has_others).await {
             Ok(found) => found,
             Err(why) if has_others => {
@@ -179,8 +291,9 @@ impl Network {
                 let cache = cache_directory()
                     .unwrap_or_else(|| request.root.join(".flotilla"))
                     .join("inputs");
-                // If this fails, so does saving the cache, which says why.
-                let _ = cache.parent().map(flotilla_os::create_dirs);
+                if let Some(Err(error)) = cache.parent().map(flotilla_os::create_dirs) {
+                    log::debug!("no directory for the digests of inputs: {error}");
+                }
                 let identity = Arc::new(Identity::anonymous());
                 (
                     Found {
@@ -207,28 +320,22 @@ impl Network {
     ) -> Result<(Found, bool), NoPeers> {
         let settings = request.settings;
         let asked_for =
-            settings.network || !settings.peer.is_empty() || request.jobs == 0 && !has_others;
+            settings.network || !settings.peer.is_empty() || request.slots == 0 && !has_others;
         let named = request.home.is_some();
         let Some(home) = Home::find(request.home.clone()) else {
-            return Err(NoPeers::new("no home directory found", !asked_for));
+            return Err(NoPeers::new(PeersError::NoHome, !asked_for));
         };
         if !home.key_file().exists() {
             // Without an identity there are no peers. An error only if the user asked for peers or named a home.
-            let hint = format!(
-                "no identity in {}: create one with `peerd setup`",
-                home.path().display()
-            );
-            return Err(NoPeers::new(hint, !asked_for && !named));
+            let error = PeersError::NoIdentity(home.path().into());
+            return Err(NoPeers::new(error, !asked_for && !named));
         }
-        let identity = Arc::new(home.identity().map_err(|error| error.to_string())?);
+        let identity = Arc::new(home.identity().map_err(PeersError::from)?);
         let found = self
             .usable_peers(request, &home, identity, asked_for)
             .await?;
         if !asked_for && !cfg!(target_os = "linux") {
-            return Err(NoPeers::new(
-                "on this system, peers are used only with --network",
-                true,
-            ));
+            return Err(NoPeers::new(PeersError::OffByDefault, true));
         }
         let is_expected = found.targets.is_empty() && !asked_for;
         Ok((found, is_expected))
@@ -251,13 +358,13 @@ impl Network {
             DAEMON_TIMEOUT
         };
         let asked = self
-            .ask_daemon(home, &identity, request.jobs, patience)
+            .ask_daemon(home, &identity, request.slots, patience)
             .await;
         let cache = home.path().join("data/inputs");
         if !named.is_empty() {
             // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
-            if let Err(DaemonUnavailable { reason, .. }) = asked {
-                log::info!("no job slots claimed: {reason}");
+            if let Err(reason) = asked {
+                log::info!("no slots claimed: {reason}");
             }
             let mut targets = Vec::new();
             for peer in named {
@@ -271,15 +378,10 @@ impl Network {
                 cache,
             });
         }
-        let peers = match asked {
-            Ok(peers) => peers,
-            Err(DaemonUnavailable {
-                not_running,
-                reason,
-            }) => {
-                return Err(NoPeers::new(reason, not_running && !asked_for));
-            }
-        };
+        let peers = asked.map_err(|error| {
+            let is_not_running = matches!(error, PeersError::Connect(ConnectError::Nobody { .. }));
+            NoPeers::new(error, is_not_running && !asked_for)
+        })?;
         let names = PeerNames::of(&peers);
         self.unusable = obstacles(&peers, &names);
         let targets: Vec<Target> = in_dialling_order(&peers)
@@ -295,12 +397,9 @@ impl Network {
             format!(": {}", reasons.join("; "))
         };
         // A trusted peer that is away now may be back soon.
-        let others_join = request.jobs > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
+        let others_join = request.slots > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
-            return Err(NoPeers::new(
-                format!("no usable peers{reasons}"),
-                !asked_for,
-            ));
+            return Err(NoPeers::new(PeersError::NoneUsable(reasons), !asked_for));
         }
         // Nobody expects help from peers that are switched off.
         if targets.is_empty() && (asked_for || !reasons.is_empty()) {
@@ -318,19 +417,23 @@ impl Network {
     }
 
     /// The options for a run on these peers.
-    fn options(&mut self, request: &Request<'_>, mut found: Found) -> Result<PeersOptions, String> {
+    fn options(
+        &mut self,
+        request: &Request<'_>,
+        mut found: Found,
+    ) -> Result<PeersOptions, PeersError> {
         let settings = request.settings;
-        let inputs = request.tree.inputs().map_err(|bound| bound.to_string())?;
+        let inputs = request.tree.inputs()?;
         let (engine, libraries) = engine(request.root, &inputs)?;
         let selection = selection(request.root, inputs, libraries, settings)?;
         let Executors {
             targets,
             launch,
             gateway,
-        } = &request.executors;
+        } = &self.executors;
         found.targets.splice(..0, targets.iter().cloned());
         // A worker has three pipes instead of a socket.
-        let affordable = affordable_peers(request.jobs, found.targets.len() + targets.len())
+        let affordable = affordable_peers(request.slots, found.targets.len() + targets.len())
             .min(found.targets.len());
         self.unusable
             .extend(found.targets.drain(affordable..).map(|target| PeerNews {
@@ -339,7 +442,7 @@ impl Network {
                     reason: "the limit of open files allows no more peers".into(),
                 },
             }));
-        let at_once = !settings.peer.is_empty() || !targets.is_empty() || request.jobs == 0;
+        let at_once = !settings.peer.is_empty() || !targets.is_empty() || request.slots == 0;
         let after = settings.network_min_seconds.or(at_once.then_some(0));
         Ok(PeersOptions {
             identity: found.identity,
@@ -352,7 +455,7 @@ impl Network {
             engine,
             inputs: selection,
             cache: found.cache,
-            env: environment::of_peers(&settings.env, request.tree.keeps_lang()),
+            env: environment::for_peers(&settings.env, request.tree.keeps_lang()),
             timeout: Duration::from_secs(
                 settings.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
             ),
@@ -372,20 +475,13 @@ impl Network {
         identity: &Identity,
         jobs: usize,
         patience: Duration,
-    ) -> Result<Vec<PeerView>, DaemonUnavailable> {
-        let other = |reason: String| DaemonUnavailable {
-            not_running: false,
-            reason,
-        };
-        let address = match home.ports() {
-            Ok(ports) => home.local_port(ports),
-            Err(error) => return Err(other(error.to_string())),
-        };
+    ) -> Result<Vec<PeerView>, PeersError> {
+        let address = home.local_port(home.ports()?);
         let asking = async {
             let mut client = Client::connect(address.clone(), identity).await?;
             let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
             if let Err(error) = client.ask(Question::ClaimSlots { slots }).await {
-                log::info!("no job slots claimed: {error}");
+                log::info!("no slots claimed: {error}");
             }
             let peers = client.peers().await;
             Ok((client, peers))
@@ -394,17 +490,16 @@ impl Network {
             Ok(Ok((client, peers))) => {
                 let known = peers.as_deref().unwrap_or_default();
                 self.daemon = Some(DaemonSession::start(client, known));
-                peers.map_err(|error| other(error.to_string()))
+                Ok(peers?)
             }
-            Ok(Err(error @ ConnectError::Nobody { .. })) => Err(DaemonUnavailable {
-                not_running: true,
-                reason: error.to_string(),
-            }),
-            Ok(Err(error @ ConnectError::OtherIdentity { .. })) => {
-                Err(other(other_identity(home, &error)))
+            Ok(Err(source @ ConnectError::OtherIdentity { .. })) => {
+                Err(PeersError::OtherIdentity {
+                    home: home.path().into(),
+                    source,
+                })
             }
-            Ok(Err(error)) => Err(other(error.to_string())),
-            Err(_) => Err(other(no_answer(&address, patience))),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(PeersError::Silent(address, patience)),
         }
     }
 }
@@ -419,13 +514,6 @@ struct Found {
     identity: Arc<Identity>,
     /// The file that keeps the digests of inputs.
     cache: PathBuf,
-}
-
-/// Why the daemon did not return its peers.
-struct DaemonUnavailable {
-    /// No daemon runs.
-    not_running: bool,
-    reason: String,
 }
 
 /// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest. A spare
@@ -448,9 +536,11 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 
 /// The reason why a peer that is present and trusted cannot be used. Absent peers are not worth a line in each run.
 fn unusable(peer: &PeerView) -> Option<String> {
-    peer.obstacle
-        .clone()
-        .filter(|_| peer.present && !peer.chain.is_empty())
+    if peer.present && !peer.chain.is_empty() {
+        peer.obstacle.clone()
+    } else {
+        None
+    }
 }
 
 /// Why machines cannot be used, for the run's events.
@@ -488,9 +578,12 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
 }
 
 /// A peer that was named on the command line.
-async fn named_peer(name: &str) -> Result<Target, String> {
+async fn named_peer(name: &str) -> Result<Target, PeersError> {
     let address = host::look_up(name, WORK_PORT).await;
-    let address = address.map_err(|why| format!("cannot look up {name} (--peer): {why}"))?;
+    let address = address.map_err(|source| PeersError::Lookup {
+        name: name.into(),
+        source,
+    })?;
     Ok(Target {
         name: name.to_owned(),
         reach: Reach::Port(address),
@@ -499,9 +592,8 @@ async fn named_peer(name: &str) -> Result<Target, String> {
 }
 
 /// The keys that this machine trusts, read from disk.
-fn trusted(home: &Home) -> Result<Vec<Fingerprint>, String> {
-    let (ledger, warnings) =
-        Ledger::open(home, Policy::default(), unix_seconds()).map_err(|error| error.to_string())?;
+fn trusted(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
+    let (ledger, warnings) = Ledger::open(home, Policy::default(), unix_seconds())?;
     for warning in warnings {
         log::warn!("{warning}");
     }
@@ -509,18 +601,16 @@ fn trusted(home: &Home) -> Result<Vec<Fingerprint>, String> {
 }
 
 /// What the engines need from a peer, and the libraries that are sent with them.
-fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), String> {
+fn engine(root: &Path, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), PeersError> {
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
     let environment = library_path(root);
-    let survey =
-        survey(&inputs.programs, &environment).map_err(|error| format!("cannot {error}"))?;
-    if let (Some(script), false) = (&survey.not_elf, environment.is_empty()) {
-        let script = script.display();
-        return Err(format!(
-            "LD_LIBRARY_PATH is set, and the libraries that {script} loads are unknown: it is a script"
-        ));
+    let survey = survey(&inputs.programs, &environment)?;
+    if let Some(script) = &survey.not_elf
+        && !environment.is_empty()
+    {
+        return Err(PeersError::Script(script.clone()));
     }
     let place = Path::new(RESERVED).join("lib");
     let libraries: Vec<_> = survey
@@ -567,7 +657,7 @@ fn selection(
     mut inputs: Inputs,
     libraries: Vec<Placed>,
     settings: &Settings,
-) -> Result<Selection, String> {
+) -> Result<Selection, PeersError> {
     // What is outside has no place in the tree: naming it only allows the tree to use it.
     let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
     inputs
@@ -577,10 +667,8 @@ fn selection(
         .iter()
         .map(|library| library.source.clone())
         .collect();
-    let granted = root
-        .grants(&inputs, &sources)
-        .map_err(|error| error.to_string())?;
-    root.announce(&granted);
+    let granted = grants(root, &inputs, &sources)?;
+    announce(root, &granted);
     let engine = |place: PathBuf| Placed {
         source: root.join(&place),
         place,
@@ -592,26 +680,34 @@ fn selection(
         .map(engine)
         .chain(inputs.outside.into_iter().map(outside));
     Ok(Selection {
-        root: ReadRoot::confined(root, granted)
-            .map_err(|error| format!("cannot open the tree: {error}"))?,
+        root: ReadRoot::confined(root, granted).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
         withheld: credentials(settings.remote.as_ref(), root)
             .into_iter()
-            .chain(root.home().map(Into::into))
+            .chain(root.home.clone())
             .collect(),
         placed: engines.chain(libraries).collect(),
     })
 }
 
-fn other_identity(home: &Home, error: &ConnectError) -> String {
-    format!("{error} (this home is {})", home.path().display())
-}
-
-fn no_answer(address: &Endpoint, patience: Duration) -> String {
-    format!(
-        "the peerd at {address} did not answer within {} ms",
-        patience.as_millis()
-    )
+/// Returns how many of `peers` can be used without taking the file descriptors of `jobs`; warns if not all.
+fn affordable_peers(jobs: usize, peers: usize) -> usize {
+    // A peer needs its link, and the file that it is being sent.
+    const PER_PEER: u64 = 2;
+    // This many peers fit into the descriptors of the rest of the process.
+    const FREE_PEERS: u64 = 8;
+    let taken = descriptors_for(jobs) - FREE_PEERS * PER_PEER;
+    let available = allow_open_files(taken.saturating_add(PER_PEER * peers as u64));
+    let affordable = (available.saturating_sub(taken) / PER_PEER)
+        .max(1)
+        .min(peers as u64) as usize;
+    if affordable < peers {
+        notice!(
+            "runner: warning: the limit of {available} open files (ulimit -n) is too low for {peers} peers: \
+             using {affordable}"
+        );
+    }
+    affordable
 }
 
 #[cfg(test)]

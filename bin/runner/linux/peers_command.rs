@@ -7,14 +7,13 @@ use std::sync::Arc;
 use flotilla_cluster::launch::{Launchers, WorkerStart};
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{Reach, Target, check_port};
-use flotilla_messages::{PeerNews, PeerPart};
+use flotilla_messages::{ExitCode, PeerNews, PeerPart};
+use flotilla_report::format::counted;
 use flotilla_report::printable::for_stdout;
 use unicode_width::UnicodeWidthStr;
 
-use crate::runner::linux::network::{Network, NoPeers, Request};
-
-/// The exit code if an executor that the command line or `runner.toml` names cannot be used.
-const UNUSABLE: u8 = 1;
+use crate::runner::error::AppError;
+use crate::runner::linux::network::{Network, Request};
 
 /// One line of the table.
 struct ExecutorRow {
@@ -27,19 +26,27 @@ struct ExecutorRow {
 /// Asks all executors at once, and prints a table. Sends no input, and runs no test. Returns the exit code.
 ///
 /// # Errors
-/// The table cannot be printed.
-pub async fn show(request: Request<'_>) -> io::Result<u8> {
-    let jobs = match request.jobs {
+/// Such a run could not start.
+pub fn show_peers(request: &Request<'_>) -> Result<ExitCode, AppError> {
+    let network = Network::new(request)?;
+    let shown = actix_rt::System::new().block_on(show(network, request));
+    Ok(shown.unwrap_or_else(|error| {
+        log::debug!("cannot print the table: {error}");
+        ExitCode::Broken
+    }))
+}
+
+async fn show(mut network: Network, request: &Request<'_>) -> io::Result<ExitCode> {
+    let jobs = match request.slots {
         0 => Err("--local-jobs=0".into()),
-        1 => Ok("1 job".into()),
-        jobs => Ok(format!("{jobs} jobs")),
+        slots => Ok(counted(slots, "job")),
     };
     let mut rows = vec![ExecutorRow {
         name: "this machine".into(),
         by: "",
         state: jobs,
     }];
-    let mut network = Network::find(request).await;
+    network.find(request).await;
     let asked = match network.peers.take() {
         Some(peers) => ask_all(peers).await,
         None => Vec::new(),
@@ -56,28 +63,30 @@ pub async fn show(request: Request<'_>) -> io::Result<u8> {
             });
         }
     }
-    if let Some(NoPeers { reason, .. }) = network.why_not.take() {
+    if let Some(why) = &network.why_not {
         rows.push(ExecutorRow {
             name: "other machines".into(),
             by: "",
-            state: Err(reason),
+            state: Err(why.to_string()),
         });
-    } else if let Some(NoPeers {
-        reason,
-        is_expected: false,
-    }) = network.why_no_daemons.take()
+    } else if let Some(why) = &network.why_no_daemons
+        && !why.is_expected
     {
         rows.push(ExecutorRow {
             name: "paired machines".into(),
             by: "peerd",
-            state: Err(reason),
+            state: Err(why.to_string()),
         });
     }
     network.close(None).await;
     io::stdout()
         .lock()
         .write_all(for_stdout(&table(&rows)).as_bytes())?;
-    Ok(if is_lacking { UNUSABLE } else { 0 })
+    Ok(if is_lacking {
+        ExitCode::Failed
+    } else {
+        ExitCode::Success
+    })
 }
 
 async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {

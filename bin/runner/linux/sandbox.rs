@@ -9,9 +9,10 @@ use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
 use flotilla_sandbox::confine::{Confinement, JobNetwork};
 use flotilla_sandbox::job_process::{detect, list_confined};
-use flotilla_store::engine::survey;
-use flotilla_suites::{Inputs, Products};
+use flotilla_store::engine::{SurveyError, survey};
+use flotilla_suites::{Bound, Inputs, Products};
 
+use super::grants::{GrantError, announce, grants};
 use crate::helper_process::job_process_command;
 use crate::runner::config::settings::Settings;
 use crate::runner::tree::environment::{self, library_path};
@@ -20,22 +21,38 @@ use crate::runner::tree::root::TreeRoot;
 /// What tests can only read in the tree. What is written there would run outside the sandbox sooner or later.
 const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
 
+/// Why tests cannot be confined.
+#[derive(Debug, thiserror::Error)]
+pub enum SandboxError {
+    #[error("it is unknown which files the tests need ({0})")]
+    Bound(#[from] Bound),
+    #[error("cannot {0}")]
+    Survey(#[from] SurveyError),
+    #[error(transparent)]
+    Grant(#[from] GrantError),
+    #[error("tests could read this machine's key, because {} is in {place}", home.display())]
+    KeyVisible { home: PathBuf, place: String },
+    /// The system has no sandbox that is strict enough.
+    #[error(transparent)]
+    System(Box<dyn std::error::Error + Send + Sync>),
+}
+
 /// Returns the strictest sandbox that works here, and warns if it is not full. `program` is the built-in shell.
 ///
 /// # Errors
 /// Why the tests cannot be confined.
-pub async fn options(
+pub async fn sandbox_options(
     root: &TreeRoot,
     tree: &Products,
     program: &Path,
-) -> Result<SandboxOptions, String> {
-    let inputs = tree
-        .inputs()
-        .map_err(|bound| format!("it is unknown which files the tests need ({bound})"))?;
+) -> Result<SandboxOptions, SandboxError> {
+    let inputs = tree.inputs()?;
     let mut least = confinement(root, inputs)?;
     least.read.push(program.into());
     let command = job_process_command();
-    let best = detect(&command, least).await?;
+    let best = detect(&command, least)
+        .await
+        .map_err(|error| SandboxError::System(error.into()))?;
     if let Some(warning) = best.warning {
         notice!("runner: warning: {warning}");
     }
@@ -46,7 +63,7 @@ pub async fn options(
 }
 
 /// Returns the least that a sandbox must do, and prints what it shows from outside the tree.
-fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
+fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxError> {
     let library_path = library_path(root);
     // A program that is missing fails when it is started, with a better message.
     let programs: Vec<PathBuf> = inputs
@@ -55,17 +72,20 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
         .filter(|path| path.is_file())
         .cloned()
         .collect();
-    let survey = survey(&programs, &library_path).map_err(|error| format!("cannot {error}"))?;
+    let survey = survey(&programs, &library_path)?;
     let libraries: Vec<PathBuf> = survey.libraries.into_values().collect();
     // A link to other files leads nowhere in the sandbox, unless the user has named its target.
     let inputs = Inputs {
         chosen: Vec::new(),
         ..inputs
     };
-    let mut granted = root
-        .grants(&inputs, &libraries)
-        .map_err(|error| error.to_string())?;
-    granted.extend(root.named_outside());
+    let mut granted = grants(root, &inputs, &libraries)?;
+    granted.extend(
+        root.named
+            .iter()
+            .filter(|path| !path.starts_with(root))
+            .cloned(),
+    );
     // What a script loads is unknown.
     let for_scripts = library_path
         .into_iter()
@@ -74,7 +94,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
     granted.extend(for_scripts.iter().flat_map(|dir| dir.canonicalize()));
 
     let mut visible = granted.iter().map(PathBuf::as_path).chain([root.as_ref()]);
-    if let Some(home) = root.home()
+    if let Some(home) = &root.home
         && let Some(path) = visible.find(|path| home.starts_with(path) || path.starts_with(home))
     {
         let place = if path == root.as_ref() {
@@ -82,19 +102,19 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
         } else {
             path.display().to_string()
         };
-        return Err(format!(
-            "tests could read this machine's key, because {} is in {place}",
-            home.display()
-        ));
+        return Err(SandboxError::KeyVisible {
+            home: home.clone(),
+            place,
+        });
     }
-    root.announce(&granted);
+    announce(root, &granted);
 
     // Commands name these files by paths that may have links, which the sandbox needs as well.
     let spelt = inputs.engines.iter().map(|place| root.join(place));
     let spelt = spelt
         .chain(inputs.outside.into_iter().map(|file| file.source))
         .chain(libraries);
-    let spelt = spelt.chain(for_scripts).chain(root.as_named());
+    let spelt = spelt.chain(for_scripts).chain(root.as_named.clone());
     let spelt = spelt.filter(|path| {
         path.canonicalize()
             .is_ok_and(|real| granted.contains(&real))
@@ -110,8 +130,8 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, String> {
         read: read.into_iter().map(Into::into).collect(),
         write: vec![root.as_os_str().into()],
         hide: root
-            .home()
-            .map(PathBuf::from)
+            .home
+            .clone()
             .into_iter()
             .chain(std::env::home_dir())
             .map(Into::into)
@@ -128,7 +148,7 @@ pub struct SandboxedCommands {
     /// The engine of `--shell`, which a command may start.
     shell: Option<PathBuf>,
     /// What else the commands may read.
-    pub readable: Vec<PathBuf>,
+    readable: Vec<PathBuf>,
 }
 
 impl SandboxedCommands {
@@ -136,7 +156,7 @@ impl SandboxedCommands {
     pub fn new(root: &TreeRoot, settings: &Settings) -> Self {
         let launcher = Launcher::new(
             ReadRoot::clone(root),
-            environment::of_sandbox(&settings.env, true),
+            environment::for_sandbox(&settings.env, true),
         );
         let shell = settings.shell.as_ref().map(PathBuf::from);
         Self {
@@ -145,6 +165,12 @@ impl SandboxedCommands {
             shell,
             readable: Vec::new(),
         }
+    }
+
+    /// Lets the commands read these paths outside the tree, and says so.
+    pub fn let_read(&mut self, paths: Vec<PathBuf>) {
+        announce(&self.root, &paths);
+        self.readable = paths;
     }
 }
 
@@ -161,7 +187,7 @@ impl ListRunner for SandboxedCommands {
             &self.root,
             programs.filter(|path| path.is_absolute()).collect(),
         );
-        let mut least = confinement(&self.root, inputs)?;
+        let mut least = confinement(&self.root, inputs).map_err(|error| error.to_string())?;
         least.read.extend(self.readable.iter().map(Into::into));
         list_confined(&job_process_command(), least, &self.launcher, command)
     }

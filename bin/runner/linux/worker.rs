@@ -8,6 +8,7 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use clap::Parser;
 use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
+use flotilla_messages::ExitCode;
 use flotilla_os::host_name;
 use flotilla_os::machine::allow_open_files;
 
@@ -45,7 +46,7 @@ options! {
 
 /// Why a worker has failed.
 #[derive(Debug, thiserror::Error)]
-enum WorkerFailure {
+enum WorkerCommandError {
     #[error("it expects a runner at its standard input, not a terminal: see `runner help worker`")]
     Terminal,
     #[error("cannot find a home directory for the store: name one with --store")]
@@ -57,26 +58,29 @@ enum WorkerFailure {
 }
 
 /// Runs the command; the first of `words` is `worker`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> u8 {
+pub fn main(words: Vec<OsString>) -> ExitCode {
     let command = WorkerCommand::parse_from(words);
     runner::start_logging();
     let Err(error) = actix_rt::System::new().block_on(command.serve()) else {
-        return 0;
+        return ExitCode::Success;
     };
     notice!("runner worker: {error}");
-    if matches!(error, WorkerFailure::Terminal | WorkerFailure::NoStore) {
-        2
+    if matches!(
+        error,
+        WorkerCommandError::Terminal | WorkerCommandError::NoStore
+    ) {
+        ExitCode::Usage
     } else {
-        5
+        ExitCode::Broken
     }
 }
 
 impl WorkerCommand {
-    async fn serve(self) -> Result<(), WorkerFailure> {
+    async fn serve(self) -> Result<(), WorkerCommandError> {
         let runner = match (self.socket, self.connect.zip(self.pilot)) {
             (Some(path), _) => RunnerAt::Socket(std::path::absolute(path)?),
             (None, Some((file, number))) => RunnerAt::Pilot { file, number },
-            (None, None) if io::stdin().is_terminal() => return Err(WorkerFailure::Terminal),
+            (None, None) if io::stdin().is_terminal() => return Err(WorkerCommandError::Terminal),
             (None, None) => RunnerAt::Stdio,
         };
         // Machines may share a home directory whose locks hold only within each.
@@ -84,8 +88,9 @@ impl WorkerCommand {
         let store = self
             .store
             .map_or_else(default, |store| expanded(&store))
-            .ok_or(WorkerFailure::NoStore)?;
-        let jobs = u16::try_from(run::wanted(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
+            .ok_or(WorkerCommandError::NoStore)?;
+        let jobs =
+            u16::try_from(run::wanted_slots(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
         allow_open_files(1024 + 10 * u64::from(jobs));
         let builtin = shell_command(&std::env::current_exe()?);
         let settings = WorkSettings {

@@ -1,7 +1,7 @@
 //! `--debugger`: runs the one selected test in a debugger.
 
 use flotilla_execution::pool::{DebuggingError, debug};
-use flotilla_messages::{CaseId, Cases};
+use flotilla_messages::{CaseId, Cases, ExitCode, Unrunnable};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
 use flotilla_report::Console;
@@ -11,7 +11,7 @@ use crate::helper_process;
 use crate::runner::tree::environment;
 
 /// Maximum number of selected tests that are named.
-const NAMED: usize = 5;
+const MAX_NAMED: usize = 5;
 
 /// Why no test runs in a debugger.
 #[derive(Debug, thiserror::Error)]
@@ -31,11 +31,16 @@ pub enum DebuggerError {
     #[error("--debugger cannot be used with --sandbox")]
     Sandbox,
     /// Not exactly one test is selected.
-    #[error("{0}")]
-    Selection(String),
+    #[error("--debugger runs a single test, but {}", describe(.first, *.more))]
+    Selection {
+        /// The names of the first ones.
+        first: Vec<String>,
+        /// The number of the others.
+        more: usize,
+    },
     /// The test has no command.
-    #[error("cannot run the test: {0}")]
-    Unrunnable(String),
+    #[error("cannot run the test: {}", .0.reason)]
+    Unrunnable(Box<Unrunnable>),
     /// The path of this program is unknown.
     #[error("cannot find the path of this program: {0}")]
     Program(std::io::Error),
@@ -45,11 +50,13 @@ pub enum DebuggerError {
 }
 
 impl DebuggerError {
-    /// The exit code: 2 if another command line may help, else 5.
-    pub fn exit_code(&self) -> u8 {
+    /// Tells whether another command line may help.
+    pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Words { .. } | Self::Empty | Self::Sandbox | Self::Selection(_) => 2,
-            Self::Unrunnable(_) | Self::Program(_) | Self::Debugging(_) => 5,
+            Self::Words { .. } | Self::Empty | Self::Sandbox | Self::Selection { .. } => {
+                ExitCode::Usage
+            }
+            Self::Unrunnable(_) | Self::Program(_) | Self::Debugging(_) => ExitCode::Broken,
         }
     }
 }
@@ -72,31 +79,36 @@ pub fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
 /// Returns the only one of these tests.
 fn only(cases: &dyn Cases) -> Result<CaseId, DebuggerError> {
     let mut entries = cases.entries();
-    let first: Vec<CaseId> = entries.by_ref().take(NAMED).map(|entry| entry.id).collect();
+    let first: Vec<CaseId> = entries
+        .by_ref()
+        .take(MAX_NAMED)
+        .map(|entry| entry.id)
+        .collect();
     let more = entries.count();
-    match first[..] {
-        [] => Err(DebuggerError::Selection(
-            "--debugger runs a single test, but none is selected".into(),
-        )),
-        [id] => Ok(id),
-        _ => {
-            let mut text = format!(
-                "--debugger runs a single test, but {} are selected:",
-                first.len() + more
-            );
-            first
-                .iter()
-                .for_each(|id| text.push_str(&format!("\n  {}", cases.name(*id))));
-            if more > 0 {
-                text.push_str(&format!("\n  ... and {more} more"));
-            }
-            let one = cases.name(first[0]);
-            text.push_str(&format!(
-                "\nSelect one by its name: runner '{one}' --debugger ..."
-            ));
-            Err(DebuggerError::Selection(text))
-        }
+    if let [id] = first[..] {
+        return Ok(id);
     }
+    let first = first
+        .into_iter()
+        .map(|id| cases.name(id).to_string())
+        .collect();
+    Err(DebuggerError::Selection { first, more })
+}
+
+/// Describes a selection that is not one test, given its first names and the number of the others.
+fn describe(first: &[String], more: usize) -> String {
+    let Some(one) = first.first() else {
+        return "none is selected".into();
+    };
+    let mut text = format!(
+        "{} are selected:\n  {}",
+        first.len() + more,
+        first.join("\n  ")
+    );
+    if more > 0 {
+        text.push_str(&format!("\n  ... and {more} more"));
+    }
+    format!("{text}\nSelect one by its name: runner '{one}' --debugger ...")
 }
 
 /// Runs the only one of these tests after the words of `debugger`, with the terminal. Returns 0 when the debugger has
@@ -109,19 +121,19 @@ pub fn run(
     root: &ReadRoot,
     cases: &dyn Cases,
     keeps_lang: bool,
-) -> Result<u8, DebuggerError> {
+) -> Result<ExitCode, DebuggerError> {
     let case = cases
         .case(only(cases)?)
-        .map_err(|error| DebuggerError::Unrunnable(error.reason))?;
+        .map_err(DebuggerError::Unrunnable)?;
     let program = std::env::current_exe().map_err(DebuggerError::Program)?;
-    let launcher = Launcher::new(root.clone(), environment::of_tests(keeps_lang));
+    let launcher = Launcher::new(root.clone(), environment::for_tests(keeps_lang));
     let name = case.name.to_string();
     let builtin = helper_process::shell_command(&program);
     let reaper = helper_process::reaper_command(&program);
     let status = debug(debugger, case, &launcher, &builtin, &reaper)?;
     let line = format!("{name} ran in the debugger ({status}); there is no verdict.");
     Console::monochrome().line(&line);
-    Ok(0)
+    Ok(ExitCode::Success)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The history file of a run, and the configuration under which results are kept.
+//! The history file of a run, the configuration under which results are kept, and the ids of tests in it.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::Hasher;
@@ -17,6 +17,7 @@ use flotilla_scheduler::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats};
 
+use crate::runner::cli::given;
 use crate::runner::config::cache_directory;
 use crate::runner::config::settings::Settings;
 use crate::runner::session::recording::secrets;
@@ -171,7 +172,7 @@ impl LastRun {
         let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
         let names: BTreeSet<&str> = self
             .all()
-            .map(|id| Name::of(id).path)
+            .map(|id| IdParts::new(id).path)
             .chain(unfinished)
             .collect();
         names.into_iter().map(String::from).collect()
@@ -233,7 +234,7 @@ pub fn flaky_names(
     })?;
     Ok(tests
         .iter()
-        .map(|test| Name::of(&test.id).path.to_owned())
+        .map(|test| IdParts::new(&test.id).path.to_owned())
         .collect())
 }
 
@@ -315,48 +316,17 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
             .iter()
             .map(|word| format!(" {word}"))
             .collect::<String>();
-        match description.has_product {
-            true => format!("{} with {engine}{detected}", description.product()),
-            false => format!("{engine}{detected}"),
+        if description.has_product {
+            format!("{} with {engine}{detected}", description.product())
+        } else {
+            format!("{engine}{detected}")
         }
     };
     let mut text = descriptions.iter().map(one).collect::<Vec<_>>().join("; ");
-    let switches = [
-        (settings.isolates, "--isolates"),
-        (settings.gc_stress, "--gc-stress"),
-        (settings.random_gc_stress, "--random-gc-stress"),
-        (settings.no_harness, "--no-harness"),
-        (settings.worker, "--worker"),
-        (settings.expect_fail, "--expect-fail"),
-        (settings.check_deopts, "--check-deopts"),
-    ];
-    let switches = switches
-        .into_iter()
-        .filter_map(|(on, name)| on.then_some(name.to_owned()));
-    let prefix = settings
-        .command_prefix
-        .iter()
-        .filter(|prefix| !prefix.is_empty());
-    let prefix = prefix.map(|prefix| format!("--command-prefix={prefix}"));
     let secrets = secrets(settings);
-    let prefix = prefix.chain(
-        settings
-            .special_command
-            .iter()
-            .map(|words| format!("--special-command={words}")),
-    );
-    let typed = prefix
-        .chain(
-            settings
-                .extra_flags
-                .iter()
-                .chain(&settings.node_args)
-                .cloned(),
-        )
-        .map(|word| secrets.redact(&word));
-    for word in switches.chain(typed) {
+    for word in options_in_configuration(settings) {
         text.push(' ');
-        text.push_str(&word);
+        text.push_str(&secrets.redact(&word));
     }
     // The daemon accepts no longer texts.
     if text.len() > LONGEST_TEXT {
@@ -374,7 +344,7 @@ const DETAILS: [&str; 2] = ["strict", "mjs"];
 
 /// The parts of a stable identity such as `mjsunit/a.VariantProc-stress-0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Name<'a> {
+pub struct IdParts<'a> {
     /// `mjsunit/a`
     pub path: &'a str,
     pub variant: &'a str,
@@ -382,9 +352,9 @@ pub struct Name<'a> {
     pub more: &'a str,
 }
 
-impl<'a> Name<'a> {
+impl<'a> IdParts<'a> {
     /// Splits an identity.
-    pub fn of(id: &'a str) -> Self {
+    pub fn new(id: &'a str) -> Self {
         let Some((path, rest)) = id.rsplit_once(".VariantProc-") else {
             return Self {
                 path: id,
@@ -425,6 +395,28 @@ impl<'a> Name<'a> {
             None => self.variant.to_owned(),
         }
     }
+}
+
+/// Returns the options that change how a test runs, and so are part of a configuration's name.
+pub fn options_in_configuration(settings: &Settings) -> Vec<String> {
+    let mut words = given([
+        (settings.isolates, "--isolates"),
+        (settings.gc_stress, "--gc-stress"),
+        (settings.random_gc_stress, "--random-gc-stress"),
+        (settings.no_harness, "--no-harness"),
+        (settings.worker, "--worker"),
+        (settings.expect_fail, "--expect-fail"),
+        (settings.check_deopts, "--check-deopts"),
+    ]);
+    if let Some(prefix) = &settings.command_prefix
+        && !prefix.is_empty()
+    {
+        words.push(format!("--command-prefix={prefix}"));
+    }
+    if let Some(command) = &settings.special_command {
+        words.push(format!("--special-command={command}"));
+    }
+    [&words[..], &settings.extra_flags, &settings.node_args].concat()
 }
 
 #[cfg(test)]

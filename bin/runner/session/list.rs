@@ -64,7 +64,7 @@ struct NodeDetails<'a> {
 }
 
 impl<'a> NodeDetails<'a> {
-    fn of(case: &'a TestCase, process: &'a ProcessSetup) -> Self {
+    fn new(case: &'a TestCase, process: &'a ProcessSetup) -> Self {
         Self {
             serial: case.serial,
             flaky: case.marked_flaky.is_some(),
@@ -96,7 +96,7 @@ struct Judged<'a> {
 }
 
 impl<'a> Judged<'a> {
-    fn of(judge: &'a Judge) -> Self {
+    fn new(judge: &'a Judge) -> Self {
         let plain = |kind| Self {
             kind,
             ..Self::default()
@@ -188,12 +188,7 @@ pub struct Selected<'a> {
 pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let wanted = |listed: &Listed| {
-        let name = selected
-            .names
-            .any()
-            .then(|| tree.name_of(listed.id))
-            .flatten();
-        if name.is_some_and(|name| !selected.names.allow(&name.path(), &name.variation())) {
+        if !selected.names.allow_id(tree, listed.id) {
             return false;
         }
         let Some(keys) = selected.keys else {
@@ -331,10 +326,10 @@ fn line(case: &TestCase) -> ListedTest<'_> {
         of_node: case
             .process
             .as_deref()
-            .map(|process| NodeDetails::of(case, process)),
+            .map(|process| NodeDetails::new(case, process)),
         skipped: Skipped::No(false),
         id: &case.id,
-        judge: Some(Judged::of(&case.judge)),
+        judge: Some(Judged::new(&case.judge)),
         expected_file: case.expected_file.as_ref().map(Arg::relative),
         reason: case.expectation.reason.as_deref(),
         doubt: case.expectation.doubt.as_deref(),

@@ -1,4 +1,7 @@
-//! From the command line to an exit code.
+//! From a parsed command line to an exit code: selects the tests, and lists them, verifies them or runs them.
+//!
+//! [`main`] resolves the settings and creates a [`Session`], which opens the tree for each round and hands its tests to a
+//! [`Run`]. Until that has begun, [`Unstarted`] stands ready to write the reports if a signal or an error comes.
 
 pub mod debugger;
 pub mod history;
@@ -10,43 +13,42 @@ pub mod run;
 pub mod unstarted;
 
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Entry, RunHeader, StopReason};
+use flotilla_messages::{Cases, Entry, ExitCode, StopReason};
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
+use flotilla_report::Console;
 use flotilla_report::record::RecordStore;
-use flotilla_report::{Console, random_order};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{
-    Description, FilterFacts, Listings, NodeOptions, OpenError, Options, OwnRunnerError, Products,
-    TestFilter, TreeFeatures, Wanted,
+    Description, FilterFacts, OpenError, Options, OwnRunnerError, Products, TestFilter,
+    TreeFeatures, Wanted,
 };
+use history::{History, LastRun};
+use recording::{EventLogs, check_events};
+use rounds::{Deadline, Round, SelectedCases};
+use run::{Asked, Run};
+use unstarted::Unstarted;
 
-use self::history::{History, LastRun};
-use self::recording::{EventLogs, check_events};
-use self::rounds::{Deadline, Round, SelectedCases};
-use self::run::{Asked, Run};
-use self::unstarted::Unstarted;
 use crate::runner::cli::selection::{self, PrintedNames};
 use crate::runner::cli::{Cli, node};
 use crate::runner::commands::{self, verify};
-use crate::runner::config::executors::CacheMode;
 use crate::runner::config::settings::{self, ListFormat, OnMissing, Settings};
-use crate::runner::config::{self, RunnerConfig, Sources};
+use crate::runner::config::{self};
 use crate::runner::error::AppError;
+use crate::runner::linux::{self, Request};
 use crate::runner::tree::git::Git;
-use crate::runner::tree::left_out::{self, Lacking, LeftOut};
+use crate::runner::tree::left_out::{self, Lacking};
 use crate::runner::tree::root::TreeRoot;
 use crate::runner::tree::{self, describe, open, options_of_run};
 
 /// Runs the command line. Returns the exit code.
-pub fn main(mut cli: Cli) -> u8 {
+pub fn main(mut cli: Cli) -> ExitCode {
     let shell = cli.settings.shell.clone();
     let logs = match EventLogs::new(cli.control.events.as_deref()) {
         Ok(logs) => logs,
-        Err(error) => return fail(&run::Error::from(error).into()),
+        Err(error) => return fail(&error.into()),
     };
     let runs_tests = !cli.lists() && !cli.shows_peers && cli.special.debugger.is_none();
     let mut unstarted = Unstarted::new(&cli, logs);
@@ -58,7 +60,9 @@ pub fn main(mut cli: Cli) -> u8 {
     match result.map_err(|error| error.explained(shell.as_deref())) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
-        Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
+        Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
+            ExitCode::Success
+        }
         Err(error) => {
             let code = fail(&error);
             for place in list
@@ -76,7 +80,7 @@ pub fn main(mut cli: Cli) -> u8 {
 }
 
 /// Prints an error, and returns its exit code.
-fn fail(error: &AppError) -> u8 {
+fn fail(error: &AppError) -> ExitCode {
     let hint = if is_about_thread_limit(&error.to_string()) {
         THREAD_LIMIT
     } else {
@@ -92,7 +96,7 @@ fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Sett
     unstarted.enter(&root);
     let notes = cli.node.notes(&cli.settings, &root);
     let has_two_orders = cli.settings.no_sorting && cli.shuffle.is_some();
-    let settings = settings(cli, &root)?;
+    let settings = config::resolve(cli, &root)?;
     let root = tree::tree_root(&root, cli, &settings)?;
     unstarted.configure(&settings, &root);
     if has_two_orders {
@@ -115,7 +119,7 @@ fn execute(
     mut settings: Settings,
     root: &TreeRoot,
     unstarted: &Unstarted,
-) -> Result<u8, AppError> {
+) -> Result<ExitCode, AppError> {
     if cli.verifies {
         check_verifiable(cli)?;
     }
@@ -143,154 +147,255 @@ fn execute(
     if cli.legacy.download_data || cli.legacy.download_data_only {
         left_out::report_missing_data(root, &settings);
         if cli.legacy.download_data_only {
-            return Ok(0);
+            return Ok(ExitCode::Success);
         }
     }
     let chosen = Chosen::read(cli, &settings, root)?;
     if chosen.rerun.as_ref().is_some_and(LastRun::is_empty) {
         Console::monochrome().line(NOTHING_FAILED);
-        return Ok(0);
+        return Ok(ExitCode::Success);
     }
     let deadline = Deadline::after(settings.total_timeout_sec);
-    let only = Round::only(deadline);
+    let purpose = purpose(cli, &mut settings, root, unstarted)?;
+    let session = Session {
+        cli,
+        settings,
+        root,
+        chosen,
+        purpose,
+    };
+    let signals = match &session.purpose {
+        Purpose::Run(signals, _) if cli.control.until_fail => signals,
+        _ => {
+            return session.round(Round {
+                number: 1,
+                deadline,
+            });
+        }
+    };
+    // A signal may come when the reports of a round are written already.
+    let interrupted = || signals.reason().map(|reason| unstarted.interrupted(reason));
+    rounds::until_fail(deadline, interrupted, |round| match session.round(round) {
+        // The time ran out while the tests of a further round were listed, so none of them ran.
+        Err(AppError::Open(_)) if !round.is_first() && deadline.is_over() => Ok(ExitCode::Usage),
+        result => result,
+    })
+}
+
+/// Decides what happens with the selected tests, checks what that needs, and begins to catch signals.
+fn purpose(
+    cli: &Cli,
+    settings: &mut Settings,
+    root: &TreeRoot,
+    unstarted: &Unstarted,
+) -> Result<Purpose, AppError> {
+    let plain_watch = || InterruptWatch::start(interrupt_exit_code).map_err(AppError::Signals);
     if let Some(value) = &cli.special.debugger {
         if settings.sandbox {
             return Err(debugger::DebuggerError::Sandbox.into());
         }
-        let debugger = debugger::words(value)?;
-        let signals = InterruptWatch::start(interrupt_exit_code)?;
-        return once(
-            cli,
-            &settings,
-            root,
-            &chosen,
-            only,
-            &Purpose::Debug(debugger, signals),
-        );
+        return Ok(Purpose::Debug(debugger::words(value)?, plain_watch()?));
     }
     if cli.lists() || cli.shows_peers {
-        InterruptWatch::start(interrupt_exit_code)?.arm();
-        return once(cli, &settings, root, &chosen, only, &Purpose::Look);
+        plain_watch()?.arm();
+        return Ok(Purpose::Look);
     }
-    if let Some(path) = settings
-        .write_expectations
-        .as_ref()
-        .filter(|path| !may_be_plain_list(path))
+    if let Some(path) = &settings.write_expectations
+        && !may_be_plain_list(path)
     {
         return Err(AppError::NoListName(path.clone()));
     }
     if let Some(path) = &cli.control.events {
-        check_events(path, &left_out::test_root(root, &settings))
+        check_events(path, &left_out::test_root(root, settings))
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
-    node::prepare_temp_dir(&mut settings, root)?;
-    let interrupted = unstarted.clone();
-    let signals = InterruptWatch::start(move |reason| interrupted.interrupted(reason))?;
-    let run = Purpose::Run(signals.clone(), unstarted.logs());
+    node::prepare_temp_dir(settings, root)?;
     if cli.control.until_fail {
-        settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(1));
-        // A signal may come when the reports of a round are written already.
-        let interrupted = || signals.reason().map(|reason| unstarted.interrupted(reason));
-        let round = |round: Round| match once(cli, &settings, root, &chosen, round, &run) {
-            // The time was over while the tests of another round were listed.
-            Err(AppError::Open(_)) if round.number > 1 && deadline.is_over() => Ok(NO_TESTS),
-            result => result,
+        settings.exit_after_n_failures.get_or_insert(1);
+    }
+    let interrupted = unstarted.clone();
+    let signals = InterruptWatch::start(move |reason| interrupted.interrupted(reason))
+        .map_err(AppError::Signals)?;
+    Ok(Purpose::Run(signals, unstarted.logs()))
+}
+
+/// What is the same in all rounds of a command.
+struct Session<'a> {
+    cli: &'a Cli,
+    settings: Settings,
+    root: &'a TreeRoot,
+    chosen: Chosen,
+    purpose: Purpose,
+}
+
+impl Session<'_> {
+    /// Lists the tests, or runs them once. Each round opens the tree again, so that it has its own seed and sees what
+    /// changed meanwhile.
+    fn round(&self, round: Round) -> Result<ExitCode, AppError> {
+        let Self {
+            cli,
+            root,
+            ref settings,
+            ref purpose,
+            ..
+        } = *self;
+        let is_run = matches!(purpose, Purpose::Run(..));
+        if let Purpose::Run(signals, _) | Purpose::Debug(_, signals) = purpose {
+            signals.arm();
+        }
+        if is_run {
+            reporters::discard_old(settings, &cli.control, root);
+        }
+
+        let mut options = options_of_run(cli, settings, root)?;
+        let selection =
+            selection::selection(&options, &cli.choosing.filter, self.chosen.rerun.is_some());
+        let mut names = PrintedNames::new(&options.tests);
+        let tree = self.open_tree(&mut options, round)?;
+        // The history is read while the suites are listed.
+        let history = if is_run && !settings.no_history {
+            History::open(&tree, root, settings)
+        } else {
+            None
         };
-        rounds::until_fail(deadline, interrupted, round)
-    } else {
-        once(cli, &settings, root, &chosen, only, &run)
+        self.find_tests(&tree, &mut names, round)?;
+        let rerun = self
+            .chosen
+            .rerun
+            .as_ref()
+            .map(|last| rounds::in_tree(last, &tree));
+
+        if cli.shows_peers {
+            return self.show_peers(&tree);
+        }
+        let runnable = |names| self.runnable_cases(&tree, &options, names, rerun.as_ref());
+        match purpose {
+            Purpose::Look => {
+                let keys = rerun.as_ref().map(LastRun::keys);
+                look(
+                    cli,
+                    &tree,
+                    &options,
+                    list::Selected {
+                        keys: keys.as_ref(),
+                        names: &names,
+                    },
+                )
+            }
+            Purpose::Debug(debugger, signals) => {
+                let cases = runnable(names)?;
+                signals.leave_interrupts();
+                Ok(debugger::run(debugger, root, &*cases, tree.keeps_lang())?)
+            }
+            Purpose::Run(signals, logs) => {
+                let cases = runnable(names)?;
+                let settings = &run::with_quiet(settings, &tree, round.is_first());
+                let run = Run {
+                    cli,
+                    settings,
+                    root,
+                    options: &options,
+                    tree: &tree,
+                    cases,
+                    selection,
+                    round,
+                    history,
+                };
+                actix_rt::System::new().block_on(run.execute(signals.clone(), logs))
+            }
+        }
+    }
+
+    /// Completes the options by what was chosen for all rounds, and opens the tree for each build.
+    fn open_tree(&self, options: &mut Options, round: Round) -> Result<Arc<Products>, AppError> {
+        let Self {
+            cli,
+            chosen,
+            settings,
+            ..
+        } = self;
+        let choices = cli.builds.choose(settings, self.root)?;
+        options.tests = PrintedNames::selectors(&options.tests);
+        options.filters.clone_from(&chosen.filters);
+        options.facts = Arc::clone(&chosen.facts);
+        // The names of an earlier run's tests are known, so that no other suite is read.
+        options.recalled = chosen
+            .rerun
+            .as_ref()
+            .map(LastRun::names)
+            .unwrap_or_default();
+        options.listings.end = round.deadline.end();
+        options.node.known_flaky.clone_from(&chosen.flaky);
+
+        let mut tree = open(&choices, options, cli.special.repeats(settings.random_seed))?;
+        if let Some(seed) = selection::seed(cli.shuffle, tree::random_seed().unsigned_abs()) {
+            tree = tree.shuffled(seed);
+        }
+        if round.is_first() {
+            left_out::before_run(&tree, &cli.tests);
+        }
+        Ok(Arc::new(tree))
+    }
+
+    /// Finds the tests of the suites, checks that TESTS name some of them, and says what is left out.
+    fn find_tests(
+        &self,
+        tree: &Products,
+        names: &mut PrintedNames,
+        round: Round,
+    ) -> Result<(), AppError> {
+        tree.find_tests()
+            .map_err(|error| AppError::Unreadable(error.to_string()))?;
+        let lacking = left_out::lacking_data(tree, self.root, &self.settings);
+        all_match(tree, names, &lacking, round.is_first())?;
+        if round.is_first() {
+            left_out::needs_data(&lacking, self.cli.lists())?;
+            left_out::skipped_by_name(tree);
+        }
+        Ok(())
+    }
+
+    /// Returns the tests to run: those in the named variants, and with `rerun` only those that it has.
+    fn runnable_cases(
+        &self,
+        tree: &Arc<Products>,
+        options: &Options,
+        names: PrintedNames,
+        rerun: Option<&LastRun>,
+    ) -> Result<Arc<dyn Cases>, AppError> {
+        let cli = self.cli;
+        let mut cases = in_named_variants(tree, names);
+        if let Some(last) = rerun {
+            let is_whole =
+                cli.tests.is_empty() && options.shard.is_none() && !cli.choosing.narrows();
+            cases = rounds::only_last(cases, last, is_whole.then_some(&**tree))
+                .ok_or(OpenError::NothingFailed)?;
+        }
+        check_runnable(cli, tree)?;
+        Ok(cases)
+    }
+
+    fn show_peers(&self, tree: &Products) -> Result<ExitCode, AppError> {
+        linux::show_peers(&Request {
+            home: self.cli.home.clone(),
+            settings: &self.settings,
+            tree,
+            root: self.root,
+            program: &std::env::current_exe().map_err(AppError::Program)?,
+            slots: run::local_slots(&self.settings)?,
+            writes_expected: false,
+        })
     }
 }
 
 /// What happens with the selected tests.
 enum Purpose {
-    /// They are listed or printed.
+    /// The tests are listed or printed.
     Look,
-    /// They run, with these logs. Until they do, the watch ends the program at a signal.
+    /// The tests run, with these logs. Until they do, the watch ends the program at a signal.
     Run(InterruptWatch, EventLogs),
     /// The only one runs in the debugger of these words. Signals end the program; SIGINT only until the debugger runs.
     Debug(Vec<String>, InterruptWatch),
-}
-
-/// The settings: those of the command line (taken out of `cli`), merged with the environment and `runner.toml`.
-pub fn settings(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
-    settings_with(cli, root, &|text| notice!("runner: {text}"))
-}
-
-/// The same, with a function for what the user should be told.
-pub fn settings_with(
-    cli: &mut Cli,
-    root: &Path,
-    tell: &dyn Fn(String),
-) -> Result<Settings, AppError> {
-    let sources = Sources {
-        root,
-        root_given: cli.root.is_some(),
-        untrusted: cli.untrusted_tree,
-        user_directory: config::user_directory(),
-        file: !cli.no_config,
-        profile: cli.profile.as_deref(),
-        variables: std::env::vars_os().collect(),
-        options: std::mem::take(&mut cli.settings),
-    };
-    let RunnerConfig {
-        mut settings,
-        warnings,
-        from_tree,
-        asks_for_sandbox,
-    } = config::load(sources)?;
-    cli.asks_for_sandbox = asks_for_sandbox;
-    if !from_tree.is_empty() {
-        tell(format!(
-            "the tree's runner.toml sets {}",
-            from_tree.join(", ")
-        ));
-    }
-    for warning in warnings {
-        tell(format!("warning: {warning}"));
-    }
-    if cli.quickcheck {
-        // V8 9.2 standard_runner: --quickcheck.
-        settings.no_variants = false;
-        settings.exhaustive_variants = false;
-        settings.variants = Some("stress,default".into());
-        settings.slow_tests = Some(settings::Filter::Skip);
-        settings.pass_fail_tests = Some(settings::Filter::Skip);
-    }
-    if let Some(variants) = cli.legacy.variants() {
-        settings.no_variants = false;
-        settings.exhaustive_variants = false;
-        settings.variants = Some(variants);
-    }
-    node::complete(&mut settings, root);
-    if cli.special.is_stress() {
-        settings.exit_after_n_failures = settings.exit_after_n_failures.or(Some(0));
-    }
-    let launch = settings.launch.get_or_insert_default();
-    let remote = settings.remote.get_or_insert_default();
-    cli.elsewhere.apply(launch, remote);
-    cli.elsewhere
-        .warnings(launch, remote)
-        .into_iter()
-        .for_each(tell);
-    settings.no_network &= !cli.elsewhere.names_any();
-    if let Some(remote) = settings
-        .remote
-        .as_mut()
-        .filter(|_| cli.control.until_fail || cli.special.is_stress())
-    {
-        // These tests are meant to run again.
-        remote.cache = Some(CacheMode::Off);
-    }
-    if cli.special.no_capture {
-        settings.jobs = Some(1);
-        settings.local_jobs = None;
-        settings.network = false;
-        settings.no_network = true;
-        settings.peer = Vec::new();
-    }
-    settings.command_prefix = cli.special.command_prefix(root, settings.command_prefix)?;
-    Ok(settings)
 }
 
 /// Fails if one of TESTS or of `--exclude` names no test, or nothing is left to run.
@@ -328,15 +433,15 @@ fn all_match(
         let names = unmatched.into_iter().map(|one| one.selector).collect();
         return Err(AppError::UnknownTests { message, names });
     }
-    for text in idle.iter().filter(|_| first) {
-        notice!("runner: warning: --exclude '{text}' has no effect: none of its tests is selected");
+    if first {
+        for text in idle {
+            notice!(
+                "runner: warning: --exclude '{text}' has no effect: none of its tests is selected"
+            );
+        }
     }
     let without_variant = names.resolve(tree);
-    let is_selected = |id| {
-        tree.name_of(id)
-            .is_none_or(|name| names.allow(&name.path(), &name.variation()))
-    };
-    tree.check_any_left(&is_selected)?;
+    tree.check_any_left(&|id| names.allow_id(tree, id))?;
     match without_variant {
         Some(name) => Err(AppError::Unmatched(format!(
             "no test matches '{name}': it does not run in this variant"
@@ -352,10 +457,7 @@ fn in_named_variants(tree: &Arc<Products>, names: PrintedNames) -> Arc<dyn Cases
         return cases;
     }
     let tree = Arc::clone(tree);
-    let runs = move |entry: &Entry| {
-        tree.name_of(entry.id)
-            .is_none_or(|name| names.allow(&name.path(), &name.variation()))
-    };
+    let runs = move |entry: &Entry| names.allow_id(&tree, entry.id);
     Arc::new(SelectedCases {
         cases,
         runs: Box::new(runs),
@@ -415,149 +517,6 @@ impl Chosen {
     }
 }
 
-/// Lists the tests, or runs them once. Each round opens the tree again, so that it has its own seed and sees what
-/// changed meanwhile.
-fn once(
-    cli: &Cli,
-    settings: &Settings,
-    root: &TreeRoot,
-    chosen: &Chosen,
-    round: Round,
-    purpose: &Purpose,
-) -> Result<u8, AppError> {
-    let first = round.number == 1;
-    if let Purpose::Run(signals, _) | Purpose::Debug(_, signals) = purpose {
-        signals.arm();
-    }
-    if matches!(purpose, Purpose::Run(..)) {
-        reporters::discard_old(settings, &cli.control, root);
-    }
-    let options = options_of_run(cli, settings, root)?;
-    let selection = selection::selection(&options, &cli.choosing.filter, chosen.rerun.is_some());
-    let mut printed_names = PrintedNames::of(&options.tests);
-    let choices = cli.builds.choose(settings, root)?;
-    let rerun = chosen.rerun.as_ref();
-    let options = Options {
-        tests: PrintedNames::selectors(&options.tests),
-        filters: chosen.filters.clone(),
-        facts: Arc::clone(&chosen.facts),
-        // The names of an earlier run's tests are known, so that no other suite is read.
-        recalled: rerun.map(LastRun::names).unwrap_or_default(),
-        listings: Listings {
-            end: round.deadline.end(),
-            ..options.listings.clone()
-        },
-        node: NodeOptions {
-            known_flaky: chosen.flaky.clone(),
-            ..options.node.clone()
-        },
-        ..options
-    };
-    let tree = open(
-        &choices,
-        &options,
-        cli.special.repeats(settings.random_seed),
-    )?;
-    let tree = Arc::new(
-        match selection::seed(cli.shuffle, tree::random_seed().unsigned_abs()) {
-            Some(seed) => tree.shuffled(seed),
-            None => tree,
-        },
-    );
-    if first {
-        left_out::before_run(&tree, &cli.tests);
-    }
-    // The history is read while the suites are listed.
-    let keeps_history = matches!(purpose, Purpose::Run(..)) && !settings.no_history;
-    let history = keeps_history
-        .then(|| History::open(&tree, root, settings))
-        .flatten();
-    tree.find_tests()
-        .map_err(|error| AppError::Unreadable(error.to_string()))?;
-    let lacking = left_out::lacking_data(&tree, root, settings);
-    all_match(&tree, &mut printed_names, &lacking, first)?;
-    if first {
-        left_out::needs_data(&lacking, cli.lists())?;
-        left_out::skipped_by_name(&tree);
-    }
-    let rerun = rerun.map(|last| rounds::in_tree(last, &tree));
-    if cli.shows_peers {
-        return Ok(run::show_peers(settings, &tree, root, cli.home.clone())?);
-    }
-    if matches!(purpose, Purpose::Look) {
-        let keys = rerun.as_ref().map(LastRun::keys);
-        return look(
-            cli,
-            &tree,
-            &options,
-            list::Selected {
-                keys: keys.as_ref(),
-                names: &printed_names,
-            },
-        );
-    }
-    let mut cases = in_named_variants(&tree, printed_names);
-    if let Some(last) = &rerun {
-        let is_whole = cli.tests.is_empty() && options.shard.is_none() && !cli.choosing.narrows();
-        cases = rounds::only_last(cases, last, is_whole.then_some(&*tree))
-            .ok_or(OpenError::NothingFailed)?;
-    }
-    check_runnable(cli, &tree)?;
-    let (signals, logs) = match purpose {
-        Purpose::Run(signals, logs) => (signals.clone(), logs),
-        Purpose::Debug(debugger, signals) => {
-            signals.leave_interrupts();
-            return Ok(debugger::run(debugger, root, &*cases, tree.keeps_lang())?);
-        }
-        // Done above.
-        Purpose::Look => return Ok(0),
-    };
-    let settings = &run::with_quiet(settings, &tree, first);
-    Ok(run::run(Run {
-        selection,
-        omissions: left_out::omissions(&tree, settings),
-        header: begin_round(cli, &tree, first),
-        first,
-        tree: &tree,
-        cases,
-        root,
-        settings,
-        control: &cli.control,
-        special: &cli.special,
-        verbose: cli.verbose,
-        kept: cli.test262.keep_compiled.as_deref().map(absolute),
-        conformance: cli.test262.conformance.as_deref(),
-        home: cli.home.clone(),
-        total_timeout: round.deadline.left(),
-        signals,
-        history,
-        logs,
-        shard: options.shard,
-        warm: options.warm,
-        framework: options.framework,
-        left_out: Some(Box::new(LeftOut {
-            tree: Arc::clone(&tree),
-            coverage_dir: options.coverage_dir,
-        })),
-        rerun: cli.rerun.clone(),
-    })?)
-}
-
-/// Prints what comes before the tests of a round, and returns its header.
-fn begin_round(cli: &Cli, tree: &Products, first: bool) -> RunHeader {
-    if first {
-        run::warn_of_seeds(tree);
-    } else if let Some(seed) = tree.shuffle() {
-        Console::monochrome().line(&random_order(seed));
-    }
-    let asked = Asked {
-        rules: cli.verbose || cli.report,
-        forecast: cli.report && first,
-        unused: cli.warn_unused && first,
-    };
-    run::header(tree, asked)
-}
-
 /// Fails if tests are chosen in a way that the tree's own runner does not know, or if it must not be asked.
 fn check_verifiable(cli: &Cli) -> Result<(), AppError> {
     if cli.untrusted_tree {
@@ -582,18 +541,13 @@ fn check_runnable(cli: &Cli, tree: &Products) -> Result<(), AppError> {
     Ok(tree.check_engines()?)
 }
 
-/// Returns the absolute form of a path, or the path as it is if the current directory is gone.
-fn absolute(path: &Path) -> PathBuf {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
-}
-
 /// Verifies or lists the tests. Returns the exit code.
 fn look(
     cli: &Cli,
     tree: &Products,
     options: &Options,
     selected: list::Selected<'_>,
-) -> Result<u8, AppError> {
+) -> Result<ExitCode, AppError> {
     if cli.verifies {
         if selected.names.any() {
             return Err(AppError::NotVerifiable(
@@ -604,7 +558,7 @@ fn look(
     }
     print(cli, tree, selected).map_err(AppError::List)?;
     Ok(if tree.gaps().refused.is_empty() {
-        0
+        ExitCode::Success
     } else {
         left_out::REFUSED
     })
@@ -627,8 +581,6 @@ fn print(cli: &Cli, tree: &Products, selected: list::Selected<'_>) -> io::Result
     }
 }
 
-/// The exit code of a run without tests.
-const NO_TESTS: u8 = 2;
 const NOTHING_FAILED: &str = "No tests to rerun: none failed when they last ran.";
 
 /// The tests that failed, were flaky or did not run the last time; an error if no earlier run of this configuration is
@@ -658,10 +610,10 @@ fn last_run(
 }
 
 /// Returns the exit code of a command that this signal ends.
-pub fn interrupt_exit_code(reason: StopReason) -> u8 {
+pub fn interrupt_exit_code(reason: StopReason) -> ExitCode {
     if reason == StopReason::Interrupted {
-        3
+        ExitCode::Interrupted
     } else {
-        4
+        ExitCode::Terminated
     }
 }

@@ -74,7 +74,7 @@ impl EventLogs {
             .as_ref()
             .map(|path| files.lasting_log(path, opened))
             .transpose()?;
-        let (file, mut record_fault) =
+        let (file, mut why_unrecorded) =
             match store.as_ref().map(|store| store.create(true)).transpose() {
                 Ok(file) => (file, None),
                 Err(error) => (None, Some(format!("this run is not recorded: {error}"))),
@@ -91,7 +91,7 @@ impl EventLogs {
             (Ok(writer), _) => writer,
             (Err(error), Some(path)) => return Err(ReportError::new(path, error)),
             (Err(error), None) => {
-                record_fault = Some(format!(
+                why_unrecorded = Some(format!(
                     "this run is not recorded: cannot start a thread: {error}"
                 ));
                 None
@@ -100,7 +100,7 @@ impl EventLogs {
         Ok(Recording {
             writer,
             record,
-            record_fault,
+            why_unrecorded,
             has_events: path.is_some(),
         })
     }
@@ -122,22 +122,23 @@ pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     {
         return Err("--events only overwrites event logs; name another file, or remove it first");
     }
-    match path
+    if path
         .to_str()
         .is_some_and(|name| !name.contains('/') && has_suite(suites, name))
     {
-        true => Err("it is a suite, and --events needs a file name"),
-        false => Ok(()),
+        Err("it is a suite, and --events needs a file name")
+    } else {
+        Ok(())
     }
 }
 
 /// The log of a run in progress.
 #[derive(Default)]
 pub struct Recording {
-    /// Its writer, unless it would go nowhere.
+    /// The log's writer, unless it would go nowhere.
     pub writer: Option<LogWriter>,
     /// Why the run has no whole record. That never fails it.
-    pub record_fault: Option<String>,
+    pub why_unrecorded: Option<String>,
     record: Option<(RecordStore, u64)>,
     has_events: bool,
 }
@@ -170,7 +171,7 @@ impl Recording {
             return !self.has_events;
         };
         if let Some(error) = record {
-            self.record_fault = Some(format!("the record of this run is incomplete: {error}"));
+            self.why_unrecorded = Some(format!("the record of this run is incomplete: {error}"));
         }
         events
             .inspect(|error| notice!("runner: cannot write the event log: {error}"))

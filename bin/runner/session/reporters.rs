@@ -1,4 +1,4 @@
-//! Creates the reporters of a run.
+//! Chooses and creates the reporters of a run, of a replay, and of a run that could not begin.
 
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -11,11 +11,11 @@ use flotilla_os::interrupts::Interrupts;
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,
-    Expectations, Explain, Flakiness, Github, GithubStep, Header, Json, Junit, Keep, OldList,
-    Plain, Regenerate, Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule,
-    Scorer, ShownOutput, Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
+    Expectations, Explain, Flakiness, Github, GithubStep, Header, Json, Junit, OldList, Plain,
+    Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput,
+    Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
-use flotilla_suites::{Products, Repeats as Repeating, Scoring, proposed};
+use flotilla_suites::{Products, Repeats as Repeating, proposed};
 
 use crate::runner::cli::modes::{Control, Special};
 use crate::runner::config::settings::{Progress, Settings, ShowOutput};
@@ -23,128 +23,272 @@ use crate::runner::config::settings::{Progress, Settings, ShowOutput};
 /// The number of failures that are shown in full on a terminal, unless --show-output is given.
 const MAX_ON_TERMINAL: usize = 30;
 
-/// Standard output, in colour if the settings and the terminal allow it.
-pub fn console(settings: &Settings) -> Console {
-    Console::new(settings.color.unwrap_or_default())
+/// A list of reporters that is being put together. They see each event in the order in which they were added.
+pub struct Reporters<'a> {
+    /// The settings that choose the reporters.
+    pub settings: &'a Settings,
+    /// The options for further reports.
+    pub control: &'a Control,
+    /// What reporters need to show failures.
+    pub context: &'a Context,
+    /// The tests of the run.
+    pub cases: Arc<dyn Cases>,
+    /// The files of the reports.
+    pub files: &'a mut ReportFiles,
+    /// The reporters so far.
+    pub list: Vec<Box<dyn Reporter>>,
 }
 
-/// Standard output for the chosen style of progress.
-fn console_of_style(settings: &Settings) -> Console {
-    match settings.progress {
-        Some(Progress::Mono | Progress::Tap) => Console::monochrome(),
-        Some(Progress::Color) => Console::colored(settings.color.unwrap_or_default()),
-        _ => console(settings),
+impl Reporters<'_> {
+    /// Adds any reporter.
+    pub fn add(&mut self, reporter: impl Reporter + 'static) {
+        self.list.push(Box::new(reporter));
     }
-}
 
-/// The reporter of the first lines, if they are shown.
-pub fn of_header(settings: &Settings, shown: bool) -> Vec<Box<dyn Reporter>> {
-    // TAP begins with its version.
-    if shown && settings.progress != Some(Progress::Tap) {
-        vec![Box::new(Header::new(console(settings), settings.quiet))]
-    } else {
-        Vec::new()
+    /// Returns standard output, in colour if the settings and the terminal allow it.
+    pub fn console(&self) -> Console {
+        Console::new(self.settings.color.unwrap_or_default())
     }
-}
 
-/// The reporters of repeated runs and of `--regenerate-expected-files`.
-pub fn of_special_runs(
-    settings: &Settings,
-    special: &Special,
-    repeats: Repeating,
-    context: &Context,
-    files: &ReportFiles,
-) -> Vec<Box<dyn Reporter>> {
-    let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
-    if repeats.is_several() {
-        reporters.push(Box::new(Repeats::new(console(settings), repeats)));
-    }
-    if special.regenerate_expected_files {
-        reporters.push(Box::new(Regenerate::new(
-            console(settings),
-            context.clone(),
-            settings.test_root.clone(),
-            files,
-        )));
-    }
-    reporters
-}
-
-/// The logs that V8's own runner has since 12.0: those named by options and, with `by_default`, the others as well,
-/// beside the JSON results.
-///
-/// # Errors
-/// [`ReportError`] if a log cannot be written.
-pub fn of_logs(
-    settings: &Settings,
-    control: &Control,
-    by_default: bool,
-    files: &mut ReportFiles,
-) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
-    let beside = |name: &str| {
-        let results = settings.json_test_results.as_ref().filter(|_| by_default)?;
-        // No log is written beside a special file such as /dev/stdout.
-        let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
-        let log = results.with_file_name(name);
-        // The user has not named this file, so a link in its place may have come with the tree.
-        if log.is_symlink() {
-            notice!(
-                "runner: warning: {} is not written: it is a symbolic link",
-                log.display()
-            );
-            return None;
+    /// Returns standard output as the chosen style of progress wants it.
+    fn console_of_style(&self) -> Console {
+        match self.settings.progress {
+            Some(Progress::Mono | Progress::Tap) => Console::monochrome(),
+            Some(Progress::Color) => Console::colored(self.settings.color.unwrap_or_default()),
+            _ => self.console(),
         }
-        (!is_special).then_some(log)
-    };
-    let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
-    if let Some(path) = control
-        .log_test_schedule
-        .clone()
-        .or_else(|| beside("test_schedule.log"))
-    {
-        reporters.push(Box::new(Schedule::new(files.log(&path, false)?)));
     }
-    // V8 does not write this log if psutil is not installed.
-    let memory = control.log_system_memory.clone();
-    if let Some(path) =
-        memory.or_else(|| beside("memory_stats.log").filter(|_| SystemMemory::is_known()))
-    {
-        let started = SystemMemory::start(files.log(&path, false)?);
-        reporters.push(Box::new(
-            started.map_err(|source| ReportError::new(&path, source))?,
+
+    /// Adds the first lines.
+    pub fn add_header(&mut self) {
+        // TAP begins with its version.
+        if self.settings.progress != Some(Progress::Tap) {
+            self.add(Header::new(self.console(), self.settings.quiet));
+        }
+    }
+
+    /// Adds the reporters that show the run while it goes on.
+    pub fn add_progress(&mut self, special: &Special, verbose: bool) {
+        let Self {
+            settings, context, ..
+        } = *self;
+        if settings.explain {
+            self.add(Explain::new(self.console(), Arc::clone(&self.cases)));
+        }
+        if verbose {
+            self.add(Commands::new(
+                self.console(),
+                context.clone(),
+                Arc::clone(&self.cases),
+            ));
+        }
+        let style = self.style(special, verbose);
+        if special.no_capture {
+            self.add(WithoutOutput(style));
+        } else {
+            self.list.push(style);
+        }
+        if settings.time {
+            let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
+            self.add(Times::new(self.console(), context.clone(), cutoff));
+        }
+    }
+
+    fn style(&self, special: &Special, verbose: bool) -> Box<dyn Reporter> {
+        let out = self.console_of_style();
+        let context = self.context.clone();
+        if shows_bar(self.settings, special, verbose) {
+            return Box::new(Bar::new(out, context));
+        }
+        let default = if special.no_capture {
+            Progress::Verbose
+        } else {
+            Progress::Plain
+        };
+        match self.settings.progress.unwrap_or(default) {
+            Progress::Bar | Progress::Plain | Progress::Deopts => {
+                Box::new(Plain::new(out, context))
+            }
+            Progress::None => Box::new(Plain::new(out, context).without_progress()),
+            Progress::Mono | Progress::Color => Box::new(Compact::new(out, context)),
+            Progress::Tap => Box::new(Tap::new(out)),
+            Progress::Dots | Progress::Actions => Box::new(Dots::new(out, context)),
+            Progress::Verbose => Box::new(Verbose::new(out, context, false)),
+            Progress::Ci => Box::new(Verbose::new(out, context, true)),
+            Progress::Stream => {
+                Box::new(Stream::new(out, self.settings.show_output.map(|_| context)))
+            }
+        }
+    }
+
+    /// Adds the counts of each test's runs, if tests run several times.
+    pub fn add_repeats(&mut self, repeats: Repeating) {
+        if repeats.is_several() {
+            self.add(Repeats::new(self.console(), repeats));
+        }
+    }
+
+    /// Adds the scores, which also go to the file of `--conformance`.
+    pub fn add_conformance(&mut self, scorer: Scorer, file: Option<ReportFile>) {
+        self.add(Conformance::new(self.console(), file, scorer));
+    }
+
+    /// Adds the reporter for GitHub Actions, if the run is part of a job there or has `-p actions`.
+    pub fn add_github(&mut self) {
+        let mut step = match GithubStep::current() {
+            Some(step) if !self.settings.no_github => step,
+            _ if self.settings.progress == Some(Progress::Actions) => GithubStep {
+                summary: None,
+                workspace: Some(self.context.root.to_path_buf()),
+            },
+            _ => return,
+        };
+        if self.control.until_fail {
+            // There may be thousands of rounds.
+            step.summary = None;
+        }
+        self.add(Github::new(
+            self.console(),
+            self.context.clone(),
+            step,
+            self.files,
         ));
     }
-    Ok(reporters)
+
+    /// Adds the last lines. `rerun` tells how to run the failed tests again.
+    pub fn add_ending(&mut self, repeats: Repeating, rerun: Option<Rerun>) {
+        // The failures of repeated tests are summed up by another reporter.
+        let lists_failures = !repeats.is_several();
+        self.add(Ending::new(
+            self.console_of_style(),
+            Arc::clone(&self.cases),
+            lists_failures,
+            rerun,
+        ));
+    }
+
+    /// Adds the reporters that write files, as far as these can be written. Returns why the others cannot: that is
+    /// better known before the run than after it.
+    pub fn add_files(&mut self) -> Vec<ReportError> {
+        let Self {
+            settings,
+            control,
+            context,
+            ..
+        } = *self;
+        let cases = Arc::clone(&self.cases);
+        let mut results = Vec::new();
+        if let Some(path) = &settings.json_test_results {
+            let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
+            let json = |file| Json::new(file, context.clone(), Arc::clone(&cases), cutoff);
+            results.push(self.files.file(path).map(|file| self.add(json(file))));
+        }
+        if let Some(path) = &control.flakiness_results {
+            results.push(
+                self.files
+                    .file(path)
+                    .map(|file| self.add(Flakiness::new(file))),
+            );
+        }
+        if let Some(path) = &control.ci_test_completion {
+            results.push(
+                self.files
+                    .log(path, true)
+                    .map(|log| self.add(Completion::new(log))),
+            );
+        }
+        if let Some(path) = &settings.logfile {
+            results.push(
+                self.files
+                    .log(path, false)
+                    .map(|log| self.add(Tap::to_file(log))),
+            );
+        }
+        if let Some(path) = &settings.junitout {
+            let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
+            let junit = |file| Junit::new(file, name, context.clone(), cases);
+            results.push(self.files.file(path).map(|file| self.add(junit(file))));
+        }
+        results.into_iter().filter_map(Result::err).collect()
+    }
+
+    /// Adds the reporter of `--write-expectations`.
+    ///
+    /// # Errors
+    /// The file cannot be written, or is also one of `--expectations` and no plain list.
+    pub fn add_expectations(&mut self, tree: &Arc<Products>) -> Result<(), ReportError> {
+        let Some(path) = &self.settings.write_expectations else {
+            return Ok(());
+        };
+        let index = known_list(path, self.settings, &self.context.root, tree)?;
+        let old = match index {
+            Some(_) => OldList::Updated(
+                flotilla_os::read(path).map_err(|source| ReportError::new(path, source))?,
+            ),
+            None => OldList::replaced(path, self.context),
+        };
+        let searched = Arc::clone(tree);
+        let find = Box::new(move |tests: &_| searched.listed_tests(index, tests));
+        let file = self.files.file(path)?;
+        self.add(Expectations::new(
+            file,
+            old,
+            find,
+            Arc::<Products>::clone(tree),
+        ));
+        Ok(())
+    }
+
+    /// Adds the logs that V8's own runner has since 12.0: those named by options and, with `by_default`, the others as
+    /// well, beside the JSON results.
+    ///
+    /// # Errors
+    /// A log cannot be written.
+    pub fn add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {
+        let results = self.settings.json_test_results.as_deref();
+        let beside = |name| {
+            if by_default {
+                log_beside(results?, name)
+            } else {
+                None
+            }
+        };
+        if let Some(path) = self
+            .control
+            .log_test_schedule
+            .clone()
+            .or_else(|| beside("test_schedule.log"))
+        {
+            let log = self.files.log(&path, false)?;
+            self.add(Schedule::new(log));
+        }
+        let mut memory = self.control.log_system_memory.clone();
+        // V8 does not write this log if psutil is not installed.
+        if memory.is_none() && by_default && SystemMemory::is_known() {
+            memory = beside("memory_stats.log");
+        }
+        if let Some(path) = memory {
+            let started = SystemMemory::start(self.files.log(&path, false)?);
+            self.add(started.map_err(|source| ReportError::new(&path, source))?);
+        }
+        Ok(())
+    }
 }
 
-/// The reporter that counts passed tests by their labels, if they have any.
-///
-/// # Errors
-/// [`ReportError`] if the file of `--conformance` cannot be written.
-pub fn of_test262(
-    settings: &Settings,
-    tree: &Arc<Products>,
-    root: &ReadRoot,
-    file: Option<&Path>,
-    files: &mut ReportFiles,
-) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    let Some(scoring) = tree.scoring() else {
-        return Ok(None);
-    };
-    let file = file
-        .map(|path| files.file(path).inspect(ReportFile::discard_old))
-        .transpose()?;
-    let tree = Arc::clone(tree);
-    let lookup = Box::new(move |id| tree.labels(id));
-    let scorer = match scoring {
-        Scoring::ByModule => Scorer::by_module(lookup),
-        Scoring::ByFeature => Scorer::new(lookup, proposed_features(root)),
-    };
-    Ok(Some(Box::new(Conformance::new(
-        console(settings),
-        file,
-        scorer,
-    ))))
+/// Returns the path of a log beside the JSON results, unless it must not be written there.
+fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
+    let log = results.with_file_name(name);
+    // The user has not named this file, so a link in its place may have come with the tree.
+    if log.is_symlink() {
+        notice!(
+            "runner: warning: {} is not written: it is a symbolic link",
+            log.display()
+        );
+        return None;
+    }
+    // No log is written beside a special file such as /dev/stdout.
+    let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
+    (!is_special).then_some(log)
 }
 
 /// The features that are only proposed, in the checkout of test262 at `root`.
@@ -178,70 +322,6 @@ pub fn keys(settings: &Settings, special: &Special, verbose: bool) -> TypedKeys 
     }
 }
 
-/// The reporters that show the run during it.
-pub fn of_console(
-    settings: &Settings,
-    special: &Special,
-    verbose: bool,
-    context: &Context,
-    cases: Arc<dyn Cases>,
-) -> Vec<Box<dyn Reporter>> {
-    let console = || console(settings);
-    let mut reporters: Vec<Box<dyn Reporter>> = Vec::new();
-    if settings.explain {
-        reporters.push(Box::new(Explain::new(console(), Arc::clone(&cases))));
-    }
-    if verbose {
-        reporters.push(Box::new(Commands::new(console(), context.clone(), cases)));
-    }
-    let context = || context.clone();
-    let default = if special.no_capture {
-        Progress::Verbose
-    } else {
-        Progress::Plain
-    };
-    let out = console_of_style(settings);
-    let style: Box<dyn Reporter> = match settings.progress.unwrap_or(default) {
-        _ if shows_bar(settings, special, verbose) => Box::new(Bar::new(out, context())),
-        Progress::Bar | Progress::Plain | Progress::Deopts => Box::new(Plain::new(out, context())),
-        Progress::None => Box::new(Plain::new(out, context()).without_progress()),
-        Progress::Mono | Progress::Color => Box::new(Compact::new(out, context())),
-        Progress::Tap => Box::new(Tap::new(out)),
-        Progress::Dots | Progress::Actions => Box::new(Dots::new(out, context())),
-        Progress::Verbose => Box::new(Verbose::new(out, context(), false)),
-        Progress::Ci => Box::new(Verbose::new(out, context(), true)),
-        Progress::Stream => Box::new(Stream::new(out, settings.show_output.map(|_| context()))),
-    };
-    reporters.push(if special.no_capture {
-        Box::new(WithoutOutput(style))
-    } else {
-        style
-    });
-    if settings.time {
-        let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
-        reporters.push(Box::new(Times::new(console(), context(), cutoff)));
-    }
-    reporters
-}
-
-/// The reporter of `--keep-compiled`.
-///
-/// # Errors
-/// [`ReportError`] if its directory cannot be created.
-pub fn of_kept(
-    settings: &Settings,
-    context: &Context,
-) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    let Some(dir) = &context.kept else {
-        return Ok(None);
-    };
-    Ok(Some(Box::new(Keep::new(
-        console(settings),
-        context.clone(),
-        dir.clone(),
-    )?)))
-}
-
 /// Whose output is shown, and how many failures in full.
 pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported) {
     let shown = settings.show_output.unwrap_or(ShowOutput::Failed);
@@ -249,94 +329,11 @@ pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported)
     let most = if limited { MAX_ON_TERMINAL } else { usize::MAX };
     (
         ShownOutput {
-            failed: shown.of_failed(),
-            passed: shown.of_passed(),
+            failed: shown.includes_failed(),
+            passed: shown.includes_passed(),
         },
         Reported::new(repeats.is_several(), most),
     )
-}
-
-/// The reporter for GitHub Actions, if the run is part of a job there or has `-p actions`.
-pub fn of_github(
-    settings: &Settings,
-    control: &Control,
-    context: &Context,
-    files: &ReportFiles,
-) -> Option<Box<dyn Reporter>> {
-    let asked = (settings.progress == Some(Progress::Actions)).then(|| GithubStep {
-        summary: None,
-        workspace: Some(context.root.to_path_buf()),
-    });
-    let mut step = GithubStep::current()
-        .filter(|_| !settings.no_github)
-        .or(asked)?;
-    // There may be thousands of rounds.
-    step.summary = step.summary.filter(|_| !control.until_fail);
-    Some(Box::new(Github::new(
-        console(settings),
-        context.clone(),
-        step,
-        files,
-    )))
-}
-
-/// The reporter of the last lines. `repeats` tells whether failures are summed up by another reporter; `rerun` tells
-/// how to run the failed tests again.
-pub fn of_ending(
-    settings: &Settings,
-    repeats: Repeating,
-    cases: Arc<dyn Cases>,
-    rerun: Option<Rerun>,
-) -> Box<dyn Reporter> {
-    Box::new(Ending::new(
-        console_of_style(settings),
-        cases,
-        !repeats.is_several(),
-        rerun,
-    ))
-}
-
-/// The reporters that write files, each of them or why its file cannot be written: that is better known before the run
-/// than after it.
-pub fn of_files(
-    settings: &Settings,
-    control: &Control,
-    context: &Context,
-    cases: &Arc<dyn Cases>,
-    files: &mut ReportFiles,
-) -> Vec<Result<Box<dyn Reporter>, ReportError>> {
-    fn boxed(reporter: impl Reporter + 'static) -> Box<dyn Reporter> {
-        Box::new(reporter)
-    }
-    let mut reporters = Vec::new();
-    let context = || context.clone();
-    let cases = || Arc::clone(cases);
-    if let Some(path) = &settings.json_test_results {
-        let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
-        reporters.push(
-            files
-                .file(path)
-                .map(|file| boxed(Json::new(file, context(), cases(), cutoff))),
-        );
-    }
-    if let Some(path) = &control.flakiness_results {
-        reporters.push(files.file(path).map(Flakiness::new).map(boxed));
-    }
-    if let Some(path) = &control.ci_test_completion {
-        reporters.push(files.log(path, true).map(Completion::new).map(boxed));
-    }
-    if let Some(path) = &settings.logfile {
-        reporters.push(files.log(path, false).map(Tap::to_file).map(boxed));
-    }
-    if let Some(path) = &settings.junitout {
-        let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
-        reporters.push(
-            files
-                .file(path)
-                .map(|file| boxed(Junit::new(file, name, context(), cases()))),
-        );
-    }
-    reporters
 }
 
 /// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
@@ -367,36 +364,6 @@ pub fn reserve_list(settings: &Settings, files: &mut ReportFiles) {
         // A list that cannot be written is in no danger.
         let _ = files.file(list);
     }
-}
-
-/// The reporter that writes `--write-expectations`.
-///
-/// # Errors
-/// [`ReportError`] if the file cannot be written, or is also one of `--expectations` and no plain list.
-pub fn of_expectations(
-    settings: &Settings,
-    context: &Context,
-    tree: &Arc<Products>,
-    files: &mut ReportFiles,
-) -> Result<Option<Box<dyn Reporter>>, ReportError> {
-    let Some(path) = &settings.write_expectations else {
-        return Ok(None);
-    };
-    let index = known_list(path, settings, &context.root, tree)?;
-    let old = match index {
-        Some(_) => OldList::Updated(
-            flotilla_os::read(path).map_err(|source| ReportError::new(path, source))?,
-        ),
-        None => OldList::replaced(path, context),
-    };
-    let (tree, cases) = (Arc::clone(tree), Arc::clone(tree));
-    let find = Box::new(move |tests: &_| tree.listed_tests(index, tests));
-    Ok(Some(Box::new(Expectations::new(
-        files.file(path)?,
-        old,
-        find,
-        cases,
-    ))))
 }
 
 /// Waits for a request to end the program.
@@ -433,29 +400,33 @@ fn known_list(
     let Some(index) = settings.expectations.iter().position(is_same) else {
         return Ok(None);
     };
-    match tree.is_plain_list(index) {
-        true => Ok(Some(index)),
-        false => Err(ReportError::OtherForm(path.to_owned())),
+    if tree.is_plain_list(index) {
+        Ok(Some(index))
+    } else {
+        Err(ReportError::OtherForm(path.to_owned()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runner::session::unstarted::NoCases;
 
     fn logs(results: &Path, by_default: bool) -> usize {
         let settings = Settings {
             json_test_results: Some(results.to_owned()),
             ..Settings::default()
         };
-        of_logs(
-            &settings,
-            &Control::default(),
-            by_default,
-            &mut ReportFiles::default(),
-        )
-        .unwrap()
-        .len()
+        let mut reporters = Reporters {
+            settings: &settings,
+            control: &Control::default(),
+            context: &Context::default(),
+            cases: Arc::new(NoCases),
+            files: &mut ReportFiles::default(),
+            list: Vec::new(),
+        };
+        reporters.add_logs(by_default).unwrap();
+        reporters.list.len()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `--rerun-failed` and `--until-fail`: running only what failed, and running until something fails.
+//! `--rerun-failed` and `--until-fail`: running only what failed, and running in rounds until something fails.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
+    CaseId, Cases, Entry, EventKind, ExitCode, SkippedTest, TestCase, TestName, Unrunnable,
+    history_key,
 };
 use flotilla_report::Console;
+use flotilla_report::format::counted;
 use flotilla_report::record::RunReader;
 use flotilla_suites::Products;
 
 use crate::runner::error::AppError;
-use crate::runner::session::history::{LastRun, Name};
+use crate::runner::session::history::{IdParts, LastRun};
 
 /// Some of a run's tests.
 pub struct SelectedCases {
@@ -63,7 +65,7 @@ pub fn only_last(
             last.failed
                 .iter()
                 .filter(|id| !is_present(id))
-                .map(|id| Name::of(id))
+                .map(|id| IdParts::new(id))
                 .collect(),
             tree,
         );
@@ -79,7 +81,7 @@ pub fn only_last(
 }
 
 /// Says why these failed tests do not run again.
-fn warn_of_missing(missing: Vec<Name<'_>>, tree: &Products) {
+fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
     if missing.is_empty() {
         return;
     }
@@ -101,7 +103,7 @@ fn warn_of_missing(missing: Vec<Name<'_>>, tree: &Products) {
     for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
         notice!("runner: warning: {path} failed last time, but is no longer among the tests");
     }
-    let needed: BTreeSet<String> = unselected.iter().map(Name::plain_variant).collect();
+    let needed: BTreeSet<String> = unselected.iter().map(IdParts::plain_variant).collect();
     let all = selected
         .into_iter()
         .chain(needed)
@@ -127,15 +129,16 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
         .filter_map(|listed| tree.stable_id(listed.id))
         .collect();
     let exact: HashSet<&String> = ids.iter().collect();
-    let by_name: BTreeMap<Name<'_>, &String> = ids.iter().map(|id| (Name::of(id), id)).collect();
+    let by_name: BTreeMap<IdParts<'_>, &String> =
+        ids.iter().map(|id| (IdParts::new(id), id)).collect();
     let current = |id: &String| {
         exact
             .get(id)
-            .or_else(|| by_name.get(&Name::of(id)))
+            .or_else(|| by_name.get(&IdParts::new(id)))
             .map_or_else(|| id.clone(), |id| (*id).clone())
     };
     let was_under_way = |id: &&String| {
-        let name = Name::of(id);
+        let name = IdParts::new(id);
         last.unfinished
             .contains(&(name.path.to_owned(), name.plain_variant()))
     };
@@ -166,8 +169,12 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
     let mut under_way = BTreeSet::new();
     for event in reader.by_ref() {
         match event?.kind {
-            EventKind::Placed(placement) => under_way.extend([placement.test]),
-            EventKind::Started { test, .. } => under_way.extend([test]),
+            EventKind::Placed(placement) => {
+                under_way.insert(placement.test);
+            }
+            EventKind::Started { test, .. } => {
+                under_way.insert(test);
+            }
             EventKind::Finished(report) | EventKind::Rerun(report) => {
                 under_way.remove(&report.test);
                 if !report.as_expected || report.flaky() {
@@ -175,6 +182,7 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
                 }
             }
             EventKind::RunFinished(end) => {
+                // The last lines give ids to the tests that did not run. What remains is known only by name.
                 under_way.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
                 names_all =
@@ -265,12 +273,9 @@ pub struct Round {
 }
 
 impl Round {
-    /// Creates the only round.
-    pub fn only(deadline: Deadline) -> Self {
-        Self {
-            number: 1,
-            deadline,
-        }
+    /// Whether this is the first round, or the only one.
+    pub fn is_first(self) -> bool {
+        self.number == 1
     }
 }
 
@@ -281,40 +286,32 @@ impl Round {
 /// A round fails with an error.
 pub fn until_fail<E>(
     deadline: Deadline,
-    interrupted: impl Fn() -> Option<u8>,
-    mut round: impl FnMut(Round) -> Result<u8, E>,
-) -> Result<u8, E> {
+    interrupted: impl Fn() -> Option<ExitCode>,
+    mut round: impl FnMut(Round) -> Result<ExitCode, E>,
+) -> Result<ExitCode, E> {
     let mut console = Console::monochrome();
     for number in 1_u64.. {
         console.line(&format!("Round {number}:"));
-        let code = round(Round { number, deadline })?;
-        // Code 2 means that no test ran: the last round may have been too short for one.
-        let too_late = deadline.is_over() && code == 2 && number > 1;
-        let code = if code == 0 || too_late {
-            interrupted().unwrap_or(0)
-        } else {
-            code
-        };
-        if code != 0 || deadline.is_over() {
-            let rounds = if number == 1 {
-                "1 round".to_owned()
-            } else {
-                format!("{number} rounds")
-            };
-            let end = match code {
-                0 => "no unexpected outcome before --total-timeout-sec was over",
-                1 if deadline.is_over() => {
-                    "the last one failed, or --total-timeout-sec cut off the first one"
-                }
-                1 => "the last one failed",
-                2 => "there were no tests to run",
-                _ => "interrupted",
-            };
-            console.line(&format!("{rounds}: {end}."));
-            return Ok(code);
+        let mut code = round(Round { number, deadline })?;
+        // The last round may have been too short for any test to run, which is no failure.
+        let was_too_short = code == ExitCode::Usage && number > 1 && deadline.is_over();
+        if code == ExitCode::Success || was_too_short {
+            code = interrupted().unwrap_or(ExitCode::Success);
         }
+        let end = match code {
+            ExitCode::Success if !deadline.is_over() => continue,
+            ExitCode::Success => "no unexpected outcome before --total-timeout-sec was over",
+            ExitCode::Failed if deadline.is_over() => {
+                "the last one failed, or --total-timeout-sec cut off the first one"
+            }
+            ExitCode::Failed => "the last one failed",
+            ExitCode::Usage => "there were no tests to run",
+            _ => "interrupted",
+        };
+        console.line(&format!("{}: {end}.", counted(number, "round")));
+        return Ok(code);
     }
-    Ok(0)
+    Ok(ExitCode::Success)
 }
 
 #[cfg(test)]
@@ -356,17 +353,21 @@ mod tests {
             || None,
             |round| {
                 played.push(round.number);
-                Ok(u8::from(round.number == 3))
+                Ok(u8::from(round.number == 3).into())
             },
         );
-        assert_eq!((code.unwrap(), played), (1, vec![1, 2, 3]));
+        assert_eq!((code.unwrap(), played), (ExitCode::Failed, vec![1, 2, 3]));
     }
 
     #[test]
     fn a_signal_between_two_rounds_ends_them() {
         assert_eq!(
-            until_fail::<()>(Deadline::after(None), || Some(3), |_| Ok(0)),
-            Ok(3)
+            until_fail::<()>(
+                Deadline::after(None),
+                || Some(ExitCode::Interrupted),
+                |_| Ok(ExitCode::Success)
+            ),
+            Ok(ExitCode::Interrupted)
         );
     }
 
@@ -374,8 +375,12 @@ mod tests {
     fn rounds_end_with_the_time_and_a_last_round_without_a_test_is_not_a_failure() {
         assert_eq!(Deadline::after(Some(0)).left(), None);
         for (code, all) in [(0, 0), (2, 2), (1, 1)] {
-            let ended =
-                until_fail::<()>(Deadline(Some(Instant::now())), || None, |_| Ok(code)).unwrap();
+            let ended = until_fail::<()>(
+                Deadline(Some(Instant::now())),
+                || None,
+                |_| Ok(ExitCode::from(code)),
+            )
+            .unwrap();
             assert_eq!(ended, all);
         }
         let until = |last: u8| {
@@ -388,10 +393,17 @@ mod tests {
                     while number == 2 && !deadline.is_over() {
                         std::thread::yield_now();
                     }
-                    Ok(if number == 2 { last } else { 0 })
+                    Ok(if number == 2 {
+                        last.into()
+                    } else {
+                        ExitCode::Success
+                    })
                 },
             )
         };
-        assert_eq!((until(2).unwrap(), until(0).unwrap()), (0, 0));
+        assert_eq!(
+            [until(2).unwrap(), until(0).unwrap()],
+            [ExitCode::Success; 2]
+        );
     }
 }

@@ -1,151 +1,106 @@
-//! Runs the tests: connects the tree with the actors, the peers and the reporters.
+//! One run of the selected tests: connects the tree with the actors, the peers, the reporters, the history and the record.
 
 use std::ffi::OsString;
-use std::io;
 use std::num::{NonZeroU64, NonZeroUsize};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
-use flotilla_actors::{RunError, RunOptions, StopSource, drive};
+use flotilla_actors::{RunOptions, StopSource, drive};
 use flotilla_messages::{
-    BuildHeader, Cases, Event, EventKind, ExecSettings, Forecast, Omission, OutputViewer, Program,
+    BuildHeader, Cases, Event, EventKind, ExecSettings, ExitCode, Forecast, OutputViewer, Program,
     Reporter, Rounds, RunHeader, Warmth,
 };
 use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::machine::allow_open_files;
 use flotilla_report::record::{Encoder, LogWriter, RunInfo};
-use flotilla_report::{Context, FailedFiles, PassOn, ReportError, ReportFiles, Rerun};
+use flotilla_report::{
+    Console, Context, FailedFiles, Keep, PassOn, Regenerate, ReportError, ReportFile, ReportFiles,
+    Rerun, Scorer, random_order,
+};
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
 use flotilla_suites::{
-    Conventions, Description, Framework, Products, Repeats, Scoring, Shard, Warming, has_suite,
+    Conventions, Description, Options, Products, Repeats, Scoring, Shard, Warming, has_suite,
 };
 
 use crate::helper_process;
-use crate::runner::cli::modes::{ChangingInputs, Control, Flaky, Special};
-use crate::runner::cli::node;
+use crate::runner::cli::modes::{ChangingInputs, Flaky};
+use crate::runner::cli::{Cli, node};
 use crate::runner::config::cache_directory;
-use crate::runner::config::executors::{CacheMode, Executors};
 use crate::runner::config::settings::{Confirm, Progress, Settings};
-use crate::runner::linux::network::{Network, NoPeers, Request};
-use crate::runner::linux::{peers_command, sandbox};
+use crate::runner::error::AppError;
+use crate::runner::linux::{self, Network, Request};
 use crate::runner::session::history::{self, History, programs};
 use crate::runner::session::recording::{self, EventLogs, TreeFacts};
-use crate::runner::session::reporters;
+use crate::runner::session::reporters::{self, Reporters};
+use crate::runner::session::rounds::Round;
 use crate::runner::tree::environment::{self, library_path};
+use crate::runner::tree::left_out::{self, LeftOut};
 use crate::runner::tree::root::TreeRoot;
 
 /// The default number of unexpected outcomes that ends a run, as in V8.
 pub const MAX_FAILURES: u64 = 100;
 /// The default number of failed tests above which none is rerun, as in V8.
 const MAX_RERUN: u64 = 100;
-/// The exit code if a report could not be written.
-pub const LOST_REPORT: u8 = 5;
 
-/// Why a run could not start or broke off.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The path of this program is unknown. It is also the built-in shell and the reaper.
-    #[error("cannot find the path of this program: {0}")]
-    Program(io::Error),
-    /// A report cannot be written.
-    #[error(transparent)]
-    Report(#[from] ReportError),
-    /// Not even one test at a time can run.
-    #[error(transparent)]
-    Jobs(#[from] TooFewDescriptors),
-    /// No tests may run on this machine (`--local-jobs=0`), and no peer can be used.
-    #[error("cannot run tests with --local-jobs=0: {0}")]
-    Nowhere(String),
-    /// The settings of ssh, Slurm or Remote Execution cannot be followed.
-    #[error("{0}")]
-    Executors(String),
-    /// The tests cannot be confined.
-    #[error("cannot use --sandbox: {0}")]
-    Sandbox(String),
-    /// The actors failed.
-    #[error(transparent)]
-    Run(#[from] RunError),
-}
-
-impl Error {
-    /// The exit code: 2 if other options may help, else 5.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Self::Report(_) | Self::Nowhere(_) | Self::Executors(_) => 2,
-            Self::Program(_) | Self::Jobs(_) | Self::Sandbox(_) | Self::Run(_) => 5,
-        }
-    }
-}
-
-/// A run: its tests and its options.
+/// A run that is about to start.
 pub struct Run<'a> {
-    /// The data for the first lines.
-    pub header: RunHeader,
-    /// Whether this is the first round of `--until-fail`, or the only one. Others do not print these lines.
-    pub first: bool,
+    /// The command line.
+    pub cli: &'a Cli,
+    /// The settings, merged with those of the environment and the files.
+    pub settings: &'a Settings,
+    /// The root of the tree.
+    pub root: &'a TreeRoot,
+    /// The options with which the tree was opened.
+    pub options: &'a Options,
     /// The opened trees, one for each build.
     pub tree: &'a Arc<Products>,
     /// The tests to run: all of `tree`, or some of them.
     pub cases: Arc<dyn Cases>,
-    /// The root of the tree.
-    pub root: &'a TreeRoot,
-    /// The options that `runner.toml` may hold as well.
-    pub settings: &'a Settings,
-    /// The options for repeated rounds and further reports, which only the command line has.
-    pub control: &'a Control,
-    /// The options for special runs.
-    pub special: &'a Special,
-    /// Whether to print each command.
-    pub verbose: bool,
-    /// The directory in which to keep the files that are assembled for tests (`--keep-compiled`).
-    pub kept: Option<PathBuf>,
-    /// The file for the number of tests that passed, by area and edition (`--conformance`).
-    pub conformance: Option<&'a Path>,
-    /// The directory with this machine's identity, if `--home` names one.
-    pub home: Option<PathBuf>,
-    /// The time after which the run ends.
-    pub total_timeout: Option<Duration>,
-    /// What handles signals until the run does.
-    pub signals: InterruptWatch,
+    /// What chose them, apart from the shard.
+    pub selection: String,
+    /// Which round of its command the run is.
+    pub round: Round,
     /// The history, unless none is kept.
     pub history: Option<History>,
-    /// Where the event log goes.
-    pub logs: &'a EventLogs,
-    /// The shard that `cases` belongs to.
-    pub shard: Option<Shard>,
-    /// How tests run in warm engines, if they do.
-    pub warm: Option<Warming>,
-    /// The runner of V8 whose behaviour is followed.
-    pub framework: Framework,
-    /// Prints what did not run, before the summary.
-    pub left_out: Option<Box<dyn Reporter>>,
-    /// What it leaves out, and so cannot pass.
-    pub omissions: Vec<Omission>,
-    /// What chose the tests, apart from the shard.
-    pub selection: String,
-    /// How to run the failed tests again.
-    pub rerun: Option<Rerun>,
 }
 
-/// Runs the tests, on this machine and on peers. Returns the exit code.
-///
-/// # Errors
-/// [`Error`] if the run could not start or broke off.
-pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
-    let program = std::env::current_exe().map_err(Error::Program)?;
-    let context = context(&run, &program);
-    let jobs = jobs(run.settings)?;
-    run.rerun = run.rerun.filter(|_| run.history.is_some());
-    actix_rt::System::new().block_on(async {
-        let Run { settings, tree, root, .. } = run;
-        let writes_expected = run.special.regenerate_expected_files;
-        let executors = executors(settings, root, &program)?;
-        let cache =
-            settings.remote.as_ref().and_then(|remote| remote.cache).filter(|_| executors.gateway.is_some());
-        if cache.is_some_and(|it| it != CacheMode::Off)
+impl Run<'_> {
+    /// Runs the tests, on this machine and on others. `signals` handles signals until the actors do.
+    ///
+    /// # Errors
+    /// The run could not start, or broke off.
+    pub async fn execute(
+        self,
+        signals: InterruptWatch,
+        logs: &EventLogs,
+    ) -> Result<ExitCode, AppError> {
+        let Self {
+            cli,
+            settings,
+            root,
+            tree,
+            ..
+        } = self;
+        let header = begin_round(&self);
+        let program = &std::env::current_exe().map_err(AppError::Program)?;
+        let context = context(&self, program);
+        let slots = local_slots(settings)?;
+        let writes_expected = cli.special.regenerate_expected_files;
+
+        // Where the tests run.
+        let request = Request {
+            home: cli.home.clone(),
+            settings,
+            tree,
+            root,
+            slots,
+            writes_expected,
+            program,
+        };
+        let mut network = Network::new(&request)?;
+        if network.uses_cache(settings)
             && tree.follows(Conventions::NEW_SEED_EACH_RUN)
             && settings.random_seed.unwrap_or(0) == 0
         {
@@ -153,96 +108,179 @@ pub fn run(mut run: Run<'_>) -> Result<u8, Error> {
                 "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
             );
         }
-        let request =
-            Request { home: run.home.take(), settings, tree, root, jobs, writes_expected, executors };
-        let sandbox = match settings.sandbox {
-            true => Some(sandbox::options(root, tree, &program).await.map_err(Error::Sandbox)?),
-            false => None,
+        let sandbox = if settings.sandbox {
+            Some(linux::sandbox_options(root, tree, program).await?)
+        } else {
+            None
         };
-        let mut network = find_peers(request, run.history.as_ref()).await?;
-        let mut options = RunOptions { sandbox, ..options(&mut run, &context, &program, jobs, &mut network) };
+        network.join(&request, self.history.as_ref()).await?;
+
+        // Who hears of them. The log comes after the reporters that write the files of failed tests, which it names.
         let mut files = ReportFiles::for_tree(root);
-        let mut reporters = all_reporters(&mut run, &context, &mut files)?;
-        let store = run.history.as_ref().filter(|_| !settings.no_record).map(History::store);
-        let mut recording = run.logs.start(store, &mut files, &|| encoder(&run, &context, jobs))?;
-        // After the reporters that write the files of failed tests, which the log names.
+        let mut reporters = self.reporters(&context, &mut files)?;
+        let store = if settings.no_record {
+            None
+        } else {
+            self.history.as_ref().map(History::store)
+        };
+        let mut recording = logs.start(store, &mut files, &|| encoder(&self, &context, slots))?;
         reporters.extend(recording.writer.as_ref().map(LogWriter::reporter));
         reporters.extend(network.progress(root));
-        if let Some(peers) = &mut options.peers {
-            peers.inputs.withheld.extend(own_outputs(&files));
-            // The reports of an earlier run were there when the inputs were chosen.
-            peers.inputs.chosen.retain(|place| files.paths().all(|report| report != root.join(place)));
-        }
+        network.withhold_outputs(&files, root);
+
         // Without a reader, a run that writes nothing else is of no use to anybody.
-        let only_shows = files.is_empty() && context.kept.is_none() && !run.special.regenerate_expected_files;
-        let signals = run.signals;
-        let stop =
-            StopSource::Signals { with_reader: only_shows, caught: Box::new(move || signals.disarm()) };
-        let result = drive(options, run.cases, reporters, stop).await;
-        if let (Err(error), Some(writer)) = (&result, &recording.writer) {
+        let only_shows = files.is_empty() && context.kept.is_none() && !writes_expected;
+        let stop = StopSource::Signals {
+            with_reader: only_shows,
+            caught: Box::new(move || signals.disarm()),
+        };
+        let options = RunOptions {
+            sandbox,
+            ..options(&self, header, &context, program, slots, &mut network)
+        };
+        let result = drive(options, self.cases, reporters, stop).await;
+        if let Err(error) = &result
+            && let Some(writer) = &recording.writer
+        {
             writer.break_off(error.to_string());
         }
+
         let all_written = files.finish(reporters::interrupted()).await;
-        let kept = run.history.map(|history| (history.configuration().to_owned(), history.close()));
-        let is_history_sound = kept.as_ref().is_none_or(|(_, kept)| kept.notices.is_empty());
-        network.close(kept.map(|(configuration, kept)| (configuration, kept.durations))).await;
+        let is_history_sound = close_history(self.history, network).await;
         let all_logged = recording.finish().await;
-        // They share a directory and a disk: one message is enough.
-        if let Some(fault) = recording.record_fault.filter(|_| is_history_sound) {
-            notice!("runner: {fault}");
+        // The history and the record share a directory and a disk, so one message is enough.
+        if is_history_sound && let Some(why) = recording.why_unrecorded {
+            notice!("runner: {why}");
         }
         if result.is_err() {
             // Actors that have not started yet would start while the system shuts down, and panic.
             actix_rt::task::yield_now().await;
         }
         let code = result?.conclusion().exit_code;
-        Ok(if all_written && all_logged { code } else { LOST_REPORT })
-    })
-}
-
-/// Prints the executors that a run would use. Returns the exit code.
-///
-/// # Errors
-/// [`Error`] if such a run could not start.
-pub fn show_peers(
-    settings: &Settings,
-    tree: &Products,
-    root: &TreeRoot,
-    home: Option<PathBuf>,
-) -> Result<u8, Error> {
-    let executors = executors(
-        settings,
-        root,
-        &std::env::current_exe().map_err(Error::Program)?,
-    )?;
-    let request = Request {
-        home,
-        settings,
-        tree,
-        root,
-        jobs: jobs(settings)?,
-        writes_expected: false,
-        executors,
-    };
-    Ok(actix_rt::System::new()
-        .block_on(peers_command::show(request))
-        .unwrap_or(LOST_REPORT))
-}
-
-/// What a run writes, perhaps into the tree. As inputs, these would differ in each run, and the action cache would never hit.
-fn own_outputs(files: &ReportFiles) -> impl Iterator<Item = PathBuf> {
-    let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
-    files.paths().chain(streams).chain(cache_directory())
-}
-
-/// The workers and the gateway of a run.
-fn executors(settings: &Settings, root: &Path, program: &Path) -> Result<Executors, Error> {
-    if settings.no_network {
-        return Ok(Executors::default());
+        Ok(if all_written && all_logged {
+            code
+        } else {
+            ExitCode::Broken
+        })
     }
-    let launch = settings.launch.clone().unwrap_or_default();
-    let remote = settings.remote.clone().unwrap_or_default();
-    Executors::of(launch, remote, root, program).map_err(Error::Executors)
+
+    /// Returns how to run the failed tests again. Only the history can tell which they were.
+    fn rerun(&self) -> Option<Rerun> {
+        self.history.as_ref()?;
+        self.cli.rerun.clone()
+    }
+
+    /// Creates the reporters, in the order in which they see the events.
+    fn reporters(
+        &self,
+        context: &Context,
+        files: &mut ReportFiles,
+    ) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
+        let Self {
+            cli,
+            settings,
+            tree,
+            root,
+            ..
+        } = *self;
+        let writes_expected = cli.special.regenerate_expected_files;
+        let mut all = Reporters {
+            settings,
+            control: &cli.control,
+            context,
+            cases: Arc::clone(&self.cases),
+            files,
+            list: Vec::new(),
+        };
+        if self.round.is_first() {
+            all.add_header();
+        }
+        all.add_progress(&cli.special, cli.verbose);
+        if let Some(dir) = &context.kept {
+            all.add(Keep::new(all.console(), context.clone(), dir.clone())?);
+        }
+        all.add_repeats(tree.repeats());
+        if writes_expected {
+            all.add(Regenerate::new(
+                all.console(),
+                context.clone(),
+                settings.test_root.clone(),
+                all.files,
+            ));
+        }
+        if let Some(scorer) = scorer(tree, root) {
+            let path = cli.test262.conformance.as_ref();
+            let file = path.map(|path| all.files.file(path)).transpose()?;
+            all.add_conformance(scorer, file.inspect(ReportFile::discard_old));
+        }
+        all.add(LeftOut {
+            tree: Arc::clone(tree),
+            coverage_dir: self.options.coverage_dir.clone(),
+        });
+        if let Some(warming) = &self.options.warm {
+            all.add(WarmWatch(warming.clone()));
+        }
+        all.add_github();
+        // Nothing is printed after the summary but errors of files.
+        all.add_ending(tree.repeats(), self.rerun());
+        if let Some(error) = all.add_files().into_iter().next() {
+            return Err(error);
+        }
+        all.add_expectations(tree)?;
+        all.add_logs(tree.follows(Conventions::WRITES_LOGS))?;
+        // The history comes last, so that people do not wait for it.
+        if let Some(history) = &self.history {
+            all.list.push(history.recorder(
+                tree,
+                &self.cases,
+                self.round.is_first(),
+                writes_expected,
+            ));
+        }
+        Ok(all.list)
+    }
+}
+
+/// Waits until the history is written, and leaves the daemon with the run's durations. Returns false if the history had
+/// something to complain of.
+async fn close_history(history: Option<History>, network: Network) -> bool {
+    let Some(history) = history else {
+        network.close(None).await;
+        return true;
+    };
+    let configuration = history.configuration().to_owned();
+    let kept = history.close();
+    network.close(Some((configuration, kept.durations))).await;
+    kept.notices.is_empty()
+}
+
+/// Prints what comes before the tests of a round, and returns its header.
+fn begin_round(run: &Run<'_>) -> RunHeader {
+    let Run {
+        cli, tree, round, ..
+    } = *run;
+    if round.is_first() {
+        warn_of_seeds(tree);
+    } else if let Some(seed) = tree.shuffle() {
+        Console::monochrome().line(&random_order(seed));
+    }
+    let asked = Asked {
+        rules: cli.verbose || cli.report,
+        forecast: cli.report && round.is_first(),
+        unused: cli.warn_unused && round.is_first(),
+    };
+    header(tree, asked)
+}
+
+/// Returns what counts passed tests by their labels, if they have any.
+fn scorer(tree: &Arc<Products>, root: &ReadRoot) -> Option<Scorer> {
+    let scoring = tree.scoring()?;
+    let tree = Arc::clone(tree);
+    let lookup = Box::new(move |id| tree.labels(id));
+    Some(match scoring {
+        Scoring::ByModule => Scorer::by_module(lookup),
+        Scoring::ByFeature => Scorer::new(lookup, reporters::proposed_features(root)),
+    })
 }
 
 /// The encoder of the run's event log.
@@ -256,7 +294,7 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
     let info = RunInfo {
         configuration: history::configuration(&tree.descriptions(), settings),
         jobs,
-        rerun: run.rerun.clone().map(Into::into),
+        rerun: run.rerun().map(Into::into),
         proposed_features: (tree.scoring() == Some(Scoring::ByFeature))
             .then(|| reporters::proposed_features(root)),
         by_module: tree.scoring() == Some(Scoring::ByModule),
@@ -278,51 +316,24 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
     }
 }
 
-/// Looks for peers, and exchanges durations with this machine's daemon.
-async fn find_peers(request: Request<'_>, history: Option<&History>) -> Result<Network, Error> {
-    let jobs = request.jobs;
-    let network = Network::find(request).await;
-    if let Some(NoPeers {
-        reason,
-        is_expected: false,
-    }) = &network.why_no_daemons
-    {
-        notice!("runner: paired machines are not used: {reason}");
-    }
-    if let Some(NoPeers {
-        reason: why,
-        is_expected: false,
-    }) = &network.why_not
-    {
-        if jobs == 0 {
-            return Err(Error::Nowhere(why.clone()));
-        }
-        notice!("runner: all tests run on this machine: {why}");
-    }
-    if let Some(history) = history.filter(|_| network.has_daemon()) {
-        history.keep_durations();
-        network
-            .learn(&history.known(), history.configuration())
-            .await;
-    }
-    Ok(network)
-}
-
 /// The options of the actors that run the tests.
 fn options(
-    run: &mut Run<'_>,
+    run: &Run<'_>,
+    header: RunHeader,
     context: &Context,
     program: &Path,
     jobs: usize,
     network: &mut Network,
 ) -> RunOptions {
     let Run {
+        cli,
         tree,
         settings,
-        control,
-        special,
         ..
     } = *run;
+    let Cli {
+        control, special, ..
+    } = cli;
     let max_heavy = settings.max_heavy_tests.map_or(1, NonZeroUsize::get);
     let exec = ExecSettings {
         output_cap: match settings.max_output {
@@ -345,9 +356,10 @@ fn options(
         root: ReadRoot::clone(run.root),
         jobs,
         builtin: helper_process::shell_command(program),
-        env: match settings.sandbox {
-            true => environment::of_sandbox(&settings.env, tree.keeps_lang()),
-            false => environment::of_tests(tree.keeps_lang()),
+        env: if settings.sandbox {
+            environment::for_sandbox(&settings.env, tree.keeps_lang())
+        } else {
+            environment::for_tests(tree.keeps_lang())
         },
         permits: network.permits(exec.max_heavy.into()),
         exec,
@@ -372,15 +384,15 @@ fn options(
         },
         // With --until-fail, the total timeout is the regular end, once every test has run.
         timeout_fails: if control.until_fail {
-            run.first
+            run.round.is_first()
         } else {
             !tree.follows(Conventions::TOTAL_TIMEOUT_PASSES)
         },
-        omissions: std::mem::take(&mut run.omissions),
-        total_timeout: run.total_timeout,
+        omissions: left_out::omissions(tree, settings),
+        total_timeout: run.round.deadline.left(),
         unsorted: settings.no_sorting || tree.shuffle().is_some(),
         history: run.history.as_ref().map(History::known),
-        keys: reporters::keys(settings, special, run.verbose),
+        keys: reporters::keys(settings, special, cli.verbose),
         viewer: special
             .no_capture
             .then(|| Arc::new(PassOn::default()) as Arc<dyn OutputViewer>),
@@ -390,8 +402,8 @@ fn options(
         peers: network.peers.clone(),
         unusable_peers: std::mem::take(&mut network.unusable),
         header: RunHeader {
-            local_only: network.why_not.take().map(|why| why.reason),
-            ..std::mem::take(&mut run.header)
+            local_only: network.why_not.take().map(|why| why.to_string()),
+            ..header
         },
     }
 }
@@ -410,84 +422,12 @@ fn watch(run: &Run<'_>) -> WatchOptions {
     WatchOptions {
         engines: engines.filter(|engine| !may_be_built(engine)).collect(),
         library_path: library_path(run.root),
-        cache: cache_directory()
-            .filter(|_| !run.settings.no_history)
+        cache: run
+            .settings
+            .cache_directory()
             .map(|dir| dir.join("engines")),
         allow: run.settings.changing_inputs == Some(ChangingInputs::Allow),
     }
-}
-
-/// The reporters of a run, in the order in which they see its events.
-fn all_reporters(
-    run: &mut Run<'_>,
-    context: &Context,
-    files: &mut ReportFiles,
-) -> Result<Vec<Box<dyn Reporter>>, ReportError> {
-    let Run {
-        tree,
-        root,
-        settings,
-        control,
-        special,
-        conformance,
-        ..
-    } = *run;
-    let cases = || Arc::clone(&run.cases);
-    let mut reporters = reporters::of_header(settings, run.first);
-    reporters.extend(reporters::of_console(
-        settings,
-        special,
-        run.verbose,
-        context,
-        cases(),
-    ));
-    reporters.extend(reporters::of_kept(settings, context)?);
-    reporters.extend(reporters::of_special_runs(
-        settings,
-        special,
-        tree.repeats(),
-        context,
-        files,
-    ));
-    reporters.extend(reporters::of_test262(
-        settings,
-        tree,
-        root,
-        conformance,
-        files,
-    )?);
-    reporters.extend(run.left_out.take());
-    reporters.extend(
-        run.warm
-            .take()
-            .map(|warming| Box::new(WarmWatch(warming)) as _),
-    );
-    reporters.extend(reporters::of_github(settings, control, context, files));
-    // Nothing is printed after the summary but errors of files.
-    reporters.push(reporters::of_ending(
-        settings,
-        tree.repeats(),
-        cases(),
-        run.rerun.clone(),
-    ));
-    for reporter in reporters::of_files(settings, control, context, &run.cases, files) {
-        reporters.push(reporter?);
-    }
-    reporters.extend(reporters::of_expectations(settings, context, tree, files)?);
-    reporters.extend(reporters::of_logs(
-        settings,
-        control,
-        tree.follows(Conventions::WRITES_LOGS),
-        files,
-    )?);
-    let rewrites = special.regenerate_expected_files;
-    // The recorder comes last, so that people do not wait for it.
-    reporters.extend(
-        run.history
-            .as_ref()
-            .map(|history| history.recorder(tree, &run.cases, run.first, rewrites)),
-    );
-    Ok(reporters)
 }
 
 /// The data that reporters need to show failures.
@@ -499,7 +439,7 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
         ..
     } = run;
     let (shows, reported) = reporters::shown(settings, tree.repeats());
-    // Its short form is for people: `shell` may be the name of a suite.
+    // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
     let shell = if has_suite(&root.join("test"), "shell") {
         "--subcommand=shell"
     } else {
@@ -510,12 +450,17 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
         builtin: vec![program.into(), shell.into()],
         shows,
         reported,
-        kept: run.kept.clone(),
+        kept: run
+            .cli
+            .test262
+            .keep_compiled
+            .as_ref()
+            .map(|dir| std::path::absolute(dir).unwrap_or_else(|_| dir.clone())),
         failed_files: FailedFiles::below(cache_directory().map(|dir| dir.join("failed"))),
         again: again(program, root, settings),
         selection: run.selection.clone(),
-        shard: run.shard.map_or((0, 1), Shard::id_and_count),
-        framework: run.framework.as_str(),
+        shard: run.options.shard.map_or((0, 1), Shard::id_and_count),
+        framework: run.options.framework.as_str(),
     }
 }
 
@@ -544,43 +489,44 @@ pub struct TooFewDescriptors {
     needed: u64,
 }
 
-/// Returns the number of jobs on this machine; 0 if only peers run tests.
+/// Returns the number of slots on this machine; 0 if only peers run tests.
 ///
 /// # Errors
 /// [`TooFewDescriptors`] if not even one test can run.
-pub fn jobs(settings: &Settings) -> Result<usize, TooFewDescriptors> {
+pub fn local_slots(settings: &Settings) -> Result<usize, TooFewDescriptors> {
     match settings.local_jobs {
         Some(0) => Ok(0),
-        local => affordable(wanted(local.or(settings.jobs))).map(NonZeroUsize::get),
+        local => affordable(wanted_slots(local.or(settings.jobs))).map(NonZeroUsize::get),
     }
 }
 
-/// The number of jobs for `-j`. 0 and `None` stand for the number of processors.
-pub fn wanted(given: Option<usize>) -> NonZeroUsize {
+/// The number of slots for `-j`. 0 and `None` stand for the number of processors.
+pub fn wanted_slots(given: Option<usize>) -> NonZeroUsize {
     given
         .and_then(NonZeroUsize::new)
         .or_else(|| std::thread::available_parallelism().ok())
         .unwrap_or(NonZeroUsize::MIN)
 }
 
-/// The maximum number of file descriptors that one job needs, and that the rest of the process needs.
+/// The maximum number of file descriptors that one slot needs, and that the rest of the process needs.
 const DESCRIPTORS: (u64, u64) = (10, 64);
 
-/// Returns the number of jobs, reduced if there are too few file descriptors for `jobs`; then a warning is printed. If
+/// Returns the number of slots, reduced if there are too few file descriptors for `jobs`; then a warning is printed. If
 /// the soft limit is too low, it is raised first, up to the hard limit. Tests inherit the raised limit.
 ///
 /// # Errors
-/// [`TooFewDescriptors`] if there are too few even for one job.
+/// [`TooFewDescriptors`] if there are too few even for one slot.
 fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
-    let (a_job, fixed) = DESCRIPTORS;
+    let (per_slot, fixed) = DESCRIPTORS;
     let available = allow_open_files(descriptors_for(jobs.get()));
-    let affordable = usize::try_from(available.saturating_sub(fixed) / a_job).unwrap_or(usize::MAX);
+    let affordable =
+        usize::try_from(available.saturating_sub(fixed) / per_slot).unwrap_or(usize::MAX);
     if affordable >= jobs.get() {
         return Ok(jobs);
     }
     let fewer = NonZeroUsize::new(affordable).ok_or(TooFewDescriptors {
         limit: available,
-        needed: fixed + a_job,
+        needed: fixed + per_slot,
     })?;
     notice!(
         "runner: warning: the limit of {available} open files (ulimit -n) is too low for {jobs} parallel \
@@ -589,29 +535,10 @@ fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
     Ok(fewer)
 }
 
-/// Returns how many of `peers` can be used without taking the file descriptors of `jobs`; warns if not all.
-pub fn affordable_peers(jobs: usize, peers: usize) -> usize {
-    // Its link, and the file that it is being sent.
-    const PER_PEER: u64 = 2;
-    // They fit into the descriptors of the rest of the process.
-    const FREE_PEERS: u64 = 8;
-    let taken = descriptors_for(jobs) - FREE_PEERS * PER_PEER;
-    let available = allow_open_files(taken.saturating_add(PER_PEER * peers as u64));
-    let affordable = (available.saturating_sub(taken) / PER_PEER)
-        .max(1)
-        .min(peers as u64) as usize;
-    if affordable < peers {
-        notice!(
-            "runner: warning: the limit of {available} open files (ulimit -n) is too low for {peers} peers: \
-             using {affordable}"
-        );
-    }
-    affordable
-}
-
-fn descriptors_for(jobs: usize) -> u64 {
-    let (a_job, fixed) = DESCRIPTORS;
-    fixed.saturating_add(a_job.saturating_mul(jobs as u64))
+/// Returns the number of descriptors that this process needs with this many slots.
+pub fn descriptors_for(jobs: usize) -> u64 {
+    let (per_slot, fixed) = DESCRIPTORS;
+    fixed.saturating_add(per_slot.saturating_mul(jobs as u64))
 }
 
 /// Returns the settings with the effects of `--quiet`, if it is given or the tree asks for it. In the second case, the
@@ -675,7 +602,7 @@ pub fn header(products: &Products, asked: Asked) -> RunHeader {
 }
 
 /// Prints a warning if each round should have another seed, but the tree's tests get none.
-pub fn warn_of_seeds(products: &Products) {
+fn warn_of_seeds(products: &Products) {
     if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
         notice!("runner: warning: tests in trees of this age get no seed: all runs are the same");
     }
@@ -730,8 +657,8 @@ fn forecast(products: &Products) -> Forecast {
     forecast
 }
 
-/// The reporter that does so.
-pub struct WarmWatch(pub Warming);
+/// A reporter that ends warm running on all machines at the first difference, and warns if it had no effect.
+struct WarmWatch(pub Warming);
 
 impl Reporter for WarmWatch {
     fn event(&mut self, event: &Event) {

@@ -1,5 +1,6 @@
-//! The reports of a run that ends before its first test starts: by a signal while tests are listed, or by an error.
-//! Otherwise, the files and the record of an earlier run would pass for those of this one.
+//! A run that ends before its first test starts: by a signal while tests are listed, or by an error.
+//!
+//! It writes its reports all the same. Otherwise, the files and the record of an earlier run would pass for its own.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,15 +8,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_actors::RunError;
 use flotilla_messages::{
-    CaseId, Cases, Counts, Entry, Event, EventKind, RunEnd, RunStats, StopReason, Summary,
-    TestCase, Unrunnable,
+    CaseId, Cases, Counts, Entry, Event, EventKind, ExitCode, RunEnd, RunStats, StopReason,
+    Summary, TestCase, Unrunnable,
 };
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, LogWriter, RecordStore, RunFacts};
-use flotilla_report::{
-    Conformance, Console, Context, FailedFiles, ReportError, ReportFiles, Reported, Scorer,
-    ShownOutput, Tap,
-};
+use flotilla_report::{Console, Context, ReportError, ReportFiles, Scorer, Tap};
 use flotilla_suites::Repeats;
 
 use crate::runner::cli::Cli;
@@ -25,8 +23,7 @@ use crate::runner::config;
 use crate::runner::config::settings::{Progress, Settings};
 use crate::runner::error::AppError;
 use crate::runner::session::recording::{self, EventLogs, Recording};
-use crate::runner::session::reporters;
-use crate::runner::session::run::{self, LOST_REPORT};
+use crate::runner::session::reporters::{self, Reporters};
 use crate::runner::tree::{self, left_out};
 
 /// What the reports need to know. The list of `--write-expectations` stays as it was: no test has said anything new.
@@ -78,12 +75,12 @@ impl Unstarted {
     }
 
     /// Writes the reports and prints the summary. Returns the exit code. Must not be called in an actix `System`.
-    pub fn interrupted(&self, reason: StopReason) -> u8 {
+    pub fn interrupted(&self, reason: StopReason) -> ExitCode {
         let end = self.end(reason, None);
         if self.write(&end, Some(&self.logs)) {
             end.conclusion().exit_code
         } else {
-            LOST_REPORT
+            ExitCode::Broken
         }
     }
 
@@ -92,7 +89,7 @@ impl Unstarted {
         let cause = Some(error.to_string());
         match error {
             // A run that breaks off in order has written its own reports.
-            AppError::Run(run::Error::Run(RunError::Broken(_))) => {}
+            AppError::Run(RunError::Broken(_)) => {}
             // The file was never meant to be replaced by such a report.
             AppError::NoConformance => Self {
                 conformance: None,
@@ -100,7 +97,7 @@ impl Unstarted {
             }
             .could_not_start(error),
             // A run that got this far has ended its own log.
-            AppError::Run(run::Error::Run(_)) => {
+            AppError::Run(_) => {
                 self.write(&self.end(StopReason::Broken, cause), None);
             }
             _ => self.could_not_start(error),
@@ -148,74 +145,72 @@ impl Unstarted {
         if self.settings.no_history || self.settings.no_record {
             return None;
         }
-        Some(RecordStore::beside(
-            &tree::history_file(&self.builds, &self.settings, &self.root).ok()??,
-        ))
+        let history = tree::history_file(&self.builds, &self.settings, &self.root);
+        let history = history
+            .inspect_err(|error| log::debug!("the run is not recorded: {error}"))
+            .ok()??;
+        Some(RecordStore::beside(&history))
     }
 
     /// Returns whether all reports were written.
     fn write(&self, end: &RunEnd, logs: Option<&EventLogs>) -> bool {
         let context = Context {
             root: self.root.clone(),
-            builtin: Vec::new(),
-            shows: ShownOutput::default(),
-            reported: Reported::default(),
-            failed_files: FailedFiles::default(),
-            kept: None,
-            again: Vec::new(),
-            selection: String::new(),
             shard: (0, 1),
-            framework: "",
+            ..Context::default()
         };
-        let cases: Arc<dyn Cases> = Arc::new(NoCases);
+
         let mut files = ReportFiles::for_tree(&self.root);
         reporters::reserve_list(&self.settings, &mut files);
-        let mut opened =
-            reporters::of_files(&self.settings, &self.control, &context, &cases, &mut files);
-        if let Some(path) = &self.conformance {
-            let scorer = Scorer::new(Box::new(|_| None), Vec::new());
-            let reporter =
-                |file| Box::new(Conformance::new(Console::monochrome(), Some(file), scorer)) as _;
-            opened.push(files.file(path).map(reporter));
-        }
+        let mut all = Reporters {
+            settings: &self.settings,
+            control: &self.control,
+            context: &context,
+            cases: Arc::new(NoCases),
+            files: &mut files,
+            list: Vec::new(),
+        };
         // One file that cannot be written is no reason to leave the others as they are.
-        let all_opened = opened.iter().all(Result::is_ok);
+        let mut errors = all.add_files();
+        if let Some(path) = &self.conformance {
+            match all.files.file(path) {
+                Ok(file) => {
+                    all.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()), Some(file))
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+        let all_opened = errors.is_empty();
         let tell = |error: &ReportError| {
+            // The error that ended the run is printed already.
             if end.cause != Some(error.to_string()) {
                 notice!("runner: {error}");
             }
         };
-        let mut reporters =
-            Vec::from_iter(opened.into_iter().flat_map(|one| one.inspect_err(tell)));
-        reporters.extend(reporters::of_github(
-            &self.settings,
-            &self.control,
-            &context,
-            &files,
-        ));
+        errors.iter().for_each(tell);
+        all.add_github();
         if self.settings.progress == Some(Progress::Tap) {
-            reporters.push(Box::new(Tap::new(Console::monochrome())));
+            all.add(Tap::new(Console::monochrome()));
         }
         if end.cause.is_none() {
-            reporters.push(reporters::of_ending(
-                &self.settings,
-                Repeats::Once,
-                cases,
-                None,
-            ));
+            all.add_ending(Repeats::Once, None);
         }
+        let mut reporters = all.list;
+
         let encoder = || Encoder {
             info: recording::invocation(&self.root),
             facts: Box::new(NoCases),
             secrets: recording::secrets(&self.settings),
         };
         // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
-        let is_typo =
-            end.conclusion().exit_code == 2 && files.is_empty() && self.control.events.is_none();
-        let recording = logs.map_or_else(
-            || Ok(Recording::default()),
-            |logs| logs.start(self.store().filter(|_| !is_typo), &mut files, &encoder),
-        );
+        let is_typo = end.conclusion().exit_code == ExitCode::Usage
+            && files.is_empty()
+            && self.control.events.is_none();
+        let store = || if is_typo { None } else { self.store() };
+        let recording = match logs {
+            Some(logs) => logs.start(store(), &mut files, &encoder),
+            None => Ok(Recording::default()),
+        };
         let recording = recording.inspect_err(tell);
         reporters.extend(
             recording
@@ -234,9 +229,9 @@ impl Unstarted {
                 stats: RunStats::default(),
                 kind,
             };
-            reporters
-                .iter_mut()
-                .for_each(|reporter| reporter.event(&event));
+            for reporter in reporters.iter_mut() {
+                reporter.event(&event);
+            }
         }
         // Another signal ends the wait for the reader of a pipe.
         actix_rt::System::new().block_on(async {
@@ -250,7 +245,7 @@ impl Unstarted {
 }
 
 /// No tests.
-struct NoCases;
+pub struct NoCases;
 
 impl RunFacts for NoCases {
     fn cases(&self) -> &dyn Cases {

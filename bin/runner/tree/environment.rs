@@ -13,7 +13,7 @@ pub const SANITIZER_OPTIONS: [&str; 4] = [
 
 /// The variables by which GoogleTest would list or run fewer tests, or hide what they did. Those of Bazel are among
 /// them: `runner` may itself be a test of Bazel.
-const OF_GOOGLE_TEST: [&str; 12] = [
+const GOOGLE_TEST_VARIABLES: [&str; 12] = [
     "GTEST_BRIEF",
     "GTEST_COLOR",
     "GTEST_FAIL_FAST",
@@ -29,15 +29,17 @@ const OF_GOOGLE_TEST: [&str; 12] = [
 ];
 
 /// The start of the variables that are settings of the runner. They may hold tokens.
-const OF_RUNNER: &str = "FLOTILLA_RUNNER__";
+const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
-/// The environment of every test, and of commands that list tests: this process's, without [`OF_GOOGLE_TEST`], as the
+/// The environment of every test, and of commands that list tests: this process's, without [`GOOGLE_TEST_VARIABLES`], as the
 /// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
 /// `base_runner.py`).
-pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
+pub fn for_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
     let is_removed = |name: &OsString| {
-        OF_GOOGLE_TEST.iter().any(|removed| name == removed)
-            || name.as_encoded_bytes().starts_with(OF_RUNNER.as_bytes())
+        GOOGLE_TEST_VARIABLES.iter().any(|removed| name == removed)
+            || name
+                .as_encoded_bytes()
+                .starts_with(SETTINGS_PREFIX.as_bytes())
             || !keeps_lang && name == "LANG"
     };
     let mut env: Vec<_> = std::env::vars_os()
@@ -50,7 +52,7 @@ pub fn of_tests(keeps_lang: bool) -> Vec<(OsString, OsString)> {
 }
 
 /// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
-pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
+pub fn for_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
     let is_sent = |name: &str| {
         name.starts_with("LC_")
             || name.ends_with("SAN_OPTIONS")
@@ -61,7 +63,7 @@ pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    let env = of_tests(keeps_lang).into_iter().filter_map(text);
+    let env = for_tests(keeps_lang).into_iter().filter_map(text);
     let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
     if !env.iter().any(|(name, _)| name == "LANG") {
         // A peer has a default, which an empty value replaces.
@@ -71,9 +73,9 @@ pub fn of_peers(names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
 }
 
 /// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
-pub fn of_sandbox(names: &[String], keeps_lang: bool) -> Vec<(OsString, OsString)> {
+pub fn for_sandbox(names: &[String], keeps_lang: bool) -> Vec<(OsString, OsString)> {
     let names = [names, &["PATH".into(), "LD_LIBRARY_PATH".into()]].concat();
-    let set = of_peers(&names, keeps_lang)
+    let set = for_peers(&names, keeps_lang)
         .into_iter()
         .filter(|(name, value)| name != "LANG" || !value.is_empty());
     set.map(|(name, value)| (name.into(), value.into()))

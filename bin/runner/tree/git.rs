@@ -1,7 +1,8 @@
-//! Asks git which files were changed.
+//! Asks git which files were changed, and reads which commit a tree has checked out.
 //!
 //! A repository's configuration can name commands, and a test may have written it. So git is told to run none, and never
-//! to start another git, which would read another configuration.
+//! to start another git, which would read another configuration. The commit is read from git's files: every run records
+//! it, and to start git would take longer than a short run.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use flotilla_messages::{Exit, ListCommand, ListRunner};
 
 use crate::runner::config::settings::Settings;
-use crate::runner::linux::sandbox::SandboxedCommands;
+use crate::runner::linux::SandboxedCommands;
 use crate::runner::tree::root::TreeRoot;
 
 /// Lists files that are not tracked, each ended by a NUL.
@@ -21,7 +22,7 @@ const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"
 
 /// The variables that git sets for its hooks. They are about one repository and its working directory, while tests may be
 /// in other directories, and in repositories within it.
-const OF_ONE_REPOSITORY: [&str; 7] = [
+const HOOK_VARIABLES: [&str; 7] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",
@@ -41,6 +42,22 @@ const NO_COMMANDS: [&str; 5] = [
 ];
 /// The time that a command has in the sandbox.
 const SANDBOX_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Why git cannot tell which files were changed.
+#[derive(Debug, thiserror::Error)]
+pub enum GitError {
+    #[error("a revision does not begin with '-'")]
+    Option,
+    #[error("'{0}' is a range: name one revision; the files as they are now are compared with it")]
+    Range(String),
+    #[error("git: the name of a filter is not UTF-8")]
+    FilterName(#[from] std::str::Utf8Error),
+    #[error("cannot run git: {0}")]
+    Start(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// Git has failed, with this first line.
+    #[error("git: {0}")]
+    Failed(String),
+}
 
 /// Runs git for a tree.
 pub struct Git<'a> {
@@ -63,9 +80,9 @@ impl<'a> Git<'a> {
     ///
     /// # Errors
     /// Why git cannot tell: in its own words if there are any.
-    pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+    pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         if revision.starts_with('-') {
-            return Err("a revision does not begin with '-'".into());
+            return Err(GitError::Option);
         }
         let mut session = GitSession { sandbox: None };
         let top = session.path(self.root, "--show-toplevel")?;
@@ -77,14 +94,12 @@ impl<'a> Git<'a> {
             let whole = above
                 .into_iter()
                 .chain([session.path(self.root, "--git-common-dir")?]);
-            sandbox.readable = whole.filter(|path| !path.starts_with(self.root)).collect();
-            self.root.announce(&sandbox.readable);
+            sandbox.let_read(whole.filter(|path| !path.starts_with(self.root)).collect());
             session.sandbox = Some(sandbox);
         }
         let named = session.run(self.root, &["rev-parse", "--revs-only", revision])?;
         if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
-            let hint = "name one revision; the files as they are now are compared with it";
-            return Err(format!("'{revision}' is a range: {hint}"));
+            return Err(GitError::Range(revision.into()));
         }
         let mut changed = session.differing(&top, revision)?;
         // Not in the whole tree: V8 has dozens of submodules, some of them large.
@@ -107,7 +122,7 @@ struct GitSession {
 impl GitSession {
     /// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
     /// repositories within it, but not of submodules.
-    fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+    fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         let diff = [
             "diff",
             "--name-only",
@@ -134,7 +149,7 @@ impl GitSession {
     }
 
     /// Returns the changed files of the submodules and the ignored repositories below `tests`.
-    fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, String> {
+    fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         let mut changed = Vec::new();
         for entry in self
             .run(tests, &["ls-tree", "-r", "-d", "-z", revision])?
@@ -175,7 +190,7 @@ impl GitSession {
 
     /// Returns the variables that switch off the filters of a repository's own configuration. git runs them to compare a
     /// file whose times have changed; without them, such a file may count as changed.
-    fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, String> {
+    fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, GitError> {
         let listed = self.run(
             top,
             &["config", "--list", "--name-only", "--show-scope", "-z"],
@@ -187,8 +202,7 @@ impl GitSession {
             if !pair[1].starts_with(b"filter.") || matches!(pair[0], b"global" | b"system") {
                 continue;
             }
-            let key = std::str::from_utf8(pair[1])
-                .map_err(|_| "git: the name of a filter is not UTF-8")?;
+            let key = std::str::from_utf8(pair[1])?;
             env.insert(format!("GIT_CONFIG_KEY_{count}"), key.to_owned());
             env.insert(format!("GIT_CONFIG_VALUE_{count}"), String::new());
             count += 1;
@@ -200,7 +214,7 @@ impl GitSession {
     }
 
     /// Returns the path that an option of `rev-parse` prints.
-    fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, String> {
+    fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, GitError> {
         let line = self.run(dir, &["rev-parse", option])?;
         let path = dir.join(flotilla_os::os_string(
             line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
@@ -208,7 +222,7 @@ impl GitSession {
         Ok(path.canonicalize().unwrap_or(path))
     }
 
-    fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, String> {
+    fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, GitError> {
         self.run_with(dir, words, BTreeMap::new())
     }
 
@@ -218,13 +232,13 @@ impl GitSession {
         dir: &Path,
         words: &[&str],
         mut env: BTreeMap<String, String>,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, GitError> {
         // A partial clone would fetch what it lacks, by a command that its configuration names.
         env.insert("GIT_ALLOW_PROTOCOL".into(), String::new());
         let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
         argv.extend(named_repository(dir).into_iter().flatten());
         argv.extend(NO_COMMANDS.iter().chain(words).map(OsString::from));
-        let unset_env = OF_ONE_REPOSITORY.map(String::from).to_vec();
+        let unset_env = HOOK_VARIABLES.map(String::from).to_vec();
         let command = ListCommand {
             argv,
             env,
@@ -232,24 +246,25 @@ impl GitSession {
             timeout: SANDBOX_TIMEOUT,
             max_output: 1 << 28,
         };
-        let ran = match &self.sandbox {
-            Some(sandbox) => sandbox.run(&command).map(|it| {
+        let (has_succeeded, stdout, stderr) = match &self.sandbox {
+            Some(sandbox) => {
+                let output = sandbox
+                    .run(&command)
+                    .map_err(|error| GitError::Start(error.into()))?;
                 (
-                    it.exit == Exit::Code(0) && !it.too_long,
-                    it.stdout,
-                    it.stderr,
+                    output.exit == Exit::Code(0) && !output.too_long,
+                    output.stdout,
+                    output.stderr,
                 )
-            }),
-            None => run_here(&command).map_err(|error| error.to_string()),
+            }
+            None => run_here(&command).map_err(|error| GitError::Start(error.into()))?,
         };
-        let (has_succeeded, stdout, stderr) =
-            ran.map_err(|error| format!("cannot run git: {error}"))?;
         if has_succeeded {
             return Ok(stdout);
         }
         let said = String::from_utf8_lossy(&stderr);
         let first = said.lines().next().unwrap_or("it failed without a message");
-        Err(format!("git: {}", first.trim_start_matches("fatal: ")))
+        Err(GitError::Failed(first.trim_start_matches("fatal: ").into()))
     }
 }
 

@@ -1,13 +1,15 @@
-//! Reports which tests a run skips and why, so that nobody mistakes some of the tests for all of them.
+//! Reports which tests a run leaves out and why, so that nobody mistakes some of the tests for all of them. For suites whose
+//! data is not part of the tree, it says where to get that (`--download-data`).
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Event, EventKind, Omission, Reporter, SkippedTest, shell_words};
+use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedTest, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
+use flotilla_report::format::{clause, counted};
 use flotilla_suites::{Products, Unmatched};
 
 use crate::runner::config::settings::{OnMissing, Settings};
@@ -105,7 +107,7 @@ pub fn skipped_by_name(tree: &Products) {
 }
 
 /// The exit code of a run or a list with refused suites.
-pub const REFUSED: u8 = 5;
+pub const REFUSED: ExitCode = ExitCode::Broken;
 
 /// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
 /// programs that are not built and suites that are not supported.
@@ -134,7 +136,7 @@ pub fn omissions(tree: &Products, settings: &Settings) -> Vec<Omission> {
             let reason = format!("{what}: {suites} (to ignore this: --missing=skip)");
             omissions.push(Omission {
                 reason,
-                exit_code: 1,
+                exit_code: ExitCode::Failed,
             });
         }
     }
@@ -160,11 +162,7 @@ impl Reporter for LeftOut {
 fn report(tree: &Products, coverage_dir: Option<&Path>) {
     not_understood(tree.gaps().not_understood);
     for (reason, tests) in tree.withheld_by_host() {
-        let tests = if tests == 1 {
-            "1 test".to_owned()
-        } else {
-            format!("{tests} tests")
-        };
+        let tests = counted(tests, "test");
         notice!("runner: skipped: {tests}: {reason}");
     }
     if let Some(dir) = coverage_dir {
@@ -195,16 +193,13 @@ pub fn not_understood(parts: usize) {
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`
 pub fn no_test(unmatched: &Unmatched) -> String {
     let Unmatched { selector, nearest } = unmatched;
-    let hint = nearest
-        .as_ref()
-        .map(|nearest| format!("; did you mean '{nearest}'?"))
-        .unwrap_or_default();
+    let hint = clause("; did you mean '", nearest.as_ref(), "'?");
     format!("no test matches '{selector}'{hint}")
 }
 
 /// The data of one suite.
 struct Data {
-    /// Its directory below the test root; the first component is the suite.
+    /// The data's directory below the test root; the first component is the suite.
     place: &'static str,
     /// A directory in `place` that exists if the data is there; empty: `place` itself.
     holds: &'static str,
@@ -298,11 +293,7 @@ pub struct Lacking {
 
 /// The wanted suites that lack their data. `test_root` is the directory of the suites. `DEPS` is read only if some data
 /// is missing.
-pub fn missing_data(
-    root: &ReadRoot,
-    test_root: &Path,
-    wanted: impl Fn(&str) -> bool,
-) -> Vec<Lacking> {
+fn missing_data(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool) -> Vec<Lacking> {
     let is_absent = |data: &&Data| {
         wanted(data.suite())
             && test_root.join(data.suite()).is_dir()
@@ -342,9 +333,7 @@ fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> Strin
     match data.source {
         DataSource::Git(url) => {
             let at = revision_in_deps(deps, &format!("test/{}", data.place));
-            let checkout = at
-                .map(|at| format!(" && git -C {path} checkout {at}"))
-                .unwrap_or_default();
+            let checkout = clause(&format!(" && git -C {path} checkout "), at, "");
             format!("the suite {suite} lacks {path}; to fetch it: git clone {url} {path}{checkout}")
         }
         DataSource::Bucket(bucket) => {

@@ -1,4 +1,7 @@
-//! Opens a tree as the options ask for.
+//! Finds the tree, and opens it as the options ask for.
+//!
+//! A tree decides which programs run. Whoever can write to a directory above the current one, such as `/tmp`, can make it
+//! look like a root (as in git's CVE-2022-24765), so a tree that was found, not named, must be the user's own.
 
 pub mod environment;
 pub mod git;
@@ -22,15 +25,15 @@ use flotilla_suites::{
     Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard,
     Shell, Tree,
 };
+use root::TreeRoot;
 
-use self::root::TreeRoot;
 use crate::helper_process::reaper_command;
 use crate::runner::cli::builds::{self, Choice};
 use crate::runner::cli::{Cli, node};
+use crate::runner::config::BUILTIN;
 use crate::runner::config::settings::{self, Settings};
-use crate::runner::config::{BUILTIN, cache_directory};
 use crate::runner::error::AppError;
-use crate::runner::linux::sandbox::SandboxedCommands;
+use crate::runner::linux::SandboxedCommands;
 use crate::runner::session::history;
 
 /// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
@@ -106,10 +109,10 @@ pub fn options_of_run(
         untrusted: cli.untrusted_tree && !cli.asks_for_sandbox,
         lists: cli.lists(),
         features: cli.test262.features.clone(),
-        warm: cli
-            .test262
-            .warming()
-            .filter(|_| needs_cold_verdicts(cli, settings).is_none()),
+        warm: match needs_cold_verdicts(cli, settings) {
+            Some(_) => None,
+            None => cli.test262.warming(),
+        },
         framework: match cli.framework {
             None | Some(settings::Framework::Default | settings::Framework::StandardRunner) => {
                 Framework::Standard
@@ -131,7 +134,7 @@ fn listings(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Listings {
     let processes: Box<dyn ListRunner> = if settings.sandbox {
         Box::new(SandboxedCommands::new(root, settings))
     } else {
-        let launcher = Launcher::new(ReadRoot::clone(root), environment::of_tests(true));
+        let launcher = Launcher::new(ReadRoot::clone(root), environment::for_tests(true));
         // Without it, a warning says what may happen.
         let reaper = std::env::current_exe()
             .map(|program| reaper_command(&program))
@@ -189,16 +192,10 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         outdir: settings.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: settings.arch.clone(),
         mode: settings.mode.clone(),
-        build_with: Vec::new(),
         here: std::env::current_dir()
             .ok()
             .and_then(|here| here.canonicalize().ok()),
-        shard: None,
         tests,
-        exclude: Vec::new(),
-        filters: Vec::new(),
-        facts: Arc::default(),
-        recalled: Vec::new(),
         variants: settings.chosen_variants(),
         expectations: settings.expectations.clone(),
         extra_flags: settings.extra_flags.clone(),
@@ -216,14 +213,8 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         isolates: settings.isolates,
         gc_stress: settings.gc_stress,
         random_gc_stress: settings.random_gc_stress,
-        lists: false,
-        novfp3: false,
-        slow_simulator_tests: false,
-        coverage_dir: None,
         sanitizer_options: sanitizer_options(),
         lang: std::env::var("LANG").ok(),
-        listings: Listings::default(),
-        untrusted: false,
         shell: match settings.shell.as_deref() {
             None => Shell::FromTree,
             Some(BUILTIN) => Shell::Builtin,
@@ -231,11 +222,9 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         },
         shell_dir: settings.shell_dir.clone(),
         host: settings.host.clone(),
-        features: Vec::new(),
-        warm: None,
-        cache: cache_directory().filter(|_| !settings.no_history),
+        cache: settings.cache_directory(),
         node: node::options(settings, root),
-        framework: Framework::Standard,
+        ..Options::default()
     }
 }
 
@@ -360,7 +349,7 @@ pub struct ForeignTree {
     pub root: PathBuf,
     /// The file or directory.
     pub path: PathBuf,
-    /// Its owner.
+    /// The file's owner.
     pub uid: u32,
 }
 
@@ -368,7 +357,7 @@ pub struct ForeignTree {
 ///
 /// # Errors
 /// [`ForeignTree`] with the first part that is another user's.
-pub fn check_owners(root: &Path) -> Result<(), ForeignTree> {
+fn check_owners(root: &Path) -> Result<(), ForeignTree> {
     let own = |path: &Path| match owner(path) {
         Some(uid) => Err(ForeignTree {
             root: root.to_owned(),

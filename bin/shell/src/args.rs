@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 /// The text of `runner shell --help`.
-pub(super) const HELP: &str = "\
+pub const HELP: &str = "\
 Runs JavaScript files in the built-in shell: QuickJS with d8's options and functions.
 
 Usage: runner shell [FLAGS] FILES... [-- ARGUMENTS...]
@@ -37,7 +37,7 @@ Exit codes:
 
 /// One piece of code to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub enum Source {
     /// The text after `-e`.
     Code(String),
     /// A classic script.
@@ -48,28 +48,28 @@ pub(super) enum Source {
 
 /// What to run, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Options {
+pub struct Options {
     /// The sources in groups, each of which gets its own realm (`--isolate` begins one). Never empty.
-    pub(super) groups: Vec<Vec<Source>>,
+    pub groups: Vec<Vec<Source>>,
     /// The words after `--`.
-    pub(super) arguments: Vec<String>,
+    pub arguments: Vec<String>,
     /// Whether to leave the global `arguments` undefined.
-    pub(super) no_arguments: bool,
+    pub no_arguments: bool,
     /// Whether the exit code is 0 if and only if an exception is uncaught (`--throws`).
-    pub(super) throws: bool,
+    pub throws: bool,
     /// Whether rejected promises without a handler are ignored.
-    pub(super) ignore_unhandled_promises: bool,
+    pub ignore_unhandled_promises: bool,
     /// Whether to define `$262`.
-    pub(super) test262: bool,
+    pub test262: bool,
     /// Whether scripts always run in strict mode.
-    pub(super) use_strict: bool,
+    pub use_strict: bool,
     /// The name of the function that collects garbage, if one is exposed.
-    pub(super) gc: Option<String>,
+    pub gc: Option<String>,
 }
 
 /// The action that the command line asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ShellCommand {
+pub enum ShellCommand {
     /// Run files.
     Run(Options),
     /// Print [`HELP`].
@@ -78,7 +78,7 @@ pub(super) enum ShellCommand {
 
 /// Why the command line is invalid; the text follows "cannot run: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum ArgsError {
+pub enum ArgsError {
     /// The last word is an option that needs a value.
     #[error("{0} needs a value")]
     MissingValue(&'static str),
@@ -88,7 +88,7 @@ pub(super) enum ArgsError {
 }
 
 /// Reads the words after `shell`.
-pub(super) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ShellCommand, ArgsError> {
+pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ShellCommand, ArgsError> {
     let mut words = words.into_iter().peekable();
     let mut options = Options {
         groups: vec![Vec::new()],

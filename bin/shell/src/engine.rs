@@ -1,4 +1,4 @@
-//! A realm and its event loop.
+//! A realm and its event loop: scripts, modules, promise jobs and timers.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -35,7 +35,7 @@ enum Stop {
 }
 
 /// Runs a command line. Returns the exit code.
-pub(super) fn run(words: &[OsString]) -> u8 {
+pub fn run(words: &[OsString]) -> u8 {
     let options = match args::parse(words.iter().cloned()) {
         Ok(ShellCommand::Run(options)) => options,
         Ok(ShellCommand::Help) => {
@@ -49,7 +49,7 @@ pub(super) fn run(words: &[OsString]) -> u8 {
         }
     };
     let options = Rc::new(options);
-    run_groups(None, &options.groups, &options, &Rc::new(Output::new()))
+    run_groups(None, &options.groups, &options, &Rc::default())
 }
 
 /// The stack that scripts may use, in bytes: at most five eighths of `ulimit -s`, because arguments and environment may
@@ -94,7 +94,7 @@ fn run_groups(
 }
 
 /// A global object with the shell's functions, and the tasks that wait to run in it.
-pub(super) struct Realm {
+pub struct Realm {
     host: Rc<Host>,
     // Never dropped: the process ends soon anyway, and freeing a heap takes time.
     context: ManuallyDrop<Context>,
@@ -134,7 +134,7 @@ impl Realm {
 
     /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long,
     /// reaches outside, or needs more realms.
-    pub(super) fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
+    pub fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
         let realm = Self::new(Rc::new(options), Rc::new(Output::held())).ok()?;
         if let Some((path, source)) = harness {
             // All forks would draw the same random numbers in those.
@@ -153,7 +153,7 @@ impl Realm {
     }
 
     /// Runs the remaining sources in a fork. Returns the exit code.
-    pub(super) fn resume(&self, groups: &[Vec<Source>]) -> u8 {
+    pub fn resume(&self, groups: &[Vec<Source>]) -> u8 {
         self.host.output.release();
         run_groups(Some(self), groups, &self.host.options, &self.host.output)
     }
@@ -309,7 +309,7 @@ impl Realm {
 /// Resolves specifiers: each is a path, relative to the directory of the file that imports. As in d8, `x.mjs`
 /// means the same as `./x.mjs`.
 #[derive(Clone)]
-pub(super) struct Files(pub(super) Rc<Host>);
+pub struct Files(pub Rc<Host>);
 
 impl Resolver for Files {
     fn resolve<'js>(
@@ -346,7 +346,7 @@ impl Loader for Files {
 }
 
 /// Compiles a module; `name` is its absolute path, which is also its `import.meta.url`.
-pub(super) fn declare<'js>(
+fn declare<'js>(
     ctx: &Ctx<'js>,
     name: &str,
     source: String,
@@ -358,7 +358,7 @@ pub(super) fn declare<'js>(
 }
 
 /// The name of the module in this file. It is the same for all specifiers of the file, so that it is loaded once.
-pub(super) fn name(path: &Path) -> String {
+pub fn name(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
     normalize(&absolute).to_string_lossy().into_owned()
 }

@@ -29,7 +29,7 @@ struct Position {
 }
 
 /// Prints the report of an uncaught exception. `running` names the source that ran, for exceptions without a position.
-pub(super) fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, running: &str) {
+pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, running: &str) {
     if host.options.test262 {
         globals::print_uncaught(ctx, &host.output, host.phase.get(), exception);
     }
@@ -44,7 +44,11 @@ pub(super) fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>,
         .and_then(first_position)
         .or(noted.as_deref().and_then(first_position));
     // As in d8, a primitive has no stack.
-    let stack = own.or(noted.filter(|_| exception.is_object()));
+    let stack = if exception.is_object() {
+        own.or(noted)
+    } else {
+        None
+    };
     let source = position
         .as_ref()
         .and_then(|position| source_line(host, position));
@@ -131,7 +135,7 @@ fn frame_position(frame: &str) -> Option<Position> {
 
 /// What the engine has told about the last thrown values.
 #[derive(Default)]
-pub(super) struct LastThrown {
+pub struct LastThrown {
     /// The last one that is not an Error, and the frames that it was thrown through.
     other: RefCell<Option<(Persistent<Value<'static>>, String)>>,
     /// The last Error that was created while no code was running.
@@ -140,13 +144,13 @@ pub(super) struct LastThrown {
 
 impl LastThrown {
     /// The frames that `value` was thrown through, if it is the last thrown value.
-    pub(super) fn frames_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
+    fn frames_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
         let (thrown, frames) = self.other.borrow().clone()?;
         (thrown.restore(ctx).ok()? == *value).then_some(frames)
     }
 
     /// Whether `value` was thrown by the parser before the script ran, and not by `eval` or a function like it.
-    pub(super) fn is_of_parser<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> bool {
+    pub fn is_of_parser<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> bool {
         let of_parser = self.of_parser.borrow().clone();
         of_parser
             .and_then(|error| error.restore(ctx).ok())
@@ -170,13 +174,13 @@ fn has_function<'js>(frames: &[Object<'js>]) -> bool {
 }
 
 /// Installs the shell's `Error.prepareStackTrace`.
-pub(super) fn install<'js>(ctx: &Ctx<'js>, last: Rc<LastThrown>) -> Result<()> {
+pub fn install<'js>(ctx: &Ctx<'js>, last: Rc<LastThrown>) -> Result<()> {
     let prepare = move |ctx: Ctx<'js>, error: Value<'js>, frames: Vec<Object<'js>>| {
         if !has_function(&frames) {
             *last.of_parser.borrow_mut() = Some(Persistent::save(&ctx, error.clone()));
         }
         let frames = listed(&frames);
-        let Some(object) = error.as_object().filter(|_| error.is_error()) else {
+        let Some(object) = error.as_object().filter(|object| object.is_error()) else {
             last.note(&ctx, error, &frames);
             return format!("Error{frames}");
         };
@@ -211,7 +215,7 @@ fn headline<'js>(ctx: &Ctx<'js>, error: &Object<'js>) -> String {
 /// out.
 fn listed(frames: &[Object<'_>]) -> String {
     let mut lines = String::new();
-    if let Some(getters) = frames.first().and_then(|frame| Getters::of(frame).ok()) {
+    if let Some(getters) = frames.first().and_then(|frame| Getters::new(frame).ok()) {
         for line in frames.iter().map_while(|frame| getters.line(frame).ok()) {
             lines.push_str("\n    at ");
             lines.push_str(&line);
@@ -229,7 +233,7 @@ struct Getters<'js> {
 }
 
 impl<'js> Getters<'js> {
-    fn of(frame: &Object<'js>) -> Result<Self> {
+    fn new(frame: &Object<'js>) -> Result<Self> {
         Ok(Self {
             function: frame.get("getFunctionName")?,
             file: frame.get("getFileName")?,

@@ -1,4 +1,4 @@
-//! What the shell gives to scripts: d8's functions.
+//! What the shell gives to scripts: d8's functions, and the `$262` that test262 requires.
 
 use std::io::{self, BufRead as _};
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::host::{self, Host, Output, Phase, define, define_print, hide, printer
 const VERSION: &str = "quickjs-ng (rquickjs 0.14)";
 
 /// Defines the functions in the realm's global object.
-pub(super) fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
+pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     let globals = ctx.globals();
     let console = Object::new(ctx.clone())?;
     for name in ["log", "info", "debug"] {
@@ -117,7 +117,10 @@ fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
 
 /// `readline()`: the next line of stdin without its newline; `None` at the end of the input.
 fn read_line(host: &Host) -> Option<String> {
-    host.may_reach_outside().then(|| host.output.flush())?;
+    if !host.may_reach_outside() {
+        return None;
+    }
+    host.output.flush();
     let mut line = Vec::new();
     match io::stdin().lock().read_until(b'\n', &mut line) {
         Ok(1..) => {
@@ -133,11 +136,10 @@ fn read_line(host: &Host) -> Option<String> {
 const MAX_REALMS: usize = 8;
 
 /// The report of a module that waits for ever. No negative test expects an error of this type.
-pub(super) const UNSETTLED: &str =
-    "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
+pub const UNSETTLED: &str = "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
 
 /// Whether a source may create realms.
-pub(super) fn needs_realms(source: &str) -> bool {
+pub fn needs_realms(source: &str) -> bool {
     source.contains("createRealm")
 }
 
@@ -145,7 +147,7 @@ pub(super) fn needs_realms(source: &str) -> bool {
 ///
 /// # Errors
 /// The engine cannot create a realm.
-pub(super) fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
+pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
     if !needs_realms(source) || !host.realms.borrow().is_empty() {
         return Ok(());
     }
@@ -163,7 +165,7 @@ pub(super) fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -
 }
 
 /// Defines `$262` in the realm's global object.
-pub(super) fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> {
+fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> {
     let own = Object::new(ctx.clone())?;
     own.set("global", ctx.globals())?;
     define(&own, "gc", |ctx: Ctx<'_>| ctx.run_gc())?;
@@ -198,12 +200,7 @@ fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {
 }
 
 /// Prints an uncaught exception for test262's judge: its phase, the name of its constructor, and its message.
-pub(super) fn print_uncaught<'js>(
-    ctx: &Ctx<'js>,
-    output: &Output,
-    phase: Phase,
-    exception: &Value<'js>,
-) {
+pub fn print_uncaught<'js>(ctx: &Ctx<'js>, output: &Output, phase: Phase, exception: &Value<'js>) {
     let phase = match phase {
         Phase::Parse => "parse",
         Phase::Resolution => "resolution",

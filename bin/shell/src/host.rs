@@ -1,4 +1,4 @@
-//! The state that the functions of a realm share, and how a function is defined.
+//! The state that the functions of a realm share, its buffered output, and how a function is defined.
 
 #![allow(
     clippy::disallowed_methods,
@@ -21,14 +21,14 @@ use crate::args::Options;
 use crate::exception::LastThrown;
 
 /// The file name of code given with `-e`, as in d8.
-pub(super) const UNNAMED: &str = "unnamed";
+pub const UNNAMED: &str = "unnamed";
 
 /// The maximum time for a harness that runs in advance.
 const IN_ADVANCE: Duration = Duration::from_millis(200);
 
 /// The phase in which an error happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Phase {
+pub enum Phase {
     /// While a script or a module was parsed.
     Parse,
     /// While modules were found and linked.
@@ -39,23 +39,24 @@ pub(super) enum Phase {
 }
 
 /// The state that the functions of a realm share.
-pub(super) struct Host {
+#[derive(Default)]
+pub struct Host {
     /// The options of the command line.
-    pub(super) options: Rc<Options>,
+    pub options: Rc<Options>,
     /// Standard output.
-    pub(super) output: Rc<Output>,
+    pub output: Rc<Output>,
     /// The tasks of `setTimeout`, oldest first.
-    pub(super) tasks: RefCell<VecDeque<Persistent<Function<'static>>>>,
+    pub tasks: RefCell<VecDeque<Persistent<Function<'static>>>>,
     /// Rejected promises without a handler, with their reasons.
-    pub(super) rejections: RefCell<Vec<(Persistent<Value<'static>>, Persistent<Value<'static>>)>>,
+    pub rejections: RefCell<Vec<(Persistent<Value<'static>>, Persistent<Value<'static>>)>>,
     /// What is known of the last thrown values.
-    pub(super) last_thrown: Rc<LastThrown>,
+    pub last_thrown: Rc<LastThrown>,
     /// The `$262` objects of realms that were created in advance for `createRealm`.
-    pub(super) realms: RefCell<Vec<Persistent<Object<'static>>>>,
+    pub realms: RefCell<Vec<Persistent<Object<'static>>>>,
     /// The engine's current phase.
-    pub(super) phase: Cell<Phase>,
+    pub phase: Cell<Phase>,
     /// The code of the last `-e` that ran.
-    pub(super) code: RefCell<String>,
+    pub code: RefCell<String>,
     /// While a harness runs in advance: when it is given up.
     give_up: Cell<Option<Instant>>,
     /// The state of `Math.random`, from its first call on.
@@ -63,54 +64,49 @@ pub(super) struct Host {
 }
 
 impl Host {
-    pub(super) fn new(options: Rc<Options>, output: Rc<Output>) -> Rc<Self> {
+    pub fn new(options: Rc<Options>, output: Rc<Output>) -> Rc<Self> {
         Rc::new(Self {
             options,
             output,
-            tasks: RefCell::default(),
-            rejections: RefCell::default(),
-            last_thrown: Rc::default(),
-            realms: RefCell::default(),
-            phase: Cell::default(),
-            code: RefCell::default(),
-            give_up: Cell::default(),
-            random: RefCell::default(),
+            ..Self::default()
         })
     }
 
     /// Runs a harness on behalf of later forks. Returns `None` if it was given up.
-    pub(super) fn in_advance<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
+    pub fn in_advance<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
         self.give_up.set(Some(Instant::now() + IN_ADVANCE));
-        let result = Some(run()).filter(|_| !self.must_give_up());
+        let result = run();
+        let was_given_up = self.must_give_up();
         self.give_up.set(None);
-        result
+        (!was_given_up).then_some(result)
     }
 
-    pub(super) fn must_give_up(&self) -> bool {
+    pub fn must_give_up(&self) -> bool {
         self.give_up
             .get()
             .is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
     }
 
     /// Whether a script may do what each process has to do for itself. If it runs in advance, it is given up instead.
-    pub(super) fn may_reach_outside(&self) -> bool {
+    pub fn may_reach_outside(&self) -> bool {
         self.give_up.update(|time| time.map(|_| Instant::now()));
         self.give_up.get().is_none()
     }
 
     /// `Math.random()`. The engine's own is seeded with its realm, so all forks would draw the same numbers.
-    pub(super) fn random(&self) -> f64 {
+    pub fn random(&self) -> f64 {
         let seeded = || {
             fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()))
         };
-        match self.may_reach_outside() {
-            true => self.random.borrow_mut().get_or_insert_with(seeded).f64(),
-            false => 0.0,
+        if self.may_reach_outside() {
+            self.random.borrow_mut().get_or_insert_with(seeded).f64()
+        } else {
+            0.0
         }
     }
 
     /// Reads a file for a script.
-    pub(super) fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+    pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         if self.may_reach_outside() {
             std::fs::read(path)
         } else {
@@ -119,7 +115,7 @@ impl Host {
     }
 
     /// Adds a rejection without a handler, or removes it once it has one.
-    pub(super) fn track_rejection<'js>(
+    pub fn track_rejection<'js>(
         &self,
         ctx: &Ctx<'js>,
         promise: Value<'js>,
@@ -136,7 +132,7 @@ impl Host {
     }
 
     /// Runs a classic script of the command line, and sets the phase in which it ends.
-    pub(super) fn run_first<'js>(&self, ctx: &Ctx<'js>, name: &str, source: String) -> Result<()> {
+    pub fn run_first<'js>(&self, ctx: &Ctx<'js>, name: &str, source: String) -> Result<()> {
         self.phase.set(Phase::Runtime);
         match self.run_script(ctx, name, source) {
             Ok(_) => Ok(()),
@@ -153,7 +149,7 @@ impl Host {
     }
 
     /// Runs a classic script in the realm.
-    pub(super) fn run_script<'js>(
+    pub fn run_script<'js>(
         &self,
         ctx: &Ctx<'js>,
         name: &str,
@@ -168,13 +164,13 @@ impl Host {
 }
 
 /// Defines `print` as test262 requires: not enumerable.
-pub(super) fn define_print<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
+pub fn define_print<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     let print = Function::new(ctx.clone(), printer(host, true, false))?.with_name("print")?;
     hide(ctx, "print", print.into_value())
 }
 
 /// Defines a global property that is not enumerable, as test262 requires of host-defined ones.
-pub(super) fn hide<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
+pub fn hide<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
     let object: Object<'js> = ctx.globals().get("Object")?;
     let define: Function<'js> = object.get("defineProperty")?;
     let descriptor = Object::new(ctx.clone())?;
@@ -184,7 +180,7 @@ pub(super) fn hide<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result
     define.call((ctx.globals(), name, descriptor))
 }
 
-pub(super) fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
+pub fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
     object: &Object<'js>,
     name: &str,
     function: F,
@@ -196,7 +192,7 @@ pub(super) fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
 }
 
 /// `print` and similar functions: writes the arguments, separated by blanks.
-pub(super) fn printer<'js>(
+pub fn printer<'js>(
     host: &Rc<Host>,
     newline: bool,
     stderr: bool,
@@ -224,7 +220,7 @@ pub(super) fn printer<'js>(
 }
 
 /// Throws an Error. (With the binding's own function, `stack` would lack the message, which is set after it.)
-pub(super) fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
+pub fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
     let constructor = ctx.globals().get::<_, Constructor<'_>>("Error");
     match constructor.and_then(|constructor| constructor.construct((message,))) {
         Ok(error) => ctx.throw(error),
@@ -233,7 +229,7 @@ pub(super) fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
 }
 
 /// The text that d8 prints for a value: `String(value)`, but for symbols their description.
-pub(super) fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String> {
+pub fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String> {
     let value = match value.as_symbol() {
         Some(symbol) => symbol.description()?,
         None => value.clone(),
@@ -260,24 +256,25 @@ fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<Strin
 ///
 /// # Errors
 /// The file cannot be read.
-pub(super) fn read_source(path: &Path) -> io::Result<String> {
+pub fn read_source(path: &Path) -> io::Result<String> {
     std::fs::read(path).map(text)
 }
 
 /// Returns the text of a source's bytes.
-pub(super) fn text(bytes: Vec<u8>) -> String {
+pub fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes)
         .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 /// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it less clearly.
-pub(super) fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
-    match source.contains('\0') {
-        true => Err(Exception::throw_syntax(
+pub fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
+    if source.contains('\0') {
+        Err(Exception::throw_syntax(
             ctx,
             "the source contains a NUL character",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -289,44 +286,46 @@ const CAPACITY_BYTES: usize = 64 * 1024;
 const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Buffered standard output. It is flushed when the buffer is full, before anything that may block, and at the end.
-pub(super) struct Output {
+pub struct Output {
     buffer: RefCell<BufWriter<io::Stdout>>,
     flushed: RefCell<Instant>,
     /// What was written before [`Self::release`].
     held: RefCell<Option<String>>,
 }
 
-impl Output {
-    pub(super) fn new() -> Self {
+impl Default for Output {
+    fn default() -> Self {
         Self {
             buffer: RefCell::new(BufWriter::with_capacity(CAPACITY_BYTES, io::stdout())),
             flushed: RefCell::new(Instant::now()),
             held: RefCell::default(),
         }
     }
+}
 
+impl Output {
     /// Returns an output that prints nothing until it is released.
-    pub(super) fn held() -> Self {
+    pub fn held() -> Self {
         Self {
             held: RefCell::new(Some(String::new())),
-            ..Self::new()
+            ..Self::default()
         }
     }
 
-    pub(super) fn release(&self) {
+    pub fn release(&self) {
         self.flushed.replace(Instant::now());
         self.write(&self.held.take().unwrap_or_default());
     }
 
     /// Whether more is held than a buffer would keep.
-    pub(super) fn holds_too_much(&self) -> bool {
+    fn holds_too_much(&self) -> bool {
         self.held
             .borrow()
             .as_ref()
             .is_some_and(|held| held.len() > CAPACITY_BYTES)
     }
 
-    pub(super) fn write(&self, text: &str) {
+    pub fn write(&self, text: &str) {
         if let Some(held) = &mut *self.held.borrow_mut() {
             held.push_str(text);
         } else if self.buffer.borrow_mut().write_all(text.as_bytes()).is_err() {
@@ -334,7 +333,7 @@ impl Output {
         }
     }
 
-    pub(super) fn flush(&self) {
+    pub fn flush(&self) {
         if self.buffer.borrow_mut().flush().is_err() {
             exit_without_reader();
         }
@@ -342,7 +341,7 @@ impl Output {
     }
 
     /// Flushes if text has waited too long. The engine calls this regularly while a script runs.
-    pub(super) fn flush_if_late(&self) {
+    pub fn flush_if_late(&self) {
         let waiting = !self.buffer.borrow().buffer().is_empty();
         if waiting && self.flushed.borrow().elapsed() > FLUSH_INTERVAL {
             self.flush();

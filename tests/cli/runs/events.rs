@@ -183,6 +183,15 @@ fn logs_of_older_and_newer_versions_are_read() {
         &runner(&tree, "runs replay next", 2),
         "its format is 2.1, and this runner reads only 1.x",
     );
+    let unnamed = include_str!("logs/1.0.ndjson").replace(r#""name":"flotilla-events","#, "");
+    tree.file("unnamed", &unnamed);
+    let refused = runner(&tree, "runs replay unnamed", 2);
+    assert!(
+        refused
+            .stderr()
+            .contains("a build before the first release")
+    );
+    assert_eq!(refused.stderr().lines().count(), 1);
 }
 
 #[test]

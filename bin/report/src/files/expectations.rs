@@ -17,6 +17,7 @@ use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::ReportFile;
 use crate::context::Context;
+use crate::format::clause;
 
 /// Finds tests in the tree by their full names, with the entries of the known list that match them.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
@@ -38,7 +39,7 @@ pub enum OldList {
     Updated(Vec<u8>),
     /// The run does not read it.
     Replaced {
-        /// Its text; empty if there is no such file.
+        /// The file's text; empty if there is no such file.
         text: String,
         /// Whether options chose some of the tests, so that it may be about others.
         is_narrowed: bool,
@@ -193,6 +194,8 @@ impl Expectations {
         let in_one_mode = |parts: &BTreeMap<TestPart, Ended>| {
             parts.keys().all(|part| part.strict) || parts.keys().all(|part| !part.strict)
         };
+        // A test that ran in only one mode may have another one that was not selected, about which its line must say
+        // nothing. Only the tree knows, and asking it is slow, so it is asked about these tests alone.
         let halves = listed()
             .filter(|(_, parts)| in_one_mode(parts))
             .map(|(name, _)| name.clone());
@@ -233,6 +236,9 @@ impl Expectations {
                 if covering.iter().any(|entry| entry.skips) {
                     continue;
                 }
+                // An existing line is rewritten only if that says nothing wrong about other runs. That holds for a line that
+                // names this very test and variant. It also holds for the only line that covers the test, if it names the test
+                // (not a pattern) and all variants that it covers ended alike.
                 let own = covering
                     .iter()
                     .find(|entry| entry.names_test && entry.names_variant);
@@ -242,22 +248,22 @@ impl Expectations {
                     }
                     _ => None,
                 };
-                let line = own
-                    .copied()
-                    .or(only)
-                    .and_then(|entry| lines.get_mut(entry.line.checked_sub(1)?));
-                let text = line
-                    .as_ref()
-                    .and_then(|line| std::str::from_utf8(line).ok());
-                match (
-                    text.and_then(|text| with_new_outcomes(text, &ended.words())),
-                    line,
-                ) {
-                    (Some(text), Some(line)) => *line = text.into_bytes(),
-                    _ => new.push((part, ended)),
+                if let Some(entry) = own.copied().or(only)
+                    && let Some(line) = entry
+                        .line
+                        .checked_sub(1)
+                        .and_then(|index| lines.get_mut(index))
+                    && let Ok(text) = std::str::from_utf8(line)
+                    && let Some(text) = with_new_outcomes(text, &ended.words())
+                {
+                    *line = text.into_bytes();
+                } else {
+                    new.push((part, ended));
                 }
             }
             let name = listed_name(name, &found);
+            // A test that the list does not know yet gets one line if all its variants ended alike. Otherwise each variant
+            // gets a line at the end of the list, where it overrides the earlier ones.
             match new[..] {
                 [(_, first), ..]
                     if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) =>
@@ -361,8 +367,7 @@ impl Ended {
 
     /// Returns the outcomes, and why the test is skipped if it could not run.
     fn noted(&self) -> String {
-        let why = self.not_run.iter().map(|why| format!(" # {why}"));
-        self.words() + &why.collect::<String>()
+        self.words() + &clause(" # ", self.not_run.as_ref(), "")
     }
 }
 
@@ -370,16 +375,13 @@ impl Reporter for Expectations {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => self.add(report),
-            EventKind::RunFinished(end) => {
-                match self.text(end).map(|text| self.file.write(&text)) {
-                    Some(Ok(())) => {}
-                    Some(Err(error)) => notice!("runner: {error}"),
-                    None => notice!(
-                        "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
+            EventKind::RunFinished(end) => match self.text(end) {
+                Some(text) => self.file.write_or_warn(&text),
+                None => notice!(
+                    "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
                      with what has run, name it with --expectations too"
-                    ),
-                }
-            }
+                ),
+            },
             _ => {}
         }
     }

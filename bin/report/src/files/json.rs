@@ -1,5 +1,8 @@
-//! `--json-test-results`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones.
-//! Readers of older versions' files find the fields that they need. Fields of our own tell what V8's leave out.
+//! `--json-test-results`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones
+//! (testproc/util.py: `base_test_record`; testproc/indicators.py: `JsonTestProgressIndicator`).
+//!
+//! Programs that read the files of older versions of V8 find the fields that they need. Fields of our own tell what V8's
+//! leave out.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ReportFile;
 use crate::context::Context;
+use crate::format::clause;
 use crate::slowest::Top;
 
 /// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
@@ -74,7 +78,7 @@ struct Document<'a> {
     shortcuts: &'a BTreeMap<&'static str, TestNames>,
     /// Listed tests without a verdict, because the run ended early.
     not_run: TestNames,
-    /// Those of them that no executor could finish.
+    /// The tests of `not_run` that no executor could finish.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     infrastructure_errors: Vec<UnfinishedTest<'a>>,
 }
@@ -109,9 +113,9 @@ pub struct JsonCounts {
     skipped: u64,
     /// Tests that left processes behind, which are counted by their verdicts as well.
     leaked: u64,
-    /// Those of `passed` whose result is from the action cache of `--remote`.
+    /// The tests of `passed` whose result is from the action cache of `--remote`.
     cached: u64,
-    /// Those of `passed` whose result is from a warm engine.
+    /// The tests of `passed` whose result is from a warm engine.
     warm: u64,
     not_run: u64,
     /// False if the run ended before all tests were listed.
@@ -223,9 +227,9 @@ impl Json {
 
     fn write(&self, end: &RunEnd) {
         let mut not_run = TestNames::default();
-        end.not_run
-            .iter()
-            .for_each(|id| not_run.add(&self.cases.name(*id)));
+        for id in &end.not_run {
+            not_run.add(&self.cases.name(*id));
+        }
         let unfinished = end.infra_errors.iter().map(|error| {
             let name = self.cases.name(error.test);
             UnfinishedTest {
@@ -234,11 +238,7 @@ impl Json {
                 reason: &error.reason,
             }
         });
-        let cause = end
-            .cause
-            .as_ref()
-            .map(|cause| format!(": {cause}"))
-            .unwrap_or_default();
+        let cause = clause(": ", end.cause.as_ref(), "");
         let document = Document {
             results: &self.results,
             max_rss_tests: self.resident.records(),
@@ -265,11 +265,7 @@ impl Json {
             infrastructure_errors: unfinished.collect(),
         };
         match serde_json::to_vec(&document) {
-            Ok(bytes) => {
-                if let Err(error) = self.file.write(&bytes) {
-                    notice!("runner: {error}");
-                }
-            }
+            Ok(bytes) => self.file.write_or_warn(&bytes),
             Err(error) => notice!("runner: cannot create the JSON results: {error}"),
         }
     }
@@ -523,7 +519,7 @@ impl Record {
 /// environment.
 fn command(case: &TestCase, context: &Context) -> String {
     let line = match case.recipe {
-        // Its file is not kept.
+        // The test's file is not kept.
         Some(_) => context.command(case),
         None => shell_words::command(&case.env, &case.unset_env, &case.relative_argv()),
     };
@@ -541,14 +537,11 @@ impl TestNames {
     pub fn add(&mut self, name: &TestName) {
         let path = name.path();
         let (directory, last) = path.rsplit_once('/').unwrap_or(("", &path));
-        let variation = match self.0.get_mut(&name.variant) {
-            Some(variation) if name.detail.is_none() => variation,
-            _ => self.0.entry(name.variation()).or_default(),
-        };
-        match variation.get_mut(directory) {
-            Some(names) => names.push(last.to_owned()),
-            None => drop(variation.insert(directory.to_owned(), vec![last.to_owned()])),
-        }
+        let variation = self.0.entry(name.variation()).or_default();
+        variation
+            .entry(directory.to_owned())
+            .or_default()
+            .push(last.to_owned());
     }
 
     /// Returns the variation and the full name of each test, in no particular order.

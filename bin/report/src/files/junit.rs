@@ -11,6 +11,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, T
 use super::ReportFile;
 use crate::context::Context;
 use crate::failure;
+use crate::format::clause;
 use crate::printable::printable;
 
 /// A reporter that collects and writes the results.
@@ -110,11 +111,7 @@ impl Junit {
 
     fn rerun(&self, attempt: &TestReport) -> TestRerun {
         let mut rerun = TestRerun::new(kind(attempt));
-        let place = attempt
-            .place
-            .peer()
-            .map(|peer| format!("on {peer}: "))
-            .unwrap_or_default();
+        let place = clause("on ", attempt.place.peer(), ": ");
         let text = place + &failure::expectation(attempt);
         rerun
             .set_type(attempt.verdict().as_str())
@@ -171,9 +168,7 @@ impl Junit {
         match report.serialize(&mut bytes) {
             Ok(()) => {
                 replace_noncharacters(&mut bytes);
-                if let Err(error) = self.file.write(&bytes) {
-                    notice!("runner: {error}");
-                }
+                self.file.write_or_warn(&bytes);
             }
             Err(error) => notice!("runner: cannot create the JUnit report: {error}"),
         }

@@ -1,4 +1,8 @@
 //! Reports that are written to files.
+//!
+//! All take their files from [`ReportFiles`], which checks them before the run starts. A [`ReportFile`] is written as a
+//! whole at the run's end, a [`ReportLog`] while the run goes on. A report that cannot be written never ends a run, but it
+//! decides the exit code.
 
 #![allow(
     clippy::disallowed_methods,
@@ -55,7 +59,7 @@ impl ReportFiles {
     /// set, and otherwise emptied.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Self::file`].
     pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
         self.log_with(path, append, File::options())
     }
@@ -91,7 +95,7 @@ impl ReportFiles {
     /// locked, which tells its readers that more may come. Only its owner can read it.
     ///
     /// # Errors
-    /// The same.
+    /// As for [`Self::file`].
     pub fn lasting_log(
         &mut self,
         path: &Path,
@@ -105,10 +109,14 @@ impl ReportFiles {
             None => {
                 let file = opened.insert(self.log_with(path, false, private_options())?.file);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
-                    let _ = file.try_lock();
+                    if let Err(error) = file.try_lock() {
+                        log::debug!("cannot lock {}: {error}", path.display());
+                    }
                     // The file may be older than this run. Some file systems have no modes.
-                    if matches!(standard_stream(path), Ok(None)) {
-                        let _ = file.set_permissions(private_permissions());
+                    if matches!(standard_stream(path), Ok(None))
+                        && let Err(error) = file.set_permissions(private_permissions())
+                    {
+                        log::debug!("cannot make {} private: {error}", path.display());
                     }
                 }
                 file
@@ -213,12 +221,40 @@ impl ReportLog {
         while !self.stalled {
             match self.file.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.stalled = !wait_for_room(&self.file, STALL)?;
+                    self.stalled = !wait_for_room(&self.file, STALL_TIMEOUT)?;
                 }
                 written => return written,
             }
         }
         Err(no_reader())
+    }
+}
+
+/// The log of a reporter. After the first error, which is reported, nothing more is written.
+pub(crate) struct LineLog {
+    file: Option<Box<dyn Write>>,
+    /// The option that names the file.
+    option: &'static str,
+}
+
+impl LineLog {
+    pub(crate) fn new(file: impl Write + 'static, option: &'static str) -> Self {
+        Self {
+            file: Some(Box::new(file)),
+            option,
+        }
+    }
+
+    pub(crate) fn write(&mut self, text: &str) {
+        if let Some(file) = &mut self.file
+            && let Err(error) = file.write_all(text.as_bytes())
+        {
+            self.file = None;
+            notice!(
+                "runner: cannot write the file of {}: {error}; the run continues",
+                self.option
+            );
+        }
     }
 }
 
@@ -313,7 +349,7 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] if its directory is missing or not writable, or the file itself is not writable.
     pub(crate) fn delivered(path: &Path, delivery: Arc<Delivery>) -> Result<Self, ReportError> {
-        let target = Target::of(path).map_err(|source| ReportError::new(path, source))?;
+        let target = Target::new(path).map_err(|source| ReportError::new(path, source))?;
         Ok(Self {
             path: path.to_owned(),
             target,
@@ -330,10 +366,17 @@ impl ReportFile {
         self.write_with(bytes, None)
     }
 
+    /// Writes the whole file, and reports an error on standard error.
+    pub fn write_or_warn(&self, bytes: &[u8]) {
+        if let Err(error) = self.write(bytes) {
+            notice!("runner: {error}");
+        }
+    }
+
     /// As [`Self::write`], but only its owner can read the file.
     ///
     /// # Errors
-    /// The same.
+    /// [`ReportError`] with the system's error.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Some(private_permissions()))
     }
@@ -385,7 +428,7 @@ impl ReportFile {
 }
 
 impl Target {
-    fn of(path: &Path) -> io::Result<Self> {
+    fn new(path: &Path) -> io::Result<Self> {
         if let Some(file) = standard_stream(path)? {
             return Ok(Self::Open(file));
         }
@@ -475,11 +518,11 @@ pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
 }
 
 /// How long a report waits for a process that opens its pipe for reading, once the run is over.
-const READER: Duration = Duration::from_secs(3);
+const READER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the reader of a pipe may leave it full.
-pub(crate) const STALL: Duration = Duration::from_secs(10);
-/// The time between two looks whether there is one.
-const LOOK: Duration = Duration::from_millis(20);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time between two attempts to open a pipe that has no reader.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The delivery of a run's reports.
 #[derive(Debug, Default)]
@@ -549,20 +592,20 @@ impl PipeReport {
     }
 
     async fn try_write(self) -> io::Result<()> {
-        let until = Instant::now() + READER;
+        let until = Instant::now() + READER_TIMEOUT;
         let mut opened = self.held;
         let pipe = loop {
             match opened {
                 Some(pipe) => break pipe,
                 None if Instant::now() >= until => return Err(no_reader()),
-                None => tokio::time::sleep(LOOK).await,
+                None => tokio::time::sleep(POLL_INTERVAL).await,
             }
             opened = open_pipe_if_read(&self.path)?;
         };
         let mut pipe = pipe::Sender::from_file(pipe)?;
         let mut rest = &self.bytes[..];
         while !rest.is_empty() {
-            tokio::time::timeout(STALL, pipe.write_buf(&mut rest))
+            tokio::time::timeout(STALL_TIMEOUT, pipe.write_buf(&mut rest))
                 .await
                 .map_err(|_| no_reader())??;
         }
@@ -571,19 +614,19 @@ impl PipeReport {
 }
 
 /// Opens a pipe for writing without blocking. Waits a few seconds for its reader.
-pub(crate) fn open_pipe(path: &Path) -> io::Result<File> {
-    let until = Instant::now() + READER;
+fn open_pipe(path: &Path) -> io::Result<File> {
+    let until = Instant::now() + READER_TIMEOUT;
     while Instant::now() < until {
         match open_pipe_if_read(path)? {
             Some(pipe) => return Ok(pipe),
-            None => std::thread::sleep(LOOK),
+            None => std::thread::sleep(POLL_INTERVAL),
         }
     }
     Err(no_reader())
 }
 
 /// The error of a pipe whose reader is missing or has stalled.
-pub(crate) fn no_reader() -> io::Error {
+fn no_reader() -> io::Error {
     io::Error::other("no process is reading this pipe")
 }
 

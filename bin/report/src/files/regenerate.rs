@@ -20,6 +20,7 @@ use flotilla_os::WriteRoot;
 use super::{Delivery, ReportError, ReportFiles, followed, is_protected, replace};
 use crate::console::Console;
 use crate::context::Context;
+use crate::format::counted;
 
 /// A reporter that writes the files at the run's end, when all runs of their tests are known, and names them.
 pub struct Regenerate {
@@ -39,11 +40,11 @@ pub struct Regenerate {
 /// What the runs of its tests say about a file.
 #[derive(Debug, PartialEq)]
 enum Wanted {
-    /// It is right as it is.
+    /// The file is right as it is.
     AsItIs,
-    /// It should have this content.
+    /// The file should have this content.
     New(Vec<u8>),
-    /// They contradict each other.
+    /// The runs contradict each other.
     Unclear,
 }
 
@@ -52,7 +53,7 @@ const FAILS: &str = "it is expected to fail";
 
 /// The decision about an expected file after one run.
 #[derive(Debug, PartialEq)]
-enum Fate {
+enum Update {
     /// The file has no influence on the verdict.
     None,
     /// The new content of the file.
@@ -105,7 +106,9 @@ impl Regenerate {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
                 // The test did not run, perhaps because the file is none.
                 match check_expected(self.root_of(&path), &path) {
-                    Err(error) => drop(self.refused.insert(path.clone(), error)),
+                    Err(error) => {
+                        self.refused.insert(path.clone(), error);
+                    }
                     Ok(_) => self.leave(
                         &report.name,
                         attempt.why.as_deref().unwrap_or("it did not run"),
@@ -113,7 +116,10 @@ impl Regenerate {
                 }
                 continue;
             };
-            if let Some(note) = attempt.changed.note().filter(|_| !attempt.as_expected) {
+            // Output that rests on files which changed under the run is not worth keeping.
+            if !attempt.as_expected
+                && let Some(note) = attempt.changed.note()
+            {
                 self.leave(&report.name, &format!("it {note}"));
                 continue;
             }
@@ -124,22 +130,25 @@ impl Regenerate {
                 (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
                 (..) => {
                     let old = self.context.root.read(&path).unwrap_or_default();
-                    match fate(case, output, &old, &self.context.root) {
-                        Fate::New(_) | Fate::Left(_) if attempt.as_expected => {
+                    match update(case, output, &old, &self.context.root) {
+                        Update::New(_) | Update::Left(_) if attempt.as_expected => {
                             self.leave(&report.name, FAILS);
                             continue;
                         }
-                        Fate::None => continue,
-                        Fate::New(new) => Wanted::New(new),
-                        Fate::Left(reason) => {
+                        Update::None => continue,
+                        Update::New(new) => Wanted::New(new),
+                        Update::Left(reason) => {
                             self.leave(&report.name, &reason);
                             continue;
                         }
                     }
                 }
             };
+            // Variants and attempts share the file, which is written only if they all want the same content.
             match self.files.get_mut(&path) {
-                None => drop(self.files.insert(path.clone(), wanted)),
+                None => {
+                    self.files.insert(path.clone(), wanted);
+                }
                 Some(known) if *known == wanted || *known == Wanted::Unclear => {}
                 Some(known) => {
                     *known = Wanted::Unclear;
@@ -184,11 +193,12 @@ impl Regenerate {
                 Err(error) => self.refuse(&error),
             }
         }
-        self.console.line(&match changed {
-            0 => "No expected files changed.".to_owned(),
-            1 => "1 expected file changed.".to_owned(),
-            many => format!("{many} expected files changed."),
-        });
+        if changed == 0 {
+            self.console.line("No expected files changed.");
+        } else {
+            self.console
+                .line(&format!("{} changed.", counted(changed, "expected file")));
+        }
     }
 }
 
@@ -203,7 +213,7 @@ impl Reporter for Regenerate {
 }
 
 /// Decides about a test's expected file; `old` is its current content.
-fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
+fn update(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Update {
     let stream = match &case.judge {
         Judge::Template { .. }
         | Judge::Lines { .. }
@@ -213,18 +223,18 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
         Judge::Checks(checks) => match checks.compare.map(|compare| compare.stream) {
             Some(Stream::Stdout) => &output.stdout,
             Some(Stream::Stderr) => &output.stderr,
-            None => return Fate::None,
+            None => return Update::None,
         },
-        _ => return Fate::None,
+        _ => return Update::None,
     };
     if output.timed_out {
-        return Fate::Left("it timed out".into());
+        return Update::Left("it timed out".into());
     }
     if case.judge.crashed(output) {
-        return Fate::Left("it crashed".into());
+        return Update::Left("it crashed".into());
     }
     if stream.cut() > 0 {
-        return Fate::Left("its output is longer than --max-output".into());
+        return Update::Left("its output is longer than --max-output".into());
     }
     let new = match &case.judge {
         Judge::Template { .. } => template(case, output, old, root).into_bytes(),
@@ -235,7 +245,7 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
             Some(text) => {
                 node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes()
             }
-            None => return Fate::Left("its output is longer than --max-output".into()),
+            None => return Update::Left("its output is longer than --max-output".into()),
         },
         Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
         Judge::Lines { .. } => lines(output).into_bytes(),
@@ -246,18 +256,18 @@ fn fate(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Fate {
 }
 
 /// Returns the new content, if the test passes with it and is expected to pass.
-fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Fate {
+fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update {
     if !case.expectation.allows(Outcome::Pass) {
         return if new == old {
-            Fate::None
+            Update::None
         } else {
-            Fate::Left(FAILS.into())
+            Update::Left(FAILS.into())
         };
     }
     let judged = judge(&case.judge, output, Some(&new));
     match judged.outcome {
-        Outcome::Pass => Fate::New(new),
-        _ => Fate::Left(judged.why.unwrap_or_else(|| "it would still fail".into())),
+        Outcome::Pass => Update::New(new),
+        _ => Update::Left(judged.why.unwrap_or_else(|| "it would still fail".into())),
     }
 }
 
@@ -339,7 +349,7 @@ fn ended(mut text: String) -> String {
 /// # Errors
 /// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
 /// `root` or [protected](is_protected), or if the system refuses.
-pub fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
+fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
     check_expected(root, path)?;
     let create = || match path
         .parent()
@@ -357,11 +367,8 @@ pub fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), Repo
 /// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
 ///
 /// # Errors
-/// The same as [`write`], as far as it is known before.
-pub fn check_expected(
-    root: &Path,
-    path: &Path,
-) -> Result<(PathBuf, Option<Permissions>), ReportError> {
+/// As for [`write_expected`], as far as it is known before.
+fn check_expected(root: &Path, path: &Path) -> Result<(PathBuf, Option<Permissions>), ReportError> {
     try_check(root, path).map_err(|source| ReportError::new(path, source))
 }
 
@@ -450,12 +457,12 @@ mod tests {
         }
     }
 
-    fn after(case: &TestCase, output: &Output, old: &str) -> Fate {
-        fate(case, output, old.as_bytes(), Path::new("/v8"))
+    fn after(case: &TestCase, output: &Output, old: &str) -> Update {
+        update(case, output, old.as_bytes(), Path::new("/v8"))
     }
 
-    fn new(text: &str) -> Fate {
-        Fate::New(text.into())
+    fn new(text: &str) -> Update {
+        Update::New(text.into())
     }
 
     #[test]
@@ -510,20 +517,20 @@ mod tests {
         );
         assert_eq!(
             after(&own(Stream::Stderr), &output, ""),
-            Fate::New(b"\xff".to_vec())
+            Update::New(b"\xff".to_vec())
         );
         output.stderr = Captured::whole("WRONG");
         assert!(
-            matches!(after(&own(Stream::Stdout), &output, ""), Fate::Left(why) if why.contains("WRONG"))
+            matches!(after(&own(Stream::Stdout), &output, ""), Update::Left(why) if why.contains("WRONG"))
         );
         let wrong_exit = after(&own(Stream::Stdout), &printed("one\n", 3), "");
-        assert_eq!(wrong_exit, Fate::Left("ended with exit code 3".into()));
+        assert_eq!(wrong_exit, Update::Left("ended with exit code 3".into()));
     }
 
     #[test]
     fn what_no_file_would_help_is_left() {
-        let left = |fate: Fate| match fate {
-            Fate::Left(reason) => reason,
+        let left = |fate: Update| match fate {
+            Update::Left(reason) => reason,
             other => panic!("{other:?}"),
         };
         assert!(left(after(&message(false), &printed("x\n", 1), "")).contains("exit code 1"));
@@ -550,11 +557,11 @@ mod tests {
         assert_eq!(left(after(&inspector(), &late, "")), "it timed out");
         assert_eq!(
             after(&case(Judge::ExitCode), &printed("x\n", 1), ""),
-            Fate::None
+            Update::None
         );
         let mut failing = message(false);
         failing.expectation.outcomes = vec![Outcome::Fail];
-        assert_eq!(after(&failing, &printed("x\n", 0), "x\n"), Fate::None);
+        assert_eq!(after(&failing, &printed("x\n", 0), "x\n"), Update::None);
         assert_eq!(
             left(after(&failing, &printed("x\n", 0), "old\n")),
             "it is expected to fail"
@@ -565,7 +572,7 @@ mod tests {
         #[test]
         fn a_test_passes_with_what_was_written_for_it(text in "[ -~\n\t]{0,60}", fails: bool) {
             let output = printed(&text, i32::from(fails));
-            if let Fate::New(new) = after(&message(fails), &output, "# head\n") {
+            if let Update::New(new) = after(&message(fails), &output, "# head\n") {
                 prop_assert_eq!(judge(&message(fails).judge, &output, Some(&new)).outcome, Outcome::Pass);
             }
         }

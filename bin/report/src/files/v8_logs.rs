@@ -1,5 +1,11 @@
-//! `--ci-test-completion`: one line per test that has its verdict, written at once. So anybody who ends the run from
-//! outside sees how far it was.
+//! The small logs of V8's own runner, in its formats.
+//!
+//! - `--ci-test-completion`: one line per verdict, written at once, so that whoever kills the run sees how far it was.
+//! - `--log-test-schedule`: when each attempt began and ended (V8 13.8 indicators.py: `TestScheduleIndicator`).
+//! - `--flakiness-results`: the outcome of each attempt, in version 3 of Chromium's JSON format for test results
+//!   (`FlakinessTestProgressIndicator`): flat, with names of the form `suite/name variant`.
+//! - `--log-system-memory`: the memory in use, sampled five times a second, with one line every two seconds (V8 13.8
+//!   process_utils.py: `PSUtilProcessLogger.log_system_memory`).
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -12,37 +18,29 @@ use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 use flotilla_os::machine;
 use serde::Serialize;
 
-use super::{ReportFile, ReportLog};
+use super::{LineLog, ReportFile, ReportLog};
 use crate::failure;
+use crate::format::clause;
 use crate::printable::on_one_line;
 
-/// A reporter that appends to a file. It stops writing after the first error.
+/// A reporter that appends to a file.
 pub struct Completion {
-    file: Option<ReportLog>,
+    log: LineLog,
 }
 
 impl Completion {
     /// Creates a reporter that appends to `file`.
     pub fn new(file: ReportLog) -> Self {
-        Self { file: Some(file) }
+        Self {
+            log: LineLog::new(file, "--ci-test-completion"),
+        }
     }
 }
 
 impl Reporter for Completion {
     fn event(&mut self, event: &Event) {
-        let EventKind::Finished(report) = &event.kind else {
-            return;
-        };
-        let line = format!("{}\n", completion_line(report));
-        if let Some(Err(error)) = self
-            .file
-            .as_mut()
-            .map(|file| file.write_all(line.as_bytes()))
-        {
-            self.file = None;
-            notice!(
-                "runner: cannot write the file of --ci-test-completion: {error}; the run continues"
-            );
+        if let EventKind::Finished(report) = &event.kind {
+            self.log.write(&format!("{}\n", completion_line(report)));
         }
     }
 }
@@ -57,19 +55,16 @@ fn completion_line(report: &TestReport) -> String {
         Outcome::Timeout => "TIMEOUT",
         Outcome::Fail | Outcome::Pass => "FAIL",
     };
-    let verdict = match report.earlier.is_empty() {
-        true => word(report, "pass").to_owned(),
-        false => report
+    let verdict = if report.earlier.is_empty() {
+        word(report, "pass").to_owned()
+    } else {
+        report
             .attempts()
             .map(|attempt| word(attempt, "PASS"))
             .collect::<Vec<_>>()
-            .join(" "),
+            .join(" ")
     };
-    let place = report
-        .place
-        .peer()
-        .map(|peer| format!(" (on {peer})"))
-        .unwrap_or_default();
+    let place = clause(" (on ", report.place.peer(), ")");
     format!(
         "{} {}: {verdict}{place}",
         on_one_line(&report.name.path()),
@@ -77,35 +72,26 @@ fn completion_line(report: &TestReport) -> String {
     )
 }
 
-/// A reporter that writes to a file. It stops writing after the first error.
+/// A reporter that writes to a file.
 pub struct Schedule {
-    file: Option<ReportLog>,
+    log: LineLog,
 }
 
 impl Schedule {
     /// Creates a reporter that writes to `file`.
     pub fn new(file: ReportLog) -> Self {
-        Self { file: Some(file) }
+        Self {
+            log: LineLog::new(file, "--log-test-schedule"),
+        }
     }
 }
 
 impl Reporter for Schedule {
     fn event(&mut self, event: &Event) {
-        let (EventKind::Finished(report) | EventKind::Rerun(report)) = &event.kind else {
-            return;
-        };
-        let Some(line) = schedule_line(report, event.at) else {
-            return;
-        };
-        if let Some(Err(error)) = self
-            .file
-            .as_mut()
-            .map(|file| file.write_all(line.as_bytes()))
+        if let EventKind::Finished(report) | EventKind::Rerun(report) = &event.kind
+            && let Some(line) = schedule_line(report, event.at)
         {
-            self.file = None;
-            notice!(
-                "runner: cannot write the file of --log-test-schedule: {error}; the run continues"
-            );
+            self.log.write(&line);
         }
     }
 }
@@ -134,7 +120,8 @@ fn schedule_line(report: &TestReport, now: SystemTime) -> Option<String> {
     let path = report.name.path();
     let variant = report.name.variant_and_detail();
     let path = on_one_line(&path);
-    let (start, end) = (seconds(start), seconds(start + output.duration));
+    let end = seconds(start + output.duration);
+    let start = seconds(start);
     Some(format!("{path} {variant}: {word} ({start}:{end})\n"))
 }
 
@@ -241,11 +228,7 @@ impl Flakiness {
             version: 3,
         };
         match serde_json::to_vec(&document) {
-            Ok(bytes) => {
-                if let Err(error) = self.file.write(&bytes) {
-                    notice!("runner: {error}");
-                }
-            }
+            Ok(bytes) => self.file.write_or_warn(&bytes),
             Err(error) => notice!("runner: cannot create the flakiness results: {error}"),
         }
     }

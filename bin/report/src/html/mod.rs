@@ -1,4 +1,9 @@
-//! Pictures of a run that was recorded: a page for browsers, and a trace for Perfetto.
+//! The HTML report of a recorded run: one file that works offline.
+//!
+//! [`HtmlReport`] collects what the page shows from the events. All that comes from the run ends up in one block of JSON,
+//! which `page/model.js` reads: what exists once for each test or attempt is a row of numbers, texts are indices into one
+//! table, and times are microseconds. Budgets keep the file small even if all tests fail. Its policy lets nothing run or
+//! load but the embedded script and styles.
 
 #[cfg(test)]
 mod tests;
@@ -9,8 +14,8 @@ use std::time::Duration;
 use base64ct::{Base64, Encoding};
 use flotilla_messages::untrusted::{untrusted_lines, untrusted_text};
 use flotilla_messages::{
-    Captured, CaseId, Cases, Event, EventKind, Outcome, Output, Reporter, RunEnd, RunHeader,
-    Summary, TestName, TestReport, Verdict,
+    Captured, CaseId, Cases, Event, EventKind, ExitCode, Outcome, Output, Reporter, RunEnd,
+    RunHeader, Summary, TestName, TestReport, Verdict,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -18,7 +23,7 @@ use sha2::{Digest, Sha256};
 
 use crate::conformance::{Score, Scorer, Scores};
 use crate::context::Context;
-use crate::format::sentence;
+use crate::format::{counted, sentence};
 use crate::printable::{on_one_line, printable};
 use crate::record::RunState;
 use crate::timeline::{Span, Timeline, Track, TrackMark};
@@ -29,7 +34,7 @@ const FOR_EVIDENCE: usize = 3_000_000;
 /// Bytes for the messages in lists; equal ones count once.
 const FOR_MESSAGES: usize = 1_000_000;
 /// The most characters of such a message.
-const LONGEST_MESSAGE: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 
 /// What the page says about a run besides its events.
 #[derive(Debug)]
@@ -117,7 +122,7 @@ impl HtmlReport {
         if report.failed_attempts().next().is_some() {
             let of = |attempt| {
                 self.evidence_budget
-                    .buy(|| AttemptEvidence::of(attempt, &self.context))
+                    .buy(|| AttemptEvidence::new(attempt, &self.context))
             };
             let attempts: Option<Vec<_>> = report
                 .refuted
@@ -129,7 +134,7 @@ impl HtmlReport {
             self.evidence
                 .extend(attempts.map(|attempts| (report.test, attempts)));
         }
-        let mut message = untrusted_text(shown(&message(report)), LONGEST_MESSAGE);
+        let mut message = untrusted_text(shown(&message(report)), MAX_MESSAGE_CHARS);
         if !self.messages.contains(&message) {
             message = self.message_budget.buy(|| message).unwrap_or_default();
             self.messages.insert(message.clone());
@@ -191,11 +196,10 @@ fn counts(summary: &Summary) -> Value {
 
 /// Returns what is remarkable about a test; for most tests nothing.
 fn message(report: &TestReport) -> String {
-    let first = report
-        .earlier
-        .first()
-        .filter(|_| report.flaky())
-        .unwrap_or(report);
+    let first = match report.earlier.first() {
+        Some(first) if report.flaky() => first,
+        _ => report,
+    };
     let remarks = [
         first
             .why
@@ -258,11 +262,9 @@ fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
     }
     let conclusion = end.conclusion();
     let counts = &end.summary.counts;
-    let tests = |count: u64, what: &str| {
-        format!("{count} test{} {what}", if count == 1 { "" } else { "s" })
-    };
+    let tests = |count: u64, what: &str| format!("{} {what}", counted(count, "test"));
     if !conclusion.is_passed() {
-        let tone = if conclusion.exit_code == 0 {
+        let tone = if conclusion.exit_code == ExitCode::Success {
             "warn"
         } else {
             "bad"
@@ -323,11 +325,11 @@ fn conformance(scores: &Scores) -> Option<Value> {
 }
 
 /// The most bytes of a stream, and characters of another text, so that no test uses up the budget of all.
-const LONGEST: usize = 64_000;
+const MAX_EVIDENCE_TEXT: usize = 64_000;
 
 /// The evidence of one attempt. Its texts are printable, but the streams keep their colours.
 #[derive(Debug, Serialize)]
-pub struct AttemptEvidence {
+struct AttemptEvidence {
     title: String,
     verdict: &'static str,
     message: String,
@@ -339,11 +341,11 @@ pub struct AttemptEvidence {
 
 impl AttemptEvidence {
     /// Takes the evidence from the report of an attempt.
-    pub fn of(attempt: &TestReport, context: &Context) -> Self {
-        let text = |text: &[u8]| untrusted_lines(&*printable(text, false), LONGEST);
+    pub fn new(attempt: &TestReport, context: &Context) -> Self {
+        let text = |text: &[u8]| untrusted_lines(&*printable(text, false), MAX_EVIDENCE_TEXT);
         let stream = |which: fn(&Output) -> &Captured| {
             let mut captured = which(attempt.output.as_ref()?).clone();
-            captured.cut_to(LONGEST);
+            captured.cut_to(MAX_EVIDENCE_TEXT);
             (!captured.bytes.is_empty()).then(|| failure::shown_stream(&captured, true))
         };
         // The first line of a difference is a title.
@@ -373,11 +375,11 @@ impl AttemptEvidence {
 
 /// The number of bytes of the file that are left for one purpose.
 #[derive(Debug)]
-pub struct PageBudget(pub usize);
+struct PageBudget(pub usize);
 
 impl PageBudget {
     /// Makes a value and pays for it, unless the budget is used up. The last value may exceed it.
-    pub fn buy<T: Serialize>(&mut self, make: impl FnOnce() -> T) -> Option<T> {
+    fn buy<T: Serialize>(&mut self, make: impl FnOnce() -> T) -> Option<T> {
         let value = (self.0 > 0).then(make)?;
         self.0 = self.0.saturating_sub(embedded(&value).len());
         Some(value)
@@ -419,7 +421,7 @@ pub struct PageChange {
 /// A test in the page's lists.
 #[derive(Debug)]
 pub(crate) struct PageTest {
-    /// Its number, if it was listed.
+    /// The test's number, if it was listed.
     pub id: Option<CaseId>,
     pub name: TestName,
     /// A key of `CATEGORIES` in `page/model.js`.

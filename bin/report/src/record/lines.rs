@@ -1,4 +1,8 @@
-//! From the bytes of a file to lines, within limits: anybody may have made it.
+//! Splits a file into lines, within limits: anybody may have made it.
+//!
+//! A few kilobytes can expand to gigabytes. No ratio tells such a record from a real one, whose tests may all print the
+//! same. So a log has a *cost*, which its file must be large enough for, and the records that the runner makes for others
+//! are padded to the size that their cost demands.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -10,7 +14,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
 use super::RecordError;
 use super::form::test::ResultForm;
-use super::form::{EventLine, LONGEST_LINE, LineBody, TestKey};
+use super::form::{EventLine, LineBody, MAX_LINE_BYTES, TestKey};
 use super::store::{COMPRESSED, GrowingFile, SKIPPABLE, ZIP, record_in};
 
 /// The number of bytes of a line after which its cost is checked again.
@@ -24,7 +28,7 @@ pub struct LogLines {
     input: BufReader<Box<dyn Read>>,
     /// The current line, or as much of the next one as there is.
     pub line: Vec<u8>,
-    /// Its number, from 1.
+    /// The line's number, from 1.
     number: u64,
     /// The cost of the lines so far.
     pub cost: LogCost,
@@ -57,7 +61,7 @@ impl LogLines {
     }
 
     /// Reads a record, a zip file with one, or plain lines.
-    pub fn of_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
+    pub fn from_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
         let size = if is_own {
             u64::MAX
         } else {
@@ -95,8 +99,8 @@ impl LogLines {
             self.cost.add_text(&self.line[start..]);
             self.check_cost()?;
             return match read {
-                Ok(_) if self.line.len() > LONGEST_LINE => {
-                    Err(self.invalid(&format!("it is longer than {} MiB", LONGEST_LINE >> 20)))
+                Ok(_) if self.line.len() > MAX_LINE_BYTES => {
+                    Err(self.invalid(&format!("it is longer than {} MiB", MAX_LINE_BYTES >> 20)))
                 }
                 Ok(_) if self.line.ends_with(b"\n") => Ok(NextLine::Read),
                 Ok(0) => Ok(NextLine::End),
@@ -126,21 +130,25 @@ impl LogLines {
         Ok(())
     }
 
-    /// Returns the error for a fault in the current line.
-    pub fn invalid(&self, fault: &dyn Display) -> RecordError {
+    /// Returns the error for a reason in the current line.
+    pub fn invalid(&self, reason: &dyn Display) -> RecordError {
         // serde sees one line at a time, and quotes from it.
-        let fault = fault
+        let reason = reason
             .to_string()
             .replace(" at line 1 column ", " at column ");
-        RecordError::Invalid(self.path.clone(), self.number, untrusted_text(fault, SHORT))
+        RecordError::Invalid(
+            self.path.clone(),
+            self.number,
+            untrusted_text(reason, SHORT),
+        )
     }
 }
 
 /// The cost that is free, and the further cost that each byte of the file allows. Ordinary records need up to 70. A unit
 /// of cost can take 27 bytes of memory, so 20 kB stay below 100 MB.
-const COST: (u64, u64) = (1 << 20, 100);
-/// The same for the length of the log. This is the stricter limit for large files.
-const LENGTH: (u64, u64) = (512 << 20, 50);
+const COST_ALLOWANCE: (u64, u64) = (1 << 20, 100);
+/// The length that is free, and the further length that each byte of the file allows. This is the stricter limit for large files.
+const LENGTH_ALLOWANCE: (u64, u64) = (512 << 20, 50);
 /// The weight of a value besides its text: an empty string takes three bytes in a line, and dozens in memory.
 const PER_VALUE: u64 = 24;
 /// The weight of an ordinary line. Most of it is names of fields and numbers, which no report keeps.
@@ -187,9 +195,9 @@ impl LogCost {
             LineBody::TestNotRun(form) => self.mention(form.key, line_cost(line)),
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => self.add_attempts(form),
             LineBody::RunFinished(end) => {
-                end.infrastructure_errors
-                    .iter()
-                    .for_each(|error| self.mention(error.key, 0));
+                for error in &end.infrastructure_errors {
+                    self.mention(error.key, 0);
+                }
             }
             _ => {}
         }
@@ -200,7 +208,7 @@ impl LogCost {
         let size = |amount: u64, (free, per_byte): (u64, u64)| {
             amount.saturating_sub(free).div_ceil(per_byte)
         };
-        size(self.total, COST).max(size(self.length, LENGTH))
+        size(self.total, COST_ALLOWANCE).max(size(self.length, LENGTH_ALLOWANCE))
     }
 
     fn charge(&mut self, cost: u64) {

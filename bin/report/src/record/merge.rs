@@ -179,6 +179,8 @@ impl Merger {
         if let Some(start) = self.start.take() {
             return Ok(Some(LineBody::RunStarted(Box::new(start))));
         }
+        // The counts of a merged line are the sum of the latest counts of all parts. The last lines of the parts are
+        // gathered in `end`, which follows when all parts are exhausted.
         while let Some((part, line)) = self.take_earliest() {
             self.heads[part] = next_of_whole(&mut self.parts[part])?;
             self.counts[part] = line.counts;
@@ -196,7 +198,9 @@ impl Merger {
         Ok(Some(LineBody::RunFinished(end)))
     }
 
+    /// Takes the line that comes next in the merged log, and returns it with its part.
     fn take_earliest(&mut self) -> Option<(usize, EventLine)> {
+        // Lines are ordered by time, but the format promises that tests without a verdict follow all verdicts.
         let order = |line: &EventLine| {
             (
                 matches!(
@@ -223,10 +227,9 @@ impl Merger {
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
                 self.claim(part, form.test.clone().into())?;
                 self.renumber(part, &mut form.key);
-                form.earlier
-                    .iter_mut()
-                    .chain(form.refuted.as_deref_mut())
-                    .for_each(|attempt| attempt.key = form.key);
+                for attempt in form.earlier.iter_mut().chain(form.refuted.as_deref_mut()) {
+                    attempt.key = form.key;
+                }
             }
             LineBody::TestNotRun(form) => {
                 self.claim(part, form.test.clone().into())?;
@@ -240,9 +243,9 @@ impl Merger {
                     .then_some(body));
             }
             LineBody::RunFinished(end) => {
-                end.infrastructure_errors
-                    .iter_mut()
-                    .for_each(|error| self.renumber(part, &mut error.key));
+                for error in &mut end.infrastructure_errors {
+                    self.renumber(part, &mut error.key);
+                }
                 self.add_end(std::mem::take(end));
                 return Ok(None);
             }
@@ -264,20 +267,17 @@ impl Merger {
     }
 
     fn claim(&mut self, part: usize, test: TestName) -> Result<(), RecordError> {
-        match self
-            .owners
-            .insert(test.clone(), part)
-            .filter(|other| *other != part)
-        {
-            None => Ok(()),
-            Some(other) => {
-                let [one, other] =
-                    [part.min(other), part.max(other)].map(|part| self.parts[part].name());
-                Err(RecordError::Merge(format!(
-                    "{test} is in both {one} and {other}"
-                )))
-            }
+        let Some(other) = self.owners.insert(test.clone(), part) else {
+            return Ok(());
+        };
+        if other == part {
+            return Ok(());
         }
+        let first = self.parts[part.min(other)].name();
+        let second = self.parts[part.max(other)].name();
+        Err(RecordError::Merge(format!(
+            "{test} is in both {first} and {second}"
+        )))
     }
 
     fn add_end(&mut self, end: EndForm) {

@@ -1,4 +1,4 @@
-//! From lines to events.
+//! Turns the lines of a log into the events of its run, and into its tests in place of the tree.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,7 +14,7 @@ use flotilla_messages::{
 use flotilla_suites::Labels;
 
 use super::RecordError;
-use super::form::run::{EndForm, FORMAT, RunBrief, RunInfo, StartForm};
+use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};
 use super::form::test::{SendingForm, StartedForm};
 use super::form::{
     CountsForm, EventLine, LineBody, bounded, each, micros, nanos, os_string, place_of, time_of,
@@ -25,11 +25,11 @@ use super::store::{is_being_written, is_original};
 /// How far a run is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunState {
-    /// It goes on, and its log grows.
+    /// The run goes on, and its log grows.
     Running,
-    /// Its log has no end: it was killed, or the file is truncated.
+    /// The run's log has no end: it was killed, or the file is truncated.
     Cut,
-    /// It has ended.
+    /// The run has ended.
     Finished,
 }
 
@@ -70,7 +70,7 @@ impl RunReader {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 Err(RecordError::NoSuchFile(path.to_owned()))
             }
-            file => Self::of_file(path, file.map_err(RecordError::reading(path))?, None),
+            file => Self::from_file(path, file.map_err(RecordError::reading(path))?, None),
         }
     }
 
@@ -85,7 +85,7 @@ impl RunReader {
     }
 
     /// `number` is that of a file in a store.
-    pub(crate) fn of_file(
+    pub(crate) fn from_file(
         path: &Path,
         file: File,
         number: Option<u64>,
@@ -93,7 +93,7 @@ impl RunReader {
         let is_original = is_original(&file);
         let is_running = is_being_written(&file);
         let mut lines =
-            LogLines::of_file(path, file, is_original).map_err(RecordError::reading(path))?;
+            LogLines::from_file(path, file, is_original).map_err(RecordError::reading(path))?;
         if lines.advance()? != NextLine::Read && is_running {
             return Err(RecordError::Running(name(number, path)));
         }
@@ -164,12 +164,12 @@ impl RunReader {
         self.started
     }
 
-    /// Its number, if it is from a store.
+    /// The run's number, if it is from a store.
     pub fn number(&self) -> Option<u64> {
         self.number
     }
 
-    /// Its name in messages: `run 12`, or the file.
+    /// The run's name in messages: `run 12`, or the file.
     pub fn name(&self) -> String {
         name(self.number, &self.lines.path)
     }
@@ -182,7 +182,7 @@ impl RunReader {
 
     /// Whether the log may have parts that this version does not know.
     pub fn is_newer(&self) -> bool {
-        self.start.format.minor > FORMAT.minor
+        self.start.format.minor > MINOR_VERSION
     }
 
     /// The size in bytes that a copy of the record must have, so that others can read as far as this reader has.
@@ -242,7 +242,9 @@ impl RunReader {
         for event in self.by_ref() {
             consumer(&event?);
         }
-        self.missing_end().iter().for_each(consumer);
+        if let Some(end) = self.missing_end() {
+            consumer(&end);
+        }
         Ok(())
     }
 
@@ -271,7 +273,7 @@ impl RunReader {
         if self.first.is_some() || self.state != RunState::Running {
             return Ok(self.first.take());
         }
-        // An error ends the log as well.
+        // Until a whole line is read, the log counts as cut off. So the end of the file and any error leave it so.
         self.state = RunState::Cut;
         let line = loop {
             match self.lines.advance()? {
@@ -288,7 +290,7 @@ impl RunReader {
             }
         };
         self.state = match line.as_ref().map(|line| &line.body) {
-            // To look further also verifies the checksum.
+            // Reading on after the last line makes the decoder verify the checksum, and finds the log of a further round.
             Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => {
                 RunState::Finished
             }
@@ -397,13 +399,12 @@ impl Iterator for RunReader {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(event) = self
-                .next_line()
-                .transpose()?
-                .map(|line| self.event(line))
-                .transpose()
-            {
-                return Some(event);
+            let line = match self.next_line().transpose()? {
+                Ok(line) => line,
+                Err(error) => return Some(Err(error)),
+            };
+            if let Some(event) = self.event(line) {
+                return Some(Ok(event));
             }
         }
     }
@@ -434,25 +435,26 @@ impl RecordedCases {
             LineBody::TestPlaced(form) => (form.key, &form.test),
             LineBody::TestStarted(form) => (form.key, &form.test),
             LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
-                known.labels.extend(
-                    form.labels
-                        .clone()
-                        .map(|labels| (form.key.into(), labels.into())),
-                );
-                let file = form
-                    .case
-                    .as_ref()
-                    .and_then(|case| case.compiled_file.as_deref());
-                known
-                    .compiled_files
-                    .extend(file.map(|file| (form.id.clone(), os_string(file).into())));
+                if let Some(labels) = form.labels.clone() {
+                    known.labels.insert(form.key.into(), labels.into());
+                }
+                if let Some(case) = &form.case
+                    && let Some(file) = &case.compiled_file
+                {
+                    known
+                        .compiled_files
+                        .insert(form.id.clone(), os_string(file).into());
+                }
                 (form.key, &form.test)
             }
             LineBody::TestNotRun(form) => {
                 known.stable_ids.insert(form.key.into(), form.id.clone());
                 (form.key, &form.test)
             }
-            LineBody::TestSkipped(form) => return known.skipped.push(form.clone().into()),
+            LineBody::TestSkipped(form) => {
+                known.skipped.push(form.clone().into());
+                return;
+            }
             _ => return,
         };
         known

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::form::{IDENTITIES, OWN_WORDS};
 
 /// The length in bytes from which a value is replaced wherever it stands. `1` and `true` stand everywhere.
-const SHORTEST: usize = 6;
+const MIN_SECRET_BYTES: usize = 6;
 /// What the runner puts where it shortens a text.
 const ELLIPSIS: &str = "...";
 /// What may stand between that and the rest of the text.
@@ -20,17 +20,17 @@ pub struct Secrets(Vec<Secret>);
 #[derive(Debug)]
 struct Secret {
     text: String,
-    /// Its [`ends`] as they look within a line.
+    /// The [`ends`] of the text as they look within a line.
     escaped: [String; 2],
     replacement: String,
 }
 
-/// Returns the first and the last [`SHORTEST`] characters of a text.
+/// Returns the first and the last [`MIN_SECRET_BYTES`] characters of a text.
 fn ends(text: &str) -> [&str; 2] {
     let starts = || text.char_indices().map(|(at, _)| at);
     [
-        &text[..starts().nth(SHORTEST).unwrap_or(text.len())],
-        &text[starts().nth_back(SHORTEST - 1).unwrap_or(0)..],
+        &text[..starts().nth(MIN_SECRET_BYTES).unwrap_or(text.len())],
+        &text[starts().nth_back(MIN_SECRET_BYTES - 1).unwrap_or(0)..],
     ]
 }
 
@@ -52,6 +52,8 @@ impl Secret {
             .take_while(|part| part.len() >= tail.len())
             .collect();
         let mut pieces: Vec<String> = text.split(ELLIPSIS).map(String::from).collect();
+        // `starts` and `rests` have the longest parts first, so as much of the value as possible is replaced on each side
+        // of each ellipsis.
         for after in 1..pieces.len() {
             let before = pieces[after - 1].trim_end_matches(PADDING);
             if before.contains(head)
@@ -83,7 +85,7 @@ impl Secrets {
         for part in value
             .lines()
             .map(str::trim)
-            .filter(|part| part.len() >= SHORTEST)
+            .filter(|part| part.len() >= MIN_SECRET_BYTES)
         {
             let quoted = format!("{part:?}");
             for text in [

@@ -1,4 +1,10 @@
 //! The records of a tree: a directory with one file for each run. There is no index that runs would have to share.
+//!
+//! A record is the log, compressed by zstd, between two frames that decoders skip. The first frame has the identity of the
+//! file itself, which no copy shares. The last one repeats the last line, so that a list of runs need not read whole logs.
+//! The writer holds a lock, which tells a run that goes on from a killed one.
+//!
+//! An exported record is in a zip file. Nothing is ever extracted, so the names in a foreign one are harmless.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -17,7 +23,7 @@ use zstd::stream::raw::CParameter;
 
 use super::RecordError;
 use super::form::run::RunBrief;
-use super::form::{CountsForm, EventLine, LONGEST_LINE, LineBody, micros};
+use super::form::{CountsForm, EventLine, LineBody, MAX_LINE_BYTES, micros};
 use super::reader::RunReader;
 
 /// The number of runs that a store keeps.
@@ -137,7 +143,7 @@ impl RecordStore {
             RunRef::Last(back) => self.numbers()?.into_iter().nth_back(*back),
         };
         match found {
-            Some(number) => RunReader::of_file(&self.path(number), self.file(number)?, found),
+            Some(number) => RunReader::from_file(&self.path(number), self.file(number)?, found),
             None if self.numbers()?.is_empty() => Err(RecordError::NoRuns(self.dir.clone())),
             None => Err(RecordError::NoSuchRun(run.to_string())),
         }
@@ -146,7 +152,7 @@ impl RecordStore {
     /// Opens the file of a run.
     ///
     /// # Errors
-    /// It cannot be read, or is another user's.
+    /// The file cannot be read, or is another user's.
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
         check_not_planted(&path)
@@ -156,7 +162,12 @@ impl RecordStore {
 
     /// Returns the end of a run that has finished, without reading its log.
     pub fn brief(&self, number: u64) -> Option<RunBrief> {
-        let line = EventLine::parse(&last_line(&self.file(number).ok()?)?).ok()??;
+        let file = self
+            .file(number)
+            .inspect_err(|error| log::debug!("{error}"))
+            .ok()?;
+        // The record of a run that was killed ends with anything but a line.
+        let line = EventLine::parse(&last_line(&file)?).ok()??;
         let LineBody::RunFinished(end) = line.body else {
             return None;
         };
@@ -252,7 +263,9 @@ impl RecordFile {
     /// Begins a record in an empty file. `is_own` tells whether the run is that of this process.
     pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
         // On a file system without locks, a run that goes on looks like a killed one.
-        let _ = file.lock();
+        if let Err(error) = file.lock() {
+            log::debug!("cannot lock {}: {error}", path.display());
+        }
         let mark = if is_own {
             mark(&file.metadata()?)
         } else {
@@ -323,7 +336,7 @@ fn skippable(content: &[u8]) -> Vec<u8> {
 }
 
 /// Returns a frame that makes a record at least this large; nothing if it is so already.
-pub fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
+fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
     match least_size
         .min(MAX_BYTES)
         .saturating_sub(record.metadata()?.len())
@@ -355,12 +368,12 @@ pub fn is_original(file: &File) -> bool {
 }
 
 /// Returns the last line of a record that was ended.
-pub fn last_line(file: &File) -> Option<Vec<u8>> {
+fn last_line(file: &File) -> Option<Vec<u8>> {
     let end = file.metadata().ok()?.len().checked_sub(4)?;
     let mut length = [0; 4];
     read_exact_at(file, &mut length, end).ok()?;
     let length =
-        Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= LONGEST_LINE)?;
+        Some(u32::from_le_bytes(length) as usize).filter(|length| *length <= MAX_LINE_BYTES)?;
     let start = end.checked_sub(length as u64)?;
     let mut line = vec![0; length];
     read_exact_at(file, &mut line, start).ok().map(|()| line)
@@ -480,7 +493,11 @@ mod tests {
         let store = RecordStore::beside(&dir.path().join("history.sqlite"));
         std::thread::scope(|scope| {
             for _ in 0..8 {
-                scope.spawn(|| (0..10).for_each(|_| drop(store.create(true).unwrap())));
+                scope.spawn(|| {
+                    for _ in 0..10 {
+                        store.create(true).unwrap();
+                    }
+                });
             }
         });
         assert_eq!(store.numbers().unwrap(), Vec::from_iter(1..=80));

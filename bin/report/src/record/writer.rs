@@ -1,4 +1,4 @@
-//! Writes the log of a run while it goes on.
+//! Turns the events of a run into lines, and writes them while the run goes on.
 //!
 //! The main thread only passes events on. The thread `log` encodes them, once, and compresses them into the record. The
 //! thread `events` writes the file of `--events`, so that its reader holds up neither the run nor the record.
@@ -20,18 +20,18 @@ use tokio::sync::oneshot;
 use super::RecordError;
 use super::form::run::{EndForm, NotRunForm, RunInfo, StartForm};
 use super::form::test::{EmptyForm, NoticeForm, PlacedForm, ResultForm, SendingForm, StartedForm};
-use super::form::{LONGEST_LINE, LineBody, LineEnd, micros, nanos, peer_of, text_of};
+use super::form::{EventLine, LineBody, MAX_LINE_BYTES, micros, nanos, peer_of, text_of};
 use super::secrets::Secrets;
 use super::store::RecordFile;
 
 /// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The number of events that may wait for the encoder.
-const WAITING: usize = 256;
+const MAX_WAITING_EVENTS: usize = 256;
 /// The size in bytes from which lines are passed on although more events are waiting.
-const BATCH: usize = 12 << 10;
+const BATCH_BYTES: usize = 12 << 10;
 /// The size in bytes of the lines that may wait for the reader of `--events`.
-const BACKLOG: usize = 64 << 20;
+const MAX_BACKLOG_BYTES: usize = 64 << 20;
 
 /// The threads that write a log.
 pub struct LogWriter {
@@ -63,9 +63,13 @@ impl LogWriter {
             events: events.map(Spool::start).transpose()?,
             end: LogEnd::default(),
         };
-        let (sender, receiver) = mpsc::sync_channel(WAITING);
+        let (sender, receiver) = mpsc::sync_channel(MAX_WAITING_EVENTS);
         let (ended, end) = oneshot::channel();
-        let write = move || drop(ended.send(sinks.run(&encoder, &receiver)));
+        let write = move || {
+            let end = sinks.run(&encoder, &receiver);
+            // Nobody waits for the end of the log after a signal.
+            let _ = ended.send(end);
+        };
         let thread = thread::Builder::new()
             .name("log".into())
             .spawn(write)?
@@ -167,20 +171,26 @@ impl Sinks {
         while let Ok(event) = next {
             let ends = is_last(&event);
             encoder.encode(*event, &mut lines, &mut |lines| {
-                if lines.len() >= BATCH {
+                if lines.len() >= BATCH_BYTES {
                     self.write(lines);
                 }
             });
             if ends {
                 break;
             }
-            next = events.try_recv().or_else(|_| {
-                self.write(&mut lines);
-                self.on_record(RecordFile::flush);
-                thread::park_timeout(PAUSE);
-                events.recv()
-            });
+            next = match events.try_recv() {
+                Ok(event) => Ok(event),
+                Err(_) => {
+                    // The queue is empty, so readers get all that has happened. The pause lets the next events gather; a full
+                    // queue and the last event cut it short.
+                    self.write(&mut lines);
+                    self.on_record(RecordFile::flush);
+                    thread::park_timeout(PAUSE);
+                    events.recv()
+                }
+            };
         }
+        // The record repeats its last line in a trailer. `encode` never takes that line away, so it is still here.
         let last = lines
             .split_inclusive(|byte| *byte == b'\n')
             .next_back()
@@ -246,10 +256,10 @@ impl Spool {
     /// Fails if the reader is too far behind. An error of the thread comes with [`Self::finish`].
     fn send(&self, lines: &[u8]) -> io::Result<()> {
         let backlog = self.backlog.fetch_add(lines.len(), Ordering::Relaxed);
-        if self.sender.send(lines.to_vec()).is_ok() && backlog > BACKLOG {
+        if self.sender.send(lines.to_vec()).is_ok() && backlog > MAX_BACKLOG_BYTES {
             return Err(io::Error::other(format!(
                 "its reader was more than {} MiB behind",
-                BACKLOG >> 20
+                MAX_BACKLOG_BYTES >> 20
             )));
         }
         Ok(())
@@ -264,7 +274,7 @@ impl Spool {
 }
 
 /// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
-const MAX_OUTPUT: usize = LONGEST_LINE / 8;
+const MAX_OUTPUT: usize = MAX_LINE_BYTES / 8;
 
 /// What reporters know besides the events. It goes into the log, so that a replay needs no tree.
 pub trait RunFacts: Send {
@@ -312,11 +322,17 @@ impl Encoder {
             stats,
             kind,
         } = event;
-        let line_end = LineEnd::new(stats.into(), micros(at), nanos(elapsed));
+
         let mut write = |body| {
             between(out);
             let start = out.len();
-            line_end.write(&body, out);
+            let line = EventLine {
+                body,
+                counts: stats.into(),
+                time_us: micros(at),
+                elapsed_ns: nanos(elapsed),
+            };
+            line.write(out);
             self.secrets.hide(out, start);
         };
         let cases = self.facts.cases();
@@ -324,10 +340,7 @@ impl Encoder {
             EventKind::RunStarted(header) => {
                 LineBody::RunStarted(Box::new(StartForm::new(self.info.clone(), *header)))
             }
-            EventKind::Listed {
-                tests: _,
-                complete: _,
-            } => LineBody::TestsListed(EmptyForm {}),
+            EventKind::Listed { .. } => LineBody::TestsListed(EmptyForm {}),
             EventKind::Placed(placement) => {
                 let name = cases.name(placement.test);
                 LineBody::TestPlaced(PlacedForm::new(*placement, name))
@@ -355,12 +368,12 @@ impl Encoder {
             EventKind::Notice(text) => LineBody::Notice(NoticeForm { text }),
             EventKind::Pausing => LineBody::RunPaused(EmptyForm {}),
             EventKind::Stopping(reason) => LineBody::RunStopping(reason.into()),
-            // It is about the terminal, not about the run.
+            // This event is about the terminal, not about the run.
             EventKind::Asked(_) => return,
             EventKind::RunFinished(end) => {
-                cases
-                    .skipped_tests()
-                    .for_each(|test| write(LineBody::TestSkipped(test.into())));
+                for test in cases.skipped_tests() {
+                    write(LineBody::TestSkipped(test.into()));
+                }
                 for &test in &end.not_run {
                     let id = self.facts.stable_id(test).unwrap_or_default();
                     write(LineBody::TestNotRun(NotRunForm {
@@ -428,7 +441,7 @@ mod tests {
     fn a_reader_that_takes_nothing_is_given_up_and_never_waited_for() {
         let (_reader, pipe) = io::pipe().unwrap();
         let spool = Spool::start(Box::new(pipe)).unwrap();
-        let lines = vec![0; BACKLOG / 8];
+        let lines = vec![0; MAX_BACKLOG_BYTES / 8];
         assert_eq!(
             (0..12).take_while(|_| spool.send(&lines).is_ok()).count(),
             9

@@ -6,9 +6,10 @@ use std::time::Duration;
 use flotilla_messages::{Event, EventKind, Reporter, RunStats, RunStatus, RunningTest};
 use unicode_width::UnicodeWidthStr;
 
+use super::message;
 use crate::console::Console;
 use crate::context::Context;
-use crate::format::{clock, shortened, span};
+use crate::format::{clock, counted, shortened, span};
 use crate::printable::printable;
 use crate::styles::{self, Sending};
 use crate::{failure, terminal};
@@ -32,25 +33,22 @@ impl Bar {
         Self {
             shown: terminal::in_foreground,
             size: terminal::size,
-            ..Self::of_size(console, context, || (80, 24))
+            ..Self::with_size(console, context, || (80, 24))
         }
     }
 
     /// Creates a bar on a terminal of this size, in the foreground.
-    pub(crate) fn of_size(
+    pub(crate) fn with_size(
         console: Console,
         context: Context,
         size: fn() -> (usize, usize),
     ) -> Self {
-        let frame = Frame::default();
-        let estimate = Estimate::default();
-        let sending = Sending::default();
         Self {
             console,
             context,
-            frame,
-            estimate,
-            sending,
+            frame: Frame::default(),
+            estimate: Estimate::default(),
+            sending: Sending::default(),
             size,
             shown: || true,
         }
@@ -80,29 +78,17 @@ impl Bar {
 impl Reporter for Bar {
     fn event(&mut self, event: &Event) {
         self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.line(&text);
+        }
+        if let Some(block) = failure::paragraph(event, &self.context, &self.console) {
+            self.print(&block);
+        }
         match &event.kind {
-            EventKind::Finished(report) => {
-                if let Some(block) = failure::paragraph(report, &self.context, &self.console) {
-                    self.print(&block);
-                }
-            }
-            EventKind::Rerun(report) => {
-                let mut block = failure::rerun(report, &self.context, &self.console);
-                block.push(b'\n');
-                self.print(&block);
-            }
-            EventKind::Stopping(reason) => self.line(styles::stop_announcement(*reason)),
             EventKind::Slow(test) => self.line(&styles::slow_line(test, event.elapsed)),
-            EventKind::Asked(asked) => self.line(&styles::answer_to_key(asked, event)),
-            EventKind::Notice(text) => self.line(text),
             EventKind::Pausing | EventKind::RunFinished(_) => self.erase(),
-            // Shown with the next tick.
-            EventKind::RunStarted(_)
-            | EventKind::Listed { .. }
-            | EventKind::Started { .. }
-            | EventKind::Placed(_)
-            | EventKind::Peer(_)
-            | EventKind::Sending { .. } => {}
+            // All else is shown with the next tick.
+            _ => {}
         }
     }
 
@@ -112,7 +98,8 @@ impl Reporter for Bar {
 
     fn tick(&mut self, status: &RunStatus) {
         if !(self.shown)() {
-            return self.frame.forget();
+            self.frame.forget();
+            return;
         }
         let left = self.estimate.left(status.elapsed, &status.stats);
         let state = BarState {
@@ -149,7 +136,7 @@ pub struct BarState<'a> {
 
 /// Returns the lines for a terminal of this size, the first with the counts, then one for each of the tests that have
 /// been running longest. Each is shorter than the width. `styled` colours a text.
-pub fn bar_lines(
+fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
     styled: impl Fn(&str, &str) -> String,
@@ -208,11 +195,7 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> Stri
         width += whole + "[] ".len();
     }
     let some = |count: u64, what: &str| (count > 0).then(|| format!("{count} {what}"));
-    let peers = match peers {
-        0 => None,
-        1 => Some("1 peer".to_owned()),
-        many => Some(format!("{many} peers")),
-    };
+    let peers = (*peers > 0).then(|| counted(peers, "peer"));
     for (style, part) in [
         ("31", some(stats.counts.failed(), "failed")),
         ("31", some(stats.counts.passed_unexpectedly, "XPASS")),
@@ -245,14 +228,13 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> Stri
 /// Formats `0:12 mjsunit/array-sort (default) on 10.92.0.2`.
 fn named(test: &RunningTest, elapsed: Duration, room: usize) -> String {
     let time = clock(elapsed.saturating_sub(test.since));
-    let peer = test.place.peer().filter(|_| room + 1 >= NARROW);
-    let place = peer.map(|peer| {
-        format!(
+    let place = match test.place.peer() {
+        Some(peer) if room + 1 >= NARROW => format!(
             " on {}",
             shortened(&printable(peer.as_bytes(), false), room / 4)
-        )
-    });
-    let place = place.unwrap_or_default();
+        ),
+        _ => String::new(),
+    };
     let rest = room.saturating_sub(time.len() + 1 + place.width());
     let name = if room + 1 >= VERY_NARROW {
         test.name.to_string()
@@ -286,7 +268,7 @@ impl Frame {
     }
 
     /// Returns the text that draws the same lines again, after something else was written.
-    pub fn redraw(&self) -> String {
+    fn redraw(&self) -> String {
         let Some(below) = self.lines.len().checked_sub(1) else {
             return String::new();
         };
@@ -300,7 +282,7 @@ impl Frame {
     }
 
     /// Returns the text that erases the lines until they are drawn again.
-    pub fn erase(&self) -> &'static str {
+    fn erase(&self) -> &'static str {
         if self.lines.is_empty() {
             ""
         } else {
@@ -317,7 +299,7 @@ impl Frame {
 /// An estimate from the pace so far. It is made anew with each verdict. Until the next one it only falls, so that a test
 /// that hangs does not make it grow.
 #[derive(Debug, Default)]
-pub struct Estimate {
+struct Estimate {
     /// The number of verdicts at the last estimate.
     finished: u64,
     /// When the run would end, as time since its start.

@@ -1,15 +1,21 @@
-//! The styles of `-p`: how the progress of a run looks. Each style shows failures and the run's end as well.
+//! The styles of `-p`: how the progress of a run looks. Each run has one, and each style shows failures as well.
+//!
+//! This file has [`Plain`], the default without a terminal, and what all styles share: the lines about running tests, transfers and an early end.
 
 pub mod bar;
-pub mod plain;
 pub mod tap;
 pub mod v8;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flotilla_messages::{Asked, Event, EventKind, RunStats, RunningTest, StopReason};
+use flotilla_messages::{
+    Asked, Event, EventKind, Reporter, RunStats, RunStatus, RunningTest, StopReason,
+};
 
+use crate::console::Console;
+use crate::context::Context;
+use crate::failure;
 use crate::format::{clock, seconds};
 use crate::printable::printable;
 
@@ -28,7 +34,7 @@ pub fn slow_line(test: &RunningTest, elapsed: Duration) -> String {
 
 /// Formats `32 of 400 tests, 2 failed, 1 passed unexpectedly, 4 running`. Counts of zero are left out, except that of
 /// failures.
-pub fn counts_line(stats: &RunStats) -> String {
+fn counts_line(stats: &RunStats) -> String {
     let RunStats {
         listed,
         listing_complete,
@@ -52,8 +58,18 @@ pub fn counts_line(stats: &RunStats) -> String {
     text
 }
 
+/// Returns the text that every style prints for this event: an early end, the answer to a key, or a notice.
+pub fn message(event: &Event) -> Option<String> {
+    match &event.kind {
+        EventKind::Stopping(reason) => Some(stop_announcement(*reason).to_owned()),
+        EventKind::Asked(asked) => Some(answer_to_key(asked, event)),
+        EventKind::Notice(text) => Some(text.clone()),
+        _ => None,
+    }
+}
+
 /// Returns the answer to what the user asked for, without a newline at its end.
-pub fn answer_to_key(asked: &Asked, event: &Event) -> String {
+fn answer_to_key(asked: &Asked, event: &Event) -> String {
     match asked {
         Asked::Counts => format!("{} {}", clock(event.elapsed), counts_line(&event.stats)),
         Asked::Keys => {
@@ -159,6 +175,84 @@ impl Sending {
                 "sending inputs to {} peers: {amount}",
                 self.peers.len()
             )),
+        }
+    }
+}
+
+/// Minimum time between two lines of counts.
+const EVERY: Duration = Duration::from_secs(10);
+
+/// A reporter that prints plain lines.
+pub struct Plain {
+    console: Console,
+    context: Context,
+    sending: Sending,
+    /// When the last line about transfers was written, since the run's start.
+    sent: Option<Duration>,
+    /// When the last line of counts was written, since the run's start.
+    last: Duration,
+    /// Whether counts, transfers and slow tests are shown.
+    shows_progress: bool,
+}
+
+impl Plain {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(console: Console, context: Context) -> Self {
+        Self {
+            console,
+            context,
+            sending: Sending::default(),
+            sent: None,
+            last: Duration::ZERO,
+            shows_progress: true,
+        }
+    }
+
+    /// Makes this the style `none`, which prints nothing while tests pass.
+    #[must_use]
+    pub fn without_progress(self) -> Self {
+        Self {
+            shows_progress: false,
+            ..self
+        }
+    }
+}
+
+impl Reporter for Plain {
+    fn event(&mut self, event: &Event) {
+        self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.console.line(&text);
+        }
+        if let Some(block) = failure::paragraph(event, &self.context, &self.console) {
+            self.console.write(&block);
+        }
+        match &event.kind {
+            EventKind::Slow(_) | EventKind::Sending { .. } if !self.shows_progress => {}
+            EventKind::Slow(test) => self.console.line(&slow_line(test, event.elapsed)),
+            EventKind::Sending { .. } => {
+                // The first line is written at once: the event comes only after a transfer has lasted a second.
+                if self
+                    .sent
+                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= EVERY)
+                    && let Some(line) = self.sending.line()
+                {
+                    self.sent = Some(event.elapsed);
+                    self.console.line(&line);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_ticks(&self) -> bool {
+        self.shows_progress
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= EVERY {
+            self.last = status.elapsed;
+            self.console.line(&counts_line(&status.stats));
         }
     }
 }

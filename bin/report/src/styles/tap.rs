@@ -6,6 +6,8 @@ use std::io::Write;
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
 
 use crate::console::Console;
+use crate::files::LineLog;
+use crate::format::clause;
 use crate::printable::{on_one_line, printable};
 
 /// The number of results that wait for the plan. If listing takes longer, the plan comes last, which TAP allows.
@@ -29,13 +31,9 @@ impl Tap {
 
     /// Creates a reporter that writes to a file, until the first error.
     pub fn to_file(file: impl Write + 'static) -> Self {
-        let mut file = Some(file);
+        let mut log = LineLog::new(file, "--logfile");
         Self::over(Box::new(move |text| {
-            let text = printable(text.as_bytes(), false);
-            if let Some(Err(error)) = file.as_mut().map(|file| file.write_all(text.as_bytes())) {
-                file = None;
-                notice!("runner: cannot write the file of --logfile: {error}; the run continues");
-            }
+            log.write(&printable(text.as_bytes(), false))
         }))
     }
 
@@ -59,9 +57,7 @@ impl Tap {
     fn release(&mut self, planned: Option<u64>) {
         if let Some(held) = self.held.take() {
             self.has_plan = planned.is_some();
-            let plan = planned
-                .map(|tests| format!("1..{tests}\n"))
-                .unwrap_or_default();
+            let plan = clause("1..", planned, "\n");
             (self.write)(&format!("TAP version 13\n{plan}{held}"));
         }
     }

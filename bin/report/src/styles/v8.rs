@@ -1,4 +1,9 @@
-//! V8's `mono` and `color`: one status line, rewritten for every test.
+//! The styles of V8's own runner.
+//!
+//! - `mono` and `color` rewrite one status line for every test.
+//! - `dots` prints one character per test, fifty per line, and the failures at the end.
+//! - `verbose` prints one line per test; `ci` prints little, but keeps a bot from assuming that the run hangs.
+//! - `stream` prints verdict and name, without the stray `s` that V8 prints after the name.
 
 use std::time::Duration;
 
@@ -6,11 +11,13 @@ use flotilla_messages::{
     Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport, Verdict,
 };
 
+use super::message;
 use crate::console::Console;
 use crate::context::Context;
+use crate::failure;
+use crate::format::{self, clause};
 use crate::printable::{on_one_line, printable};
 use crate::styles::{self, Sending};
-use crate::{failure, format};
 
 /// The width of the status line in characters, as in V8.
 const WIDTH: usize = 75;
@@ -77,6 +84,9 @@ impl Compact {
 impl Reporter for Compact {
     fn event(&mut self, event: &Event) {
         self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.print(format!("{text}\n").as_bytes());
+        }
         match &event.kind {
             EventKind::Finished(report) => {
                 let block = failure::block(report, &self.context, &self.console);
@@ -90,13 +100,6 @@ impl Reporter for Compact {
                 self.print(&block);
                 self.status(event, &report.name.path());
             }
-            EventKind::Stopping(reason) => {
-                self.print(format!("{}\n", styles::stop_announcement(*reason)).as_bytes());
-            }
-            EventKind::Asked(asked) => {
-                self.print(format!("{}\n", styles::answer_to_key(asked, event)).as_bytes())
-            }
-            EventKind::Notice(text) => self.print(format!("{text}\n").as_bytes()),
             EventKind::RunFinished(_) => {
                 self.status(event, "Done");
                 self.shown = 0;
@@ -109,12 +112,7 @@ impl Reporter for Compact {
             }
             // The shell writes its prompt where the line was.
             EventKind::Pausing => self.print(b""),
-            EventKind::RunStarted(_)
-            | EventKind::Listed { .. }
-            | EventKind::Started { .. }
-            | EventKind::Slow(_)
-            | EventKind::Placed(_)
-            | EventKind::Peer(_) => {}
+            _ => {}
         }
     }
 }
@@ -139,6 +137,9 @@ impl Dots {
 
 impl Reporter for Dots {
     fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.console.line(&format!("\n{text}"));
+        }
         match &event.kind {
             EventKind::Finished(report) => {
                 let mark = match report.outcome {
@@ -158,27 +159,11 @@ impl Reporter for Dots {
                 self.failures
                     .extend(failure::blocks(report, &self.context, &self.console));
             }
-            EventKind::Stopping(reason) => {
-                self.console
-                    .line(&format!("\n{}", styles::stop_announcement(*reason)));
-            }
-            EventKind::Asked(asked) => self
-                .console
-                .line(&format!("\n{}", styles::answer_to_key(asked, event))),
-            EventKind::Notice(text) => self.console.line(&format!("\n{text}")),
             EventKind::RunFinished(_) => {
                 self.console.line("");
                 self.console.write(&self.failures);
             }
-            EventKind::Rerun(_)
-            | EventKind::RunStarted(_)
-            | EventKind::Listed { .. }
-            | EventKind::Started { .. }
-            | EventKind::Slow(_)
-            | EventKind::Pausing
-            | EventKind::Placed(_)
-            | EventKind::Peer(_)
-            | EventKind::Sending { .. } => {}
+            _ => {}
         }
     }
 }
@@ -218,6 +203,9 @@ impl Verbose {
 
 impl Reporter for Verbose {
     fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.line(&text, event.elapsed);
+        }
         match &event.kind {
             EventKind::Finished(report) => {
                 self.failures
@@ -232,29 +220,14 @@ impl Reporter for Verbose {
                     event.elapsed,
                 );
             }
-            EventKind::Stopping(reason) => {
-                self.line(styles::stop_announcement(*reason), event.elapsed)
-            }
             EventKind::Slow(test) if !self.quiet => {
                 self.line(&styles::slow_line(test, event.elapsed), event.elapsed);
             }
-            EventKind::Asked(asked) => {
-                self.line(&styles::answer_to_key(asked, event), event.elapsed)
-            }
-            EventKind::Notice(text) => self.line(text, event.elapsed),
             EventKind::RunFinished(_) => {
                 self.line("", event.elapsed);
                 self.console.write(&self.failures);
             }
-            EventKind::Rerun(_)
-            | EventKind::RunStarted(_)
-            | EventKind::Listed { .. }
-            | EventKind::Started { .. }
-            | EventKind::Slow(_)
-            | EventKind::Pausing
-            | EventKind::Placed(_)
-            | EventKind::Peer(_)
-            | EventKind::Sending { .. } => {}
+            _ => {}
         }
     }
 
@@ -295,23 +268,10 @@ fn verbose_line(report: &TestReport) -> String {
             .collect::<Vec<_>>()
             .join(" "),
     };
-    let place = report
-        .place
-        .peer()
-        .map(|peer| format!(" (on {peer})"))
-        .unwrap_or_default();
-    let reason = report
-        .skip_reason()
-        .map(|reason| format!(": {reason}"))
-        .unwrap_or_default();
-    let left = report
-        .leftovers()
-        .map(|left| format!("; left behind: {left}"))
-        .unwrap_or_default();
-    let changed = report
-        .changed_note()
-        .map(|note| format!("; {note}"))
-        .unwrap_or_default();
+    let place = clause(" (on ", report.place.peer(), ")");
+    let reason = clause(": ", report.skip_reason(), "");
+    let left = clause("; left behind: ", report.leftovers(), "");
+    let changed = clause("; ", report.changed_note(), "");
     let shortcut = report
         .shortcut()
         .map(|it| format!("; {}", it.as_str()))
@@ -338,6 +298,9 @@ impl Stream {
 
 impl Reporter for Stream {
     fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.console.line(&text);
+        }
         match &event.kind {
             EventKind::Finished(report) => {
                 let verdict = match report.outcome {
@@ -353,19 +316,7 @@ impl Reporter for Stream {
                     self.console.write(&block);
                 }
             }
-            EventKind::Stopping(reason) => self.console.line(styles::stop_announcement(*reason)),
-            EventKind::Asked(asked) => self.console.line(&styles::answer_to_key(asked, event)),
-            EventKind::Notice(text) => self.console.line(text),
-            EventKind::Rerun(_)
-            | EventKind::RunStarted(_)
-            | EventKind::Listed { .. }
-            | EventKind::Started { .. }
-            | EventKind::Slow(_)
-            | EventKind::Pausing
-            | EventKind::Placed(_)
-            | EventKind::Peer(_)
-            | EventKind::Sending { .. }
-            | EventKind::RunFinished(_) => {}
+            _ => {}
         }
     }
 }

@@ -110,7 +110,7 @@ fn reports(
 fn replayed(mut reader: RunReader) -> Vec<String> {
     let context = Context {
         reported: Reported::default(),
-        ..Context::of_record(&reader)
+        ..Context::from_record(&reader)
     };
     let cases = reader.cases() as Arc<dyn Cases>;
     reports(reader.by_ref().map_while(Result::ok), &context, &cases)

@@ -159,7 +159,7 @@ fn ending_at_the_failure_limit_of_repeated_tests() {
 #[test]
 fn bar() {
     assert_snapshot!(shown(
-        |console| Bar::of_size(console, context(), || (80, 24)),
+        |console| Bar::with_size(console, context(), || (80, 24)),
         StopReason::Interrupted
     ));
 }

@@ -1,4 +1,4 @@
-//! All that one run says about one test.
+//! All that one run says about one test, and how that compares with earlier runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,9 +9,9 @@ use flotilla_messages::{
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
-use super::machines::MachineParts;
-use super::sheet::{Sheet, machine, time};
+use super::trail::MachineParts;
 use super::trail::{TimeSpent, TrailStep, Trails};
+use super::{Sheet, machine, time};
 
 const SKIPPED: &str = "SKIPPED";
 const NO_VERDICT: &str = "NO VERDICT";
@@ -63,9 +63,9 @@ impl AskedTest {
             .any(|one| self.includes(&one.variation));
         let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
         test.instances.retain(|one| is_meant(&one.variation));
-        test.lacks
-            .iter_mut()
-            .for_each(|lacked| lacked.variants.retain(|variant| is_meant(variant)));
+        for lacked in &mut test.lacks {
+            lacked.variants.retain(|variant| is_meant(variant));
+        }
         test.lacks.retain(|lacked| !lacked.variants.is_empty());
         (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some())
             .then_some(test)
@@ -78,7 +78,7 @@ impl AskedTest {
 }
 
 /// What became of one instance of the test.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Finding {
     /// The name as reports print it.
     name: String,
@@ -153,7 +153,7 @@ impl<'a> TestSearch<'a> {
                     self.found.push(Finding {
                         placements,
                         time,
-                        ..self.of_report(report)
+                        ..self.finding_of_report(report)
                     });
                 }
             }
@@ -190,9 +190,9 @@ impl<'a> TestSearch<'a> {
         for repeats in tests.into_values() {
             let failed = repeats.iter().filter(|one| one.unexpected).count();
             let all = repeats.len();
-            repeats.into_iter().for_each(|one| {
-                one.failed_repeats = (1..all).contains(&failed).then_some((failed, all))
-            });
+            for one in repeats {
+                one.failed_repeats = (1..all).contains(&failed).then_some((failed, all));
+            }
         }
     }
 
@@ -236,38 +236,23 @@ impl<'a> TestSearch<'a> {
     }
 
     fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
-        let run = self.run.to_owned();
-        let commit = self.commit.map(String::from);
+        let showing = Showing {
+            run: self.run.to_owned(),
+            commit: self.commit.map(String::from),
+            verdict,
+            options: Arc::clone(&self.options),
+            is_repeated: self.is_repeated,
+            ..Showing::default()
+        };
         Finding {
             name: name.to_string(),
-            id: None,
-            showing: Showing {
-                run,
-                commit,
-                verdict,
-                peer: None,
-                duration: None,
-                options: Arc::clone(&self.options),
-                may_vary: false,
-                is_repeated: self.is_repeated,
-            },
-            unexpected: false,
+            showing,
             reason,
-            output: Vec::new(),
-            failed_repeats: None,
-            expected: Vec::new(),
-            expected_because: None,
-            attempts: Vec::new(),
-            differs_on: None,
-            changed_inputs: None,
-            shortcut: None,
-            placements: Vec::new(),
-            time: None,
-            past: TestPast::default(),
+            ..Finding::default()
         }
     }
 
-    fn of_report(&self, report: &TestReport) -> Finding {
+    fn finding_of_report(&self, report: &TestReport) -> Finding {
         let verdict = if report.flaky() {
             FLAKY
         } else {
@@ -357,7 +342,7 @@ impl Finding {
                 .filter(|one| one.showing.verdict != NO_VERDICT)
                 .find(is_same)
         });
-        self.past = TestPast::of(same.map(Self::overall).collect(), &self.overall());
+        self.past = TestPast::new(same.map(Self::overall).collect(), &self.overall());
     }
 
     /// Returns how the test did in its run, all repeats taken together.
@@ -430,14 +415,10 @@ impl Finding {
             "attempts",
             (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
         );
-        sheet.rows(
-            "changed",
-            self.past
-                .changes()
-                .into_iter()
-                .filter(|_| self.showing.verdict != NO_VERDICT)
-                .chain(self.changed_inputs.clone()),
-        );
+        if self.showing.verdict != NO_VERDICT {
+            sheet.rows("changed", self.past.changes());
+        }
+        sheet.rows("changed", self.changed_inputs.clone());
         sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
         sheet.rows(
             "differs",
@@ -459,7 +440,7 @@ const SLOWER: f64 = 2.0;
 const NOISE: f64 = 0.05;
 
 /// How a test did in one run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Showing {
     /// The run, as it is named on the command line.
     pub run: String,
@@ -505,7 +486,7 @@ pub struct TestPast {
 
 impl TestPast {
     /// Compares a run with those before it, oldest first.
-    pub fn of(earlier: Vec<Showing>, now: &Showing) -> Self {
+    pub fn new(earlier: Vec<Showing>, now: &Showing) -> Self {
         let point = |at: usize| TurningPoint {
             before: at.checked_sub(1).and_then(|at| earlier.get(at)).cloned(),
             since: earlier.get(at).unwrap_or(now).clone(),
@@ -538,11 +519,10 @@ impl TestPast {
 
     /// Returns the lines about changes.
     pub fn changes(&self) -> Vec<String> {
-        let points = self
-            .changed
-            .iter()
-            .chain(&self.flaky)
-            .filter(|_| !self.earlier.is_empty());
+        if self.earlier.is_empty() {
+            return Vec::new();
+        }
+        let points = self.changed.iter().chain(&self.flaky);
         points.map(TurningPoint::text).collect()
     }
 
@@ -651,7 +631,7 @@ mod tests {
         };
         let mut all: Vec<Showing> = (1..).zip(runs).map(showing).collect();
         let now = all.pop().unwrap();
-        TestPast::of(all, &now)
+        TestPast::new(all, &now)
     }
 
     #[test]

@@ -1,18 +1,23 @@
-//! What `runner why` and `--explain` say: folds over the events of a run, and their text. Times are in seconds.
+//! What `runner why` and `--explain` say. docs/why.md describes the answers, whose types `--json` prints.
+//!
+//! An answer is a fold over the events of a run: [`finding`] gathers all about one test, [`trail`] where it went,
+//! what its time went into, and what each machine did. This file puts them together with what the tree says
+//! today, and lays the text out on a [`Sheet`]. Times are in seconds.
 
 pub mod finding;
-pub mod machines;
-pub mod sheet;
 pub mod trail;
 
-use flotilla_messages::untrusted::untrusted_text;
+use std::collections::HashMap;
+use std::fmt;
+use std::time::Duration;
+
+use finding::Finding;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_suites::{Cause, InstanceProvenance, MatchedRule, Provenance};
 use serde::Serialize;
+use trail::MachineParts;
 
-use self::finding::Finding;
-use self::machines::MachineParts;
-use self::sheet::{Sheet, grouped, some_of};
-use crate::format::date;
+use crate::format::{clause, date, seconds};
 
 /// The most instances with details, and the most with a line. `--json` has all.
 const MAX_DETAILED: usize = 4;
@@ -21,7 +26,7 @@ const MAX_NAMED: usize = 20;
 /// The run that an answer is about.
 #[derive(Clone, Debug, Serialize)]
 pub struct RunLabel {
-    /// Its number, or its file.
+    /// The run's number, or its file.
     pub name: String,
     /// When it began, in seconds since 1970.
     pub started: u64,
@@ -29,7 +34,7 @@ pub struct RunLabel {
     pub machine: String,
     /// The commit that was checked out.
     pub commit: Option<String>,
-    /// Its command line.
+    /// The run's command line.
     pub command: String,
     /// Why the record is incomplete, if it is.
     pub incomplete: Option<&'static str>,
@@ -40,7 +45,7 @@ pub struct RunLabel {
 pub struct MachinesAnswer {
     /// The run.
     pub run: RunLabel,
-    /// Its machines.
+    /// The run's machines.
     pub machines: MachineParts,
 }
 
@@ -62,7 +67,7 @@ pub struct TestAnswer {
     pub absent: Option<String>,
     /// The changes of its outcome that only the history still has.
     pub history: Vec<String>,
-    /// Its machines.
+    /// The run's machines.
     pub machines: Option<MachineParts>,
     /// What the tree says now, for each build.
     pub today: Vec<TreeAnswer>,
@@ -75,7 +80,7 @@ pub struct TreeAnswer {
     pub build: String,
     /// The options that were taken over from the run.
     pub options_of_run: Option<String>,
-    /// Those that were not.
+    /// The options that were not.
     pub options_left_out: Option<String>,
     /// The rules, flags and variants.
     #[serde(flatten)]
@@ -89,10 +94,7 @@ impl RunLabel {
             .as_ref()
             .map(|commit| format!(", commit {commit:.10}"))
             .unwrap_or_default();
-        let incomplete = self
-            .incomplete
-            .map(|why| format!(" ({why})"))
-            .unwrap_or_default();
+        let incomplete = clause(" (", self.incomplete, ")");
         sheet.heading(&format!(
             "Run {} on {}, {}{commit}{incomplete}",
             self.name,
@@ -116,7 +118,9 @@ impl TestAnswer {
     /// Returns the text for people.
     pub fn text(&self) -> String {
         let mut sheet = Sheet::default();
-        self.notes.iter().for_each(|note| sheet.line(note));
+        for note in &self.notes {
+            sheet.line(note);
+        }
         if let Some(run) = &self.run {
             self.write_run(run, &mut sheet);
         }
@@ -175,10 +179,8 @@ impl TestAnswer {
                 ),
             );
         }
-        if let Some(machines) = self
-            .machines
-            .as_ref()
-            .filter(|_| self.results.iter().any(Finding::was_to_run))
+        if let Some(machines) = &self.machines
+            && self.results.iter().any(Finding::was_to_run)
         {
             machines.write_briefly(sheet);
         }
@@ -189,7 +191,7 @@ impl TestAnswer {
 const LONGEST_COMMENT: usize = 80;
 
 /// Adds the lines. What holds for only some instances begins with their variants.
-pub fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
+fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
     sheet.rows("file", test.source.clone());
     sheet.rows("left out", test.left_out.iter().map(ToString::to_string));
     sheet.rows(
@@ -217,11 +219,7 @@ pub fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
     sheet.rows(
         "expects",
         lines(&running, &|one| {
-            let because = one
-                .expected_because
-                .as_ref()
-                .map(|why| format!(": {why}"))
-                .unwrap_or_default();
+            let because = clause(": ", one.expected_because.as_ref(), "");
             vec![format!(
                 "{} within {} s{because}",
                 one.expected.join(" or "),
@@ -298,11 +296,102 @@ fn lines(
     let pairs = instances
         .iter()
         .flat_map(|one| of(one).into_iter().map(|text| (text, variation(one))));
-    let line = |(text, names): (String, Vec<String>)| match names.len() < instances.len() {
-        true => format!("{} {text}", some_of(&names)),
-        false => text,
+    let line = |(text, names): (String, Vec<String>)| {
+        if names.len() < instances.len() {
+            format!("{} {text}", some_of(&names))
+        } else {
+            text
+        }
     };
     let mut groups = grouped(pairs.collect());
     groups.sort_by_key(|(_, names)| names.len() < instances.len());
     groups.into_iter().map(line).collect()
+}
+
+/// The most names in a list. `--json` has all.
+const MAX_NAMES: usize = 4;
+
+/// Text that is being laid out.
+#[derive(Debug, Default)]
+pub struct Sheet {
+    text: String,
+    /// The label of the last line, which is not repeated.
+    label: &'static str,
+}
+
+impl Sheet {
+    /// Adds a line.
+    pub fn line(&mut self, line: &str) {
+        self.text.push_str(untrusted_text(line, LONG).trim_end());
+        self.text.push('\n');
+        self.label = "";
+    }
+
+    /// Adds a line that begins a paragraph.
+    pub fn heading(&mut self, line: &str) {
+        if !self.text.is_empty() {
+            self.text.push('\n');
+        }
+        self.line(line);
+    }
+
+    /// Adds a line with a label.
+    pub fn row(&mut self, label: &'static str, text: &str) {
+        self.line(&format!(
+            "  {:9}{text}",
+            if label == self.label { "" } else { label }
+        ));
+        self.label = label;
+    }
+
+    /// Adds lines with the same label.
+    pub fn rows(&mut self, label: &'static str, texts: impl IntoIterator<Item = String>) {
+        for text in texts {
+            self.row(label, &text);
+        }
+    }
+}
+
+impl fmt::Display for Sheet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// `3 ms`, `1.20 s`.
+pub fn time(secs: f64) -> String {
+    if secs < 0.9995 {
+        format!("{:.0} ms", secs * 1000.0)
+    } else {
+        seconds(Duration::try_from_secs_f64(secs).unwrap_or(Duration::MAX))
+    }
+}
+
+/// `a, b, c, d and 7 more`.
+pub fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(MAX_NAMES) {
+        Some((first, rest)) if rest.len() > 1 => {
+            format!("{} and {} more", first.join(", "), rest.len())
+        }
+        _ => names.join(", "),
+    }
+}
+
+/// Takes pairs of a text and a name, and returns each text once, with its names.
+pub fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
+    let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+    let mut places = HashMap::new();
+    for (text, name) in pairs {
+        let place = *places.entry(text.clone()).or_insert(groups.len());
+        match groups.get_mut(place) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((text, vec![name])),
+        }
+    }
+    groups
+}
+
+/// The name of a peer, or `this machine`.
+pub fn machine(peer: Option<&String>) -> &str {
+    peer.map_or("this machine", String::as_str)
 }

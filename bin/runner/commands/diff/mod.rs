@@ -5,22 +5,22 @@ mod results;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 
 use clap::{Command, CommandFactory, Parser};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{Outcome, Verdict};
+use flotilla_messages::{ExitCode, Outcome, Verdict};
 use flotilla_report::format::sentence;
-use flotilla_report::printable::{for_stdout, on_one_line};
+use flotilla_report::printable::on_one_line;
 use serde::Serialize;
 
 use crate::runner::cli::is_run;
 
 pub use results::{NamedTest, Results, ResultsError, Seen, Telling};
 
-/// The exit code if a comparison or a merged run lacks tests.
-pub const INCOMPLETE: u8 = 3;
+/// The exit code if a comparison or a merged run lacks tests: that of a run which was cut short.
+pub(crate) const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 options! {
     /// Compares the results of two runs: files written by --json-test-results, or by any version of V8's own runner.
@@ -31,8 +31,7 @@ options! {
         max_term_width = 110,
         after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
                       changed expectation alone is not a failure.\n\n\
-                      Files of V8's own runner contain only tests that failed, and files of earlier versions of this runner do not \
-                      distinguish expected failures from passes. Notes in the output name such gaps.\n\n\
+                      Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
                       Exit codes:\n  \
                       0  no newly failing tests\n  \
                       1  a test fails that passed before, or that did not run before and is not expected to fail\n  \
@@ -58,7 +57,7 @@ pub fn command() -> Command {
 }
 
 /// Runs the command; the first of `words` is `diff`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> u8 {
+pub fn main(words: Vec<OsString>) -> ExitCode {
     let diff = Diff::parse_from(words);
     match compare(&diff) {
         Ok(code) => code,
@@ -70,12 +69,12 @@ pub fn main(words: Vec<OsString>) -> u8 {
             {
                 notice!("runner: to compare recorded runs, use 'runner runs diff'");
             }
-            2
+            ExitCode::Usage
         }
     }
 }
 
-fn compare(diff: &Diff) -> Result<u8, ResultsError> {
+fn compare(diff: &Diff) -> Result<ExitCode, ResultsError> {
     Ok(print(
         &Results::read(&diff.old)?,
         &Results::read(&diff.new)?,
@@ -84,24 +83,28 @@ fn compare(diff: &Diff) -> Result<u8, ResultsError> {
 }
 
 /// Prints the difference between two runs, as text or as JSON. Returns the exit code.
-pub fn print(old: &Results, new: &Results, json: bool) -> u8 {
+pub fn print(old: &Results, new: &Results, json: bool) -> ExitCode {
     let difference = Difference::between(old, new);
     let text = if json {
         difference.json()
     } else {
         difference.text()
     };
-    if let Err(error) = io::stdout().lock().write_all(for_stdout(&text).as_bytes()) {
+    if let Err(error) = super::print(&text) {
         // A closed pipe is not an error; anything else is, such as a full disk.
         if error.kind() != io::ErrorKind::BrokenPipe {
             notice!("runner: cannot write the differences: {error}");
-            return 5;
+            return ExitCode::Broken;
         }
     }
     if !difference.newly_failing.is_empty() {
-        return 1;
+        return ExitCode::Failed;
     }
-    if difference.is_partial { INCOMPLETE } else { 0 }
+    if difference.is_partial {
+        INCOMPLETE
+    } else {
+        ExitCode::Success
+    }
 }
 
 /// A test that is different in the two runs.
@@ -203,7 +206,7 @@ impl Difference {
             before: words(&before),
             now: words(&now),
         };
-        let had_verdict = matches!(before, Seen::Verdict(_) | Seen::AsExpected);
+        let had_verdict = matches!(before, Seen::Verdict(_));
         let is_new = matches!(before, Seen::NotRun | Seen::Skipped(_));
         let list = match (&before, &now) {
             (Seen::Verdict(before), Seen::Verdict(now)) => {
@@ -216,7 +219,7 @@ impl Difference {
                     (false, false) => return,
                 }
             }
-            // It did not run before, or was as expected, whatever that was.
+            // The test did not run before, or V8's file does not list it.
             (_, Seen::Verdict(now)) if now.is_failure() && !now.as_expected => {
                 &mut self.newly_failing
             }
@@ -224,20 +227,24 @@ impl Difference {
                 Seen::Verdict(Verdict {
                     as_expected: false, ..
                 }),
-                Seen::AsExpected | Seen::Unlisted,
+                Seen::Unlisted,
             ) => &mut self.not_unexpected_any_more,
             (_, Seen::Skipped(_)) if had_verdict => &mut self.skipped_now,
-            (_, Seen::Verdict(_) | Seen::AsExpected) if is_new => {
-                return self.new_tests.push(test.clone());
+            (_, Seen::Verdict(_)) if is_new => {
+                self.new_tests.push(test.clone());
+                return;
             }
-            (_, Seen::NotRun) if had_verdict => return self.not_run_any_more.push(test.clone()),
+            (_, Seen::NotRun) if had_verdict => {
+                self.not_run_any_more.push(test.clone());
+                return;
+            }
             _ => return,
         };
         list.push(changed());
     }
 
     /// The number of tests that still fail, and were and are expected to.
-    pub fn still_failing_as_expected(&self) -> usize {
+    fn still_failing_as_expected(&self) -> usize {
         let is_expected =
             |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
         self.still_failing
@@ -255,7 +262,7 @@ fn words(seen: &Seen) -> String {
             as_expected: true,
         }) => "PASS".into(),
         Seen::Verdict(verdict) => verdict.as_str().into(),
-        Seen::AsExpected => "as expected".into(),
+
         Seen::Unlisted => "as expected or not run".into(),
         Seen::Skipped(rule) => format!("skipped: {rule}"),
         Seen::NotRun => "not run".into(),
@@ -266,14 +273,8 @@ fn words(seen: &Seen) -> String {
 fn notes(old: &Results, new: &Results) -> Vec<String> {
     let mut notes = Vec::new();
     for (which, results) in [("older", old), ("newer", new)] {
-        match results.telling {
-            Telling::Outcomes => {}
-            Telling::ThatTheyRan => {
-                notes.push(format!("the {which} file does not distinguish passes from expected failures"));
-            }
-            Telling::Nothing => notes.push(format!(
-                "the {which} file does not distinguish tests that ran as expected from tests that did not run"
-            )),
+        if results.telling == Telling::Nothing {
+            notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
         }
         if let Some(gaps) = &results.gaps {
             notes.push(format!("the {which} run is incomplete: {gaps}"));
@@ -448,10 +449,7 @@ mod tests {
         let mut file = serde_json::json!({"results": unexpected});
         match telling {
             Telling::Nothing => {}
-            Telling::ThatTheyRan => {
-                file["ran"] =
-                    serde_json::json!({"v": {"s": lists.values().flatten().collect::<Vec<_>>()}});
-            }
+
             Telling::Outcomes => {
                 let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
                 file["verdicts"] = lists
@@ -527,35 +525,30 @@ mod tests {
     }
 
     #[test]
-    fn gaps_in_older_files_are_not_guessed() {
+    fn gaps_in_the_files_of_v8_are_not_guessed() {
         let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
         let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
-        for telling in [Telling::Nothing, Telling::ThatTheyRan] {
-            let difference =
-                Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
-            let before = if telling == Telling::Nothing {
-                "as expected or not run"
-            } else {
-                "as expected"
-            };
-            assert_eq!(
-                shown(&difference.newly_failing),
-                [format!("s/b: {before}, FAIL")]
-            );
-            assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL"]);
-            assert_eq!(
-                (difference.still_failing.len(), difference.notes.len()),
-                (1, 1)
-            );
-            let difference =
-                Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
-            assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
-            assert_eq!(
-                shown(&difference.not_unexpected_any_more),
-                [format!("s/a: FAIL, {before}")]
-            );
-            assert!(difference.newly_passing.is_empty() && difference.not_run_any_more.is_empty());
-        }
+        let telling = Telling::Nothing;
+        let difference =
+            Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
+        let before = "as expected or not run";
+        assert_eq!(
+            shown(&difference.newly_failing),
+            [format!("s/b: {before}, FAIL")]
+        );
+        assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL"]);
+        assert_eq!(
+            (difference.still_failing.len(), difference.notes.len()),
+            (1, 1)
+        );
+        let difference =
+            Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
+        assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
+        assert_eq!(
+            shown(&difference.not_unexpected_any_more),
+            [format!("s/a: FAIL, {before}")]
+        );
+        assert!(difference.newly_passing.is_empty() && difference.not_run_any_more.is_empty());
     }
 
     proptest! {
@@ -563,17 +556,15 @@ mod tests {
         fn a_run_does_not_differ_from_itself_and_nothing_is_lost(
             old in prop::collection::btree_map("[a-f]", 0..8_usize, 0..6),
             new in prop::collection::btree_map("[a-f]", 0..8_usize, 0..6),
-            telling in any::<(bool, bool)>(),
         ) {
             const WORDS: [&str; 8] =
                 ["PASS", "FAIL", "CRASH", "TIMEOUT", "XPASS", "XFAIL", "XFAIL (CRASH)", "XFAIL (TIMEOUT)"];
-            let made = |tests: &std::collections::BTreeMap<String, usize>, tells| {
+            let made = |tests: &std::collections::BTreeMap<String, usize>| {
                 let tests: Vec<String> = tests.iter().map(|(name, word)| format!("{name} {}", WORDS[*word])).collect();
-                let telling = if tells { Telling::Outcomes } else { Telling::ThatTheyRan };
-                results(telling, &tests.iter().map(String::as_str).collect::<Vec<_>>())
+                results(Telling::Outcomes, &tests.iter().map(String::as_str).collect::<Vec<_>>())
             };
-            let old = made(&old, telling.0);
-            let new = made(&new, telling.1);
+            let old = made(&old);
+            let new = made(&new);
             let same = Difference::between(&old, &old);
             prop_assert!(same.newly_failing.is_empty() && same.newly_passing.is_empty());
             prop_assert!(same.not_run_any_more.is_empty() && same.new_tests.is_empty());
@@ -584,11 +575,9 @@ mod tests {
             let mut new: Vec<NamedTest> = back.new_tests.iter().cloned().chain(failing).collect();
             new.sort();
             prop_assert_eq!(&new, &there.not_run_any_more);
-            if telling == (true, true) {
-                let failing = |list: &[ChangedTest]| list.iter().filter(|one| one.before != "not run").count();
-                prop_assert_eq!(failing(&there.newly_failing), back.newly_passing.len());
-                prop_assert_eq!(there.expected_now.len(), back.not_expected_any_more.len());
-            }
+            let failing = |list: &[ChangedTest]| list.iter().filter(|one| one.before != "not run").count();
+            prop_assert_eq!(failing(&there.newly_failing), back.newly_passing.len());
+            prop_assert_eq!(there.expected_now.len(), back.not_expected_any_more.len());
         }
     }
 }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 /// Why a file of results cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ResultsError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
         /// The file.
@@ -27,7 +27,7 @@ pub enum ResultsError {
         /// The system's error.
         source: io::Error,
     },
-    /// It is not JSON, or does not hold results.
+    /// The file is not JSON, or does not hold results.
     #[error("cannot compare {}: it contains no test results: {source}", path.display())]
     Content {
         /// The file.
@@ -66,9 +66,8 @@ impl fmt::Display for NamedTest {
 pub enum Telling {
     /// Nothing: the files of V8's own runners.
     Nothing,
-    /// That they ran: our files without `verdicts`, of earlier versions.
-    ThatTheyRan,
-    /// Their outcomes.
+
+    /// The outcomes.
     #[default]
     Outcomes,
 }
@@ -78,8 +77,7 @@ pub enum Telling {
 pub enum Seen {
     /// The test has this verdict.
     Verdict(Verdict),
-    /// The test was as expected; it passed, or failed as expected.
-    AsExpected,
+
     /// The test was as expected or did not run.
     Unlisted,
     /// The test was skipped, by this rule or option.
@@ -94,7 +92,7 @@ pub struct Results {
     /// How much the file tells.
     pub telling: Telling,
     /// The tests that the file names, without skipped ones.
-    tests: BTreeMap<NamedTest, Option<Verdict>>,
+    tests: BTreeMap<NamedTest, Verdict>,
     /// Tests that failed and then passed.
     pub flaky: BTreeSet<NamedTest>,
     /// Whether those count as failures.
@@ -114,8 +112,7 @@ struct ResultsFile {
     arch: Option<String>,
     mode: Option<String>,
     results: Vec<AttemptRecord>,
-    /// All tests with a verdict, in our files without `verdicts`.
-    ran: Option<TestNames>,
+
     verdicts: Option<BTreeMap<VerdictWord, TestNames>>,
     #[serde(default)]
     skipped: Vec<SkippedRecord>,
@@ -189,15 +186,15 @@ impl Results {
     ///
     /// # Errors
     /// The log is damaged.
-    pub fn of_run(reader: &mut RunReader) -> Result<Self, RecordError> {
-        Self::of_watched_run(reader, &mut |_| ())
+    pub fn from_run(reader: &mut RunReader) -> Result<Self, RecordError> {
+        Self::from_watched_run(reader, &mut |_| ())
     }
 
-    /// The same, and passes each event on to `watcher`.
+    /// Reads the log of a run, and passes each event on to `watcher`.
     ///
     /// # Errors
-    /// The same.
-    pub fn of_watched_run(
+    /// The log is damaged.
+    pub fn from_watched_run(
         reader: &mut RunReader,
         watcher: &mut dyn FnMut(&Event),
     ) -> Result<Self, RecordError> {
@@ -206,7 +203,7 @@ impl Results {
             variant: name.variation(),
             build: String::new(),
         };
-        let selection = Some(Context::of_record(reader).selection_with_shard());
+        let selection = Some(Context::from_record(reader).selection_with_shard());
         let mut results = Self {
             selection,
             flaky_fails: reader.header().flaky_fails,
@@ -214,17 +211,15 @@ impl Results {
         };
         let mut note = |event: &Event| match &event.kind {
             EventKind::Finished(report) => {
-                results
-                    .flaky
-                    .extend(report.flaky().then(|| test(&report.name)));
+                if report.flaky() {
+                    results.flaky.insert(test(&report.name));
+                }
                 if let Some(reason) = report.skip_reason() {
                     results
                         .skipped
                         .insert(test(&report.name), reason.to_owned());
                 } else {
-                    results
-                        .tests
-                        .insert(test(&report.name), Some(report.verdict()));
+                    results.tests.insert(test(&report.name), report.verdict());
                 }
             }
             EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
@@ -285,11 +280,7 @@ impl Results {
             variant: variant.into(),
             build: build.into(),
         };
-        for (variant, name) in document.ran.iter().flat_map(TestNames::tests) {
-            // These files have `default strict`.
-            self.tests
-                .insert(test(&variant.replacen(' ', ", ", 1), name), None);
-        }
+
         // The file has the unexpected results, and those of reruns; the last one counts.
         for record in document.results {
             let parts = [record.variant, record.subtest];
@@ -311,17 +302,17 @@ impl Results {
             }
             self.tests.insert(
                 test,
-                Some(Verdict {
+                Verdict {
                     outcome: record.result,
                     as_expected: is_flaky,
-                }),
+                },
             );
         }
         for (VerdictWord(verdict), names) in document.verdicts.into_iter().flatten() {
             self.tests.extend(
                 names
                     .tests()
-                    .map(|(variant, name)| (test(variant, name), Some(verdict))),
+                    .map(|(variant, name)| (test(variant, name), verdict)),
             );
         }
         for SkippedRecord { rule, tests } in document.skipped {
@@ -359,10 +350,8 @@ impl Results {
             variant: String::new(),
             ..test.clone()
         };
-        match self.tests.get(test) {
-            Some(Some(verdict)) => return Seen::Verdict(*verdict),
-            Some(None) => return Seen::AsExpected,
-            None => {}
+        if let Some(verdict) = self.tests.get(test) {
+            return Seen::Verdict(*verdict);
         }
         let rule = self
             .skipped
@@ -378,10 +367,10 @@ impl Results {
 
 impl ResultsFile {
     fn telling(&self) -> Telling {
-        match (&self.verdicts, &self.ran) {
-            (Some(_), _) => Telling::Outcomes,
-            (None, Some(_)) => Telling::ThatTheyRan,
-            (None, None) => Telling::Nothing,
+        if self.verdicts.is_some() {
+            Telling::Outcomes
+        } else {
+            Telling::Nothing
         }
     }
 }
@@ -398,10 +387,7 @@ mod tests {
 
     /// Returns the tests with verdicts as the file tells them, in the printed form.
     fn told(results: &Results) -> Vec<String> {
-        let told = |(test, verdict): (&NamedTest, &Option<Verdict>)| match verdict {
-            Some(verdict) => format!("{test}: {verdict}"),
-            None => format!("{test}: as expected"),
-        };
+        let told = |(test, verdict)| format!("{test}: {verdict}");
         results.tests.iter().map(told).collect()
     }
 
@@ -447,26 +433,6 @@ mod tests {
             "in every variant"
         );
         assert_eq!(results.seen(&named("s/e")), Seen::NotRun);
-    }
-
-    #[test]
-    fn our_earlier_files_say_what_ran() {
-        let results = parsed(
-            r#"{"results": [
-                {"name": "s/a", "variant": "default", "run": 1, "result": "FAIL", "expected": ["PASS"], "flaky": true},
-                {"name": "s/a", "variant": "default", "run": 2, "result": "PASS", "expected": ["PASS"], "flaky": true},
-                {"name": "s/b", "variant": "default", "subtest": "strict", "run": 2, "result": "FAIL", "expected": ["PASS"]}
-            ], "test_total": 4, "ran": {"default": {"s": ["a", "b"]}, "default strict": {"s": ["b"]}}}"#,
-        );
-        let wanted = [
-            "s/a (default): PASS",
-            "s/b (default): as expected",
-            "s/b (default, strict): FAIL",
-        ];
-        assert_eq!(
-            (told(&results), results.telling),
-            (wanted.map(String::from).to_vec(), Telling::ThatTheyRan)
-        );
     }
 
     #[test]

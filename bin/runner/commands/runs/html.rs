@@ -1,15 +1,17 @@
 //! `runner runs report` and `runner runs trace`. The log may be anybody's, and is only shown.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 
 use clap::Args;
-use flotilla_messages::{Reporter, shell_words};
+use flotilla_messages::{ExitCode, Reporter, shell_words};
 use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
 use flotilla_report::{
     self, AboutRun, Context, HtmlReport, PageChange, PageChanges, Scorer, Timeline,
 };
 
-use super::{RecordPlace, RunsError, title, write_file};
+use super::{RecordPlace, title, write_file};
+use crate::runner::commands::CommandError;
 use crate::runner::commands::diff::{ChangedTest, Difference, NamedTest, Results};
 
 options! {
@@ -41,7 +43,7 @@ options! {
 }
 
 /// Writes the HTML report of a run.
-pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
+pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<ExitCode, CommandError> {
     let mut reader = place.open(&args.run)?;
     let against = args
         .against
@@ -50,9 +52,9 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
         .transpose()?;
     let cases = reader.cases();
     let labels = Box::new(move |test| cases.labels(test));
-    let scorer = Scorer::of_record(reader.info(), labels);
-    let mut report = HtmlReport::new(Context::of_record(&reader), timeline(&reader), scorer);
-    let results = Results::of_watched_run(&mut reader, &mut |event| report.event(event))?;
+    let scorer = Scorer::from_record(reader.info(), labels);
+    let mut report = HtmlReport::new(Context::from_record(&reader), timeline(&reader), scorer);
+    let results = Results::from_watched_run(&mut reader, &mut |event| report.event(event))?;
     warn_if_unfinished(&reader);
     let changes = match against {
         Some(earlier) => Some(changes(earlier, &results)?),
@@ -74,7 +76,7 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<u8, RunsError> {
 }
 
 /// Writes the trace of a run.
-pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<u8, RunsError> {
+pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<ExitCode, CommandError> {
     let mut reader = place.open(&args.run)?;
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
@@ -121,13 +123,16 @@ fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
 
 /// Finds the run to compare with. The same command line comes first: runs in between often are of a few tests only.
 fn predecessor(place: &RecordPlace, reader: &RunReader) -> Option<RunReader> {
-    let own = reader
-        .number()
-        .filter(|_| reader.state() == RunState::Finished)?;
-    let store = place.store().ok()?;
+    if reader.state() != RunState::Finished {
+        return None;
+    }
+    let own = reader.number()?;
+    let unknown = |error: &dyn Display| log::debug!("no earlier run to compare with: {error}");
+    let store = place.store().inspect_err(|error| unknown(error)).ok()?;
     let info = reader.info();
     let ended = store
         .numbers()
+        .inspect_err(|error| unknown(error))
         .ok()?
         .into_iter()
         .filter(|number| *number < own && store.brief(*number).is_some());
@@ -139,8 +144,8 @@ fn predecessor(place: &RecordPlace, reader: &RunReader) -> Option<RunReader> {
         .max_by_key(|other| (other.info().argv == info.argv, other.number()))
 }
 
-fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, RunsError> {
-    let mut difference = Difference::between(&Results::of_run(&mut earlier)?, results);
+fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, CommandError> {
+    let mut difference = Difference::between(&Results::from_run(&mut earlier)?, results);
     difference.still_failing.retain(|one| one.before != one.now);
     let change = |test: NamedTest, before| PageChange {
         path: test.name,

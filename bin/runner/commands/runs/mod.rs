@@ -5,32 +5,32 @@ mod replay;
 
 use std::cell::OnceCell;
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::untrusted::{NAME, SHORT};
-use flotilla_messages::{Summary, shell_words, untrusted_text};
-use flotilla_report::printable::{for_stdout, on_one_line};
+use flotilla_messages::{ExitCode, Summary, shell_words, untrusted_text};
+use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{
     self, RecordError, RecordStore, RunBrief, RunInfo, RunReader, RunRef, RunState, os_string,
 };
 use flotilla_report::{
     Console, JsonCounts, ReportError, ReportFile, ReportFiles, format, summary_line,
 };
+use html::{ReportArgs, TraceArgs, report, trace};
+use replay::{ReplayArgs, replay};
 use serde_json::{Value, json};
 
-use self::html::{ReportArgs, TraceArgs, report, trace};
-use self::replay::{ReplayArgs, replay};
-use crate::runner::cli::Cli;
+use super::{from_matches, print};
 use crate::runner::cli::builds::Builds;
+use crate::runner::cli::{Cli, heading};
+use crate::runner::commands::CommandError;
 use crate::runner::commands::diff::{self, Results};
 use crate::runner::config::settings::Settings;
 use crate::runner::error::AppError;
 use crate::runner::session::reporters::interrupted;
-use crate::runner::session::run::LOST_REPORT;
-use crate::runner::{config, session, tree};
+use crate::runner::{config, tree};
 
 const AFTER_HELP: &str = "\
 RUN can be
@@ -143,10 +143,9 @@ pub fn command() -> Command {
 }
 
 /// Runs the command; the first of `words` is `runs`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> u8 {
-    let parsed = RunsCli::from_arg_matches(&command().get_matches_from(words));
-    let RunsCli { command, place } = parsed.unwrap_or_else(|error| error.exit());
-    let result = match command {
+pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
+    let RunsCli { command, place } = from_matches(&command().get_matches_from(words));
+    match command {
         RunsCommand::List(args) => list(&place, &args),
         RunsCommand::Replay(args) => replay(&place, &args),
         RunsCommand::Report(args) => report(&place, &args),
@@ -155,21 +154,13 @@ pub fn main(words: Vec<OsString>) -> u8 {
         RunsCommand::Export(args) => export(&place, &args),
         RunsCommand::Import(args) => import(&place, args),
         RunsCommand::Merge(args) => merge(&place, &args),
-    };
-    result.unwrap_or_else(|error| match error {
-        // The reader has closed the pipe.
-        RunsError::Print(error) if error.kind() == io::ErrorKind::BrokenPipe => 0,
-        error => {
-            notice!("runner: {error}");
-            error.exit_code()
-        }
-    })
+    }
 }
 
-fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<u8, RunsError> {
-    let results = |run| -> Result<Results, RunsError> {
+fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<ExitCode, CommandError> {
+    let results = |run| -> Result<Results, CommandError> {
         let mut reader = place.open(run)?;
-        let results = Results::of_run(&mut reader)?;
+        let results = Results::from_run(&mut reader)?;
         reader.check_ended()?;
         Ok(results)
     };
@@ -180,11 +171,11 @@ fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<u8, RunsError> {
     ))
 }
 
-fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
+fn export(place: &RecordPlace, args: &ExportArgs) -> Result<ExitCode, CommandError> {
     let mut reader = place.open(&args.run)?;
     let number = reader
         .number()
-        .ok_or_else(|| RunsError::NotRecorded(reader.name()))?;
+        .ok_or_else(|| CommandError::NotRecorded(reader.name()))?;
     reader.play(&mut |_| ())?;
     reader.check_ended()?;
     let store = place.store()?;
@@ -193,7 +184,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<u8, RunsError> {
     write_file(&args.file, |file| file.write_private(&zip))
 }
 
-fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {
+fn import(place: &RecordPlace, args: ImportArgs) -> Result<ExitCode, CommandError> {
     let mut reader = place.open(&RunRef::File(args.file))?;
     let number = record::import(&place.store()?, &mut reader)?;
     let cut = if reader.state() == RunState::Cut {
@@ -202,10 +193,10 @@ fn import(place: &RecordPlace, args: ImportArgs) -> Result<u8, RunsError> {
         ""
     };
     Console::monochrome().line(&format!("Imported as run {number}.{cut}"));
-    Ok(0)
+    Ok(ExitCode::Success)
 }
 
-fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<u8, RunsError> {
+fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<ExitCode, CommandError> {
     let parts = args
         .runs
         .iter()
@@ -218,7 +209,7 @@ fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<u8, RunsError> {
         .and_then(|end| end.conclusion.incomplete_because());
     let Some(gaps) = gaps else {
         Console::monochrome().line(&format!("Merged into run {number}."));
-        return Ok(0);
+        return Ok(ExitCode::Success);
     };
     Console::monochrome().line(&format!(
         "Merged into run {number}, which is incomplete: {}.",
@@ -227,38 +218,10 @@ fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<u8, RunsError> {
     Ok(diff::INCOMPLETE)
 }
 
-/// Why a command about recorded runs failed.
-#[derive(Debug, thiserror::Error)]
-pub enum RunsError {
-    #[error(transparent)]
-    App(#[from] AppError),
-    #[error(transparent)]
-    Record(#[from] RecordError),
-    #[error(transparent)]
-    Report(#[from] ReportError),
-    #[error("{0} is already a file: only recorded runs can be exported")]
-    NotRecorded(String),
-    #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
-    NoTree,
-    #[error("cannot write the output: {0}")]
-    Print(#[from] io::Error),
-}
-
-impl RunsError {
-    /// 2 if another run or other options may help, else 5.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Self::App(error) => error.exit_code(),
-            Self::Record(RecordError::Write(..)) | Self::Report(_) | Self::Print(_) => 5,
-            Self::Record(_) | Self::NotRecorded(_) | Self::NoTree => 2,
-        }
-    }
-}
-
 options! {
     // The options of a run that decide where its record is.
     #[derive(Debug, Default, Args)]
-    #[command(next_help_heading = "Tree and engine")]
+    #[command(next_help_heading = heading::TREE)]
     pub struct RecordPlace {
         /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
         [program] #[arg(long, value_name = "DIR")]
@@ -293,7 +256,7 @@ impl RecordPlace {
     ///
     /// # Errors
     /// The tree, its configuration or its build cannot be read.
-    pub fn store(&self) -> Result<RecordStore, RunsError> {
+    pub fn store(&self) -> Result<RecordStore, CommandError> {
         if let Some(store) = self.found.get() {
             return Ok(store.clone());
         }
@@ -305,7 +268,7 @@ impl RecordPlace {
     }
 
     /// Whether there is no tree, so that only imported runs are found.
-    pub fn lacks_tree(&self) -> bool {
+    fn lacks_tree(&self) -> bool {
         matches!(
             tree::locate(self.root.as_deref(), self.test_root.is_some()),
             Err(AppError::NoRoot)
@@ -332,7 +295,7 @@ impl RecordPlace {
             },
             ..Cli::parse_from(["runner"])
         };
-        let settings = session::settings(&mut cli, &root)?;
+        let settings = config::resolve(&mut cli, &root)?;
         tree::history_file(
             &self.builds,
             &settings,
@@ -344,11 +307,13 @@ impl RecordPlace {
     ///
     /// # Errors
     /// There is no such run, or it cannot be read.
-    pub fn open(&self, run: &RunRef) -> Result<RunReader, RunsError> {
+    pub fn open(&self, run: &RunRef) -> Result<RunReader, CommandError> {
         let reader = match run {
             RunRef::File(path) => RunReader::open(path)?,
             recorded => match self.store()?.open(recorded) {
-                Err(RecordError::NoRuns(_)) if self.lacks_tree() => return Err(RunsError::NoTree),
+                Err(RecordError::NoRuns(_)) if self.lacks_tree() => {
+                    return Err(CommandError::NoTree);
+                }
                 reader => reader?,
             },
         };
@@ -372,7 +337,7 @@ options! {
 }
 
 /// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
-pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
+pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<ExitCode, CommandError> {
     let store = place.store()?;
     let read = |number| {
         ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"))
@@ -385,7 +350,7 @@ pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
     }
     if args.json {
         let all: Value = runs.iter().map(ListedRun::json).collect();
-        io::stdout().write_all(for_stdout(&format!("{all:#}\n")).as_bytes())?;
+        print(&format!("{all:#}\n"))?;
     } else if runs.is_empty() {
         Console::monochrome().line("No recorded runs.");
     } else {
@@ -396,7 +361,7 @@ pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<u8, RunsError> {
                 .as_bytes(),
         );
     }
-    Ok(0)
+    Ok(ExitCode::Success)
 }
 
 struct ListedRun {
@@ -440,10 +405,12 @@ impl ListedRun {
             number, info, end, ..
         } = self;
         let started = format::time(self.started);
-        let stopped = end
-            .summary
-            .stopped
-            .filter(|_| self.state == RunState::Finished);
+        // The end of a run that has none is made up, and its reason says nothing.
+        let stopped = if self.state == RunState::Finished {
+            end.summary.stopped
+        } else {
+            None
+        };
         let counts = summary_line(&Summary {
             stopped,
             ..end.summary
@@ -483,7 +450,7 @@ impl ListedRun {
 }
 
 /// Refuses an output file that was probably meant as something else: if FILE is forgotten, RUN takes its place.
-pub fn check_output(path: &Path) -> Result<(), RunsError> {
+pub fn check_output(path: &Path) -> Result<(), CommandError> {
     let reason = if path.as_os_str() == "-" {
         "use /dev/stdout for standard output"
     } else if !matches!(RunRef::from(path.as_os_str().to_owned()), RunRef::File(_)) {
@@ -502,22 +469,22 @@ pub fn check_output(path: &Path) -> Result<(), RunsError> {
 pub fn write_file(
     path: &Path,
     write: impl FnOnce(ReportFile) -> Result<(), ReportError>,
-) -> Result<u8, RunsError> {
+) -> Result<ExitCode, CommandError> {
     check_output(path)?;
     let mut files = ReportFiles::default();
     if let Err(error) = write(files.file(path)?) {
         notice!("runner: {error}");
     }
-    Ok(
-        if actix_rt::System::new().block_on(files.finish(interrupted())) {
-            0
-        } else {
-            LOST_REPORT
-        },
-    )
+    Ok(delivered(&files, ExitCode::Success))
 }
 
 /// Returns the name of a run with its start: `run 12 of 2026-12-25 10:36:02 UTC`.
 pub fn title(run: &RunReader) -> String {
     format!("{} of {} UTC", run.name(), format::time(run.started()))
+}
+
+/// Waits for the readers of reports. Returns `code` if all reports were written.
+fn delivered(files: &ReportFiles, code: ExitCode) -> ExitCode {
+    let all_written = actix_rt::System::new().block_on(files.finish(interrupted()));
+    if all_written { code } else { ExitCode::Broken }
 }

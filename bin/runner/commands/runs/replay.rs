@@ -9,23 +9,24 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use flotilla_messages::{Cases, Event, EventKind, Reporter, Rounds};
+use flotilla_messages::{Cases, Event, EventKind, ExitCode, Reporter, Rounds};
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
 use flotilla_report::terminal::Color;
-use flotilla_report::{Conformance, Context, Expectations, OldList, ReportFiles, Scorer};
+use flotilla_report::{Context, Expectations, OldList, ReportFiles, Scorer};
 use flotilla_suites::Repeats;
 
-use super::{RecordPlace, RunsError, check_output, title};
+use super::{RecordPlace, check_output, delivered, title};
+use crate::runner::cli::heading;
 use crate::runner::cli::modes::{Control, Special};
+use crate::runner::commands::CommandError;
 use crate::runner::config::settings::{Progress, Settings, ShowOutput};
 use crate::runner::error::AppError;
-use crate::runner::session::reporters;
-use crate::runner::session::run::LOST_REPORT;
+use crate::runner::session::reporters::{self, Reporters};
 use crate::runner::tree::left_out;
 
 /// The time between two looks at the log of a run that goes on.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 options! {
     #[derive(Debug, Args)]
@@ -38,68 +39,68 @@ options! {
         follow: bool,
 
         /// How to show progress [default: plain; with --follow, bar on a terminal].
-        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = "Output")]
+        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
         progress: Option<Progress>,
         /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
-        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = "Output")]
+        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
         show_output: Option<ShowOutput>,
         /// When to colour output [default: auto].
-        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = "Output")]
+        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
         color: Option<Color>,
         /// Print the command of each test that has a result.
-        [harmless] #[arg(short, long, conflicts_with = "follow", help_heading = "Output")]
+        [harmless] #[arg(short, long, conflicts_with = "follow", help_heading = heading::OUTPUT)]
         verbose: bool,
         /// Print where each test ran, and why.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         explain: bool,
         /// Print the slowest tests at the end.
-        [harmless] #[arg(long, help_heading = "Output")]
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         time: bool,
 
         /// Number of slowest tests in --time and --json-test-results [default: 100].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Reports")]
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
         slow_tests_cutoff: Option<usize>,
         /// Write results to this file as JSON, in V8's format.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         json_test_results: Option<PathBuf>,
         /// Write a JUnit XML report to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         junitout: Option<PathBuf>,
         /// Write results to this file as TAP.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         logfile: Option<PathBuf>,
         /// Name of the test suite in the JUnit report [default: v8tests].
-        [harmless] #[arg(long, value_name = "NAME", help_heading = "Reports")]
+        [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
         junittestsuite: Option<String>,
         /// Write a new list of the tests that did not pass to this file, for --expectations.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         write_expectations: Option<PathBuf>,
         /// Write results by area and edition, or by module, to this file, as JSON or Markdown.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         conformance: Option<PathBuf>,
         /// Append a line for each verdict to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         ci_test_completion: Option<PathBuf>,
         /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         flakiness_results: Option<PathBuf>,
         /// Write the start and end time of every attempt to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = "Reports")]
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         log_test_schedule: Option<PathBuf>,
         /// On GitHub Actions, print no annotations and write no job summary.
-        [harmless] #[arg(long, help_heading = "Reports")]
+        [harmless] #[arg(long, help_heading = heading::REPORTS)]
         no_github: bool,
     }
 }
 
 /// Replays a run, and returns its exit code.
-pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
+pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
     args.files().try_for_each(|file| check_output(file))?;
     let mut reader = loop {
         match place.open(&args.run) {
-            // Its first line is not written yet.
-            Err(RunsError::Record(RecordError::Running(_))) if args.follow => {
-                std::thread::sleep(LOOK)
+            // The first line of the log is not written yet.
+            Err(CommandError::Record(RecordError::Running(_))) if args.follow => {
+                std::thread::sleep(POLL_INTERVAL)
             }
             reader => break reader?,
         }
@@ -121,12 +122,10 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
             break;
         }
         let status = reader.status(SystemTime::now());
-        reporters
-            .first
-            .iter_mut()
-            .filter(|one| one.wants_ticks())
-            .for_each(|one| one.tick(&status));
-        std::thread::sleep(LOOK);
+        for one in reporters.first.iter_mut().filter(|one| one.wants_ticks()) {
+            one.tick(&status);
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
     reader.check_ended()?;
     if let Some(cause) = reader.cause() {
@@ -139,16 +138,11 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<u8, RunsError> {
             reader.name()
         );
     }
-    let all_written = actix_rt::System::new().block_on(files.finish(reporters::interrupted()));
-    Ok(if all_written {
-        reader.brief().conclusion.exit_code
-    } else {
-        LOST_REPORT
-    })
+    Ok(delivered(&files, reader.brief().conclusion.exit_code))
 }
 
 /// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
-fn read_cases(place: &RecordPlace, run: &RunRef, reader: &RunReader) -> Result<(), RunsError> {
+fn read_cases(place: &RecordPlace, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
     for event in place.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
             && let Some(case) = report.case
@@ -167,15 +161,15 @@ struct ReplayReporters {
 
 impl ReplayReporters {
     fn event(&mut self, event: &Event, reader: &RunReader) {
-        self.first
-            .iter_mut()
-            .for_each(|reporter| reporter.event(event));
+        for reporter in &mut self.first {
+            reporter.event(event);
+        }
         if let EventKind::RunFinished(_) = event.kind {
             left_out::not_understood(reader.not_understood());
         }
-        self.last
-            .iter_mut()
-            .for_each(|reporter| reporter.event(event));
+        for reporter in &mut self.last {
+            reporter.event(event);
+        }
     }
 }
 
@@ -196,7 +190,7 @@ impl ReplayArgs {
     }
 
     /// Returns the options of a run that would give these reports.
-    fn of_run(&self) -> (Settings, Control) {
+    fn as_options_of_run(&self) -> (Settings, Control) {
         let settings = Settings {
             progress: self.progress.or((!self.follow).then_some(Progress::Plain)),
             show_output: self.show_output,
@@ -224,73 +218,63 @@ impl ReplayArgs {
         &self,
         reader: &RunReader,
         files: &mut ReportFiles,
-    ) -> Result<ReplayReporters, RunsError> {
-        let (settings, control) = &self.of_run();
-        let special = &Special::default();
+    ) -> Result<ReplayReporters, CommandError> {
+        let (settings, control) = &self.as_options_of_run();
+
         let repeats = repeats(reader.header().rounds);
         let (shows, reported) = reporters::shown(settings, repeats);
         let context = &Context {
             shows,
             reported,
-            ..Context::of_record(reader)
+            ..Context::from_record(reader)
         };
         let cases: Arc<dyn Cases> = reader.cases();
 
-        let mut first = reporters::of_header(settings, true);
-        first.extend(reporters::of_console(
+        let mut all = Reporters {
             settings,
-            special,
-            self.verbose,
+            control,
             context,
-            Arc::clone(&cases),
-        ));
-        first.extend(reporters::of_special_runs(
-            settings, special, repeats, context, files,
-        ));
+            cases: Arc::clone(&cases),
+            files,
+            list: Vec::new(),
+        };
+        all.add_header();
+        all.add_progress(&Special::default(), self.verbose);
+        all.add_repeats(repeats);
         let recorded = reader.cases();
-        if let Some(scorer) =
-            Scorer::of_record(reader.info(), Box::new(move |test| recorded.labels(test)))
-        {
+        let labels = Box::new(move |test| recorded.labels(test));
+        if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
             let file = self
                 .conformance
                 .as_ref()
-                .map(|path| files.file(path))
+                .map(|path| all.files.file(path))
                 .transpose()?;
-            first.push(Box::new(Conformance::new(
-                reporters::console(settings),
-                file,
-                scorer,
-            )));
+            all.add_conformance(scorer, file);
         } else if self.conformance.is_some() {
             return Err(AppError::NoConformance.into());
         }
+        let first = std::mem::take(&mut all.list);
 
-        let mut last = Vec::from_iter(reporters::of_github(settings, control, context, files));
-        let rerun = reader.info().rerun.clone().map(Into::into);
-        last.push(reporters::of_ending(
-            settings,
-            repeats,
-            Arc::clone(&cases),
-            rerun,
-        ));
-        for reporter in reporters::of_files(settings, control, context, &cases, files) {
-            last.push(reporter?);
+        all.add_github();
+        all.add_ending(repeats, reader.info().rerun.clone().map(Into::into));
+        if let Some(error) = all.add_files().into_iter().next() {
+            return Err(error.into());
         }
         if let Some(path) = &self.write_expectations {
             if !flotilla_suites::expectations::may_be_plain_list(path) {
                 return Err(AppError::NoListName(path.clone()).into());
             }
             let old = OldList::replaced(path, context);
+            // A replay has no tree in which tests could be found.
             let find = Box::new(|_: &_| BTreeMap::new());
-            last.push(Box::new(Expectations::new(
-                files.file(path)?,
-                old,
-                find,
-                cases,
-            )));
+            let file = all.files.file(path)?;
+            all.add(Expectations::new(file, old, find, cases));
         }
-        last.extend(reporters::of_logs(settings, control, false, files)?);
-        Ok(ReplayReporters { first, last })
+        all.add_logs(false)?;
+        Ok(ReplayReporters {
+            first,
+            last: all.list,
+        })
     }
 }
 

@@ -1,10 +1,12 @@
-//! How a test differs between `runner` and the tree's own runner.
+//! How a test differs between `runner` and the tree's own runner, and which differences docs/v8.md and docs/node.md list as
+//! intended. Each rule for those is as narrow as its line there, so that it hides no fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
 
-use flotilla_messages::{Judge, Streams, TestCase, shell_words};
+use flotilla_messages::{Judge, Streams, TestCase};
+use flotilla_report::format::command_line;
 use flotilla_suites::{Options, OwnTest, Shell};
 use serde_json::{Value, json};
 
@@ -13,7 +15,7 @@ use crate::runner::tree::environment::{self, SANITIZER_OPTIONS};
 /// The value of a variable that is only known when a test starts. The scripts that ask the runners use the same word.
 const SUPPLIED: &str = "supplied";
 /// The fact that holds the expected outcomes.
-pub const OUTCOMES: &str = "expected outcomes";
+const OUTCOMES: &str = "expected outcomes";
 /// The fact that holds the file which the output is compared with. Every test whose judge is known has this fact.
 pub const EXPECTED_FILE: &str = "expected file";
 /// The fact that holds the time limit in seconds.
@@ -65,8 +67,7 @@ impl TestDifference {
 
     /// Returns what `runner` and what the tree's runner would do, in this order.
     pub fn sides(&self) -> [String; 2] {
-        let command =
-            |words: &[String]| String::from_utf8_lossy(&shell_words::words(words)).into_owned();
+        let command = |words: &[String]| command_line(words);
         match self {
             Self::OnlyOurs => ["runs it".into(), "does not run it".into()],
             Self::OnlyTheirs(reason) => [reason.clone(), "runs it".into()],
@@ -136,10 +137,10 @@ pub struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// Takes the environment from this process. `keeps_lang` is as in [`environment::of_tests`].
+    /// Takes the environment from this process. `keeps_lang` is as in [`environment::for_tests`].
     pub fn new(root: &'a Path, keeps_lang: bool) -> Self {
         let variables = |keeps_lang| -> BTreeMap<String, String> {
-            environment::of_tests(keeps_lang)
+            environment::for_tests(keeps_lang)
                 .into_iter()
                 .map(|(name, value)| (text(name), text(value)))
                 .collect()
@@ -292,7 +293,7 @@ pub fn intention(
             Some("http2 is a subsystem")
         }
         TestDifference::OnlyTheirs(reason) if is_root_rule(reason) => Some(ROOT_STATUS),
-        TestDifference::Arguments { ours, theirs } => of_command(ours, theirs, options),
+        TestDifference::Arguments { ours, theirs } => intention_in_command(ours, theirs, options),
         TestDifference::Variable {
             name: variable,
             ours,
@@ -325,13 +326,17 @@ pub fn intention(
     }
 }
 
-fn of_command(ours: &[String], theirs: &[String], options: &Options) -> Option<&'static str> {
+fn intention_in_command(
+    ours: &[String],
+    theirs: &[String],
+    options: &Options,
+) -> Option<&'static str> {
     if let [_python, wrapper, rest @ ..] = theirs
         && wrapper.ends_with("/predictable_wrapper.py")
     {
         let same = (ours == rest)
             .then_some("runner repeats the tests of a predictable build without a wrapper");
-        return same.or_else(|| of_command(ours, rest, options));
+        return same.or_else(|| intention_in_command(ours, rest, options));
     }
     let mut different = ours
         .iter()

@@ -5,11 +5,10 @@ mod difference;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use flotilla_messages::Cases;
+use difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
+use flotilla_messages::{Cases, ExitCode};
 use flotilla_report::Console;
 use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Products, Tree};
-
-use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
 
 /// The number of causes that are shown.
 const MAX_CAUSES: usize = 20;
@@ -19,7 +18,7 @@ const MAX_CAUSES: usize = 20;
 ///
 /// # Errors
 /// The tree's runner cannot be asked.
-pub fn verify(products: &Products, options: &Options) -> Result<u8, OwnRunnerError> {
+pub fn verify(products: &Products, options: &Options) -> Result<ExitCode, OwnRunnerError> {
     let mut console = Console::monochrome();
     let mut agree = true;
     for tree in products.trees() {
@@ -42,7 +41,11 @@ pub fn verify(products: &Products, options: &Options) -> Result<u8, OwnRunnerErr
         }
         agree &= comparison.findings.different == 0;
     }
-    Ok(u8::from(!agree))
+    Ok(if agree {
+        ExitCode::Success
+    } else {
+        ExitCode::Failed
+    })
 }
 
 /// A test that `runner` lists.

@@ -1,4 +1,4 @@
-//! `runner why`: collects what records and the tree say. [`report::why`](flotilla_report::why) makes the answers.
+//! `runner why`: collects what the records and the tree say about a test. [`flotilla_report::why`] words the answers.
 
 mod records;
 mod today;
@@ -7,20 +7,22 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Command, CommandFactory, Parser};
+use flotilla_messages::ExitCode;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::hint;
-use flotilla_messages::shell_words;
+use flotilla_report::format::{clause, command_line};
 use flotilla_report::printable::{for_stdout, printable_json};
 use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::finding::AskedTest;
-use flotilla_report::why::machines::MachineParts;
-use flotilla_report::why::sheet::some_of;
-use flotilla_report::why::{MachinesAnswer, TestAnswer};
+use flotilla_report::why::trail::MachineParts;
+use flotilla_report::why::{MachinesAnswer, TestAnswer, some_of};
+use today::TodaysTree;
 
-use self::today::TodaysTree;
+use super::{from_matches, showing_only};
 use crate::runner::cli::Cli;
-use crate::runner::commands::runs::{RecordPlace, RunsError};
+use crate::runner::commands::CommandError;
+use crate::runner::commands::runs::RecordPlace;
 use crate::runner::error::AppError;
 use crate::runner::tree;
 
@@ -42,17 +44,8 @@ options! {
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.
-const VISIBLE: [&str; 9] = [
-    "peers",
-    "json",
-    "root",
-    "outdir",
-    "arch",
-    "mode",
-    "shell",
-    "variants",
-    "expectations",
-];
+const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.root, run.settings.outdir, run.settings.arch,
+    run.settings.mode, run.settings.shell, run.settings.variants, run.settings.expectations);
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
@@ -68,7 +61,7 @@ Exit codes:
 
 /// Returns the command line of `runner why`.
 pub fn command() -> Command {
-    WhyCommand::command()
+    showing_only(WhyCommand::command(), VISIBLE)
         .name("runner why")
         .bin_name("runner why")
         .override_usage("runner why [OPTIONS] TEST [RUN]\n       runner why [OPTIONS] --peers [RUN]")
@@ -76,18 +69,13 @@ pub fn command() -> Command {
             "Explains why a test was skipped, where it ran, where the time went, and when it started failing",
         )
         .after_help(AFTER_HELP)
-        .mut_args(|arg| {
-            let shown = VISIBLE.contains(&arg.get_id().as_str());
-            arg.hide(!shown)
-        })
 }
 
-/// Runs the command; the first of `words` is `why`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> u8 {
+/// Runs the command; the first of `words` is `why`.
+pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     let given = command().get_matches_from(words);
-    let WhyCommand { peers, json, run } =
-        WhyCommand::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
-    let place = RecordPlace::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let WhyCommand { peers, json, run } = from_matches(&given);
+    let place = from_matches(&given);
     let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
         command()
             .error(
@@ -101,15 +89,7 @@ pub fn main(words: Vec<OsString>) -> u8 {
         place,
         run: run.first().cloned().map(RunRef::from),
     };
-    match inquiry.print(test, json) {
-        Ok(()) => 0,
-        // The reader has closed the pipe.
-        Err(RunsError::Print(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
-        Err(error) => {
-            notice!("runner: {error}");
-            error.exit_code()
-        }
-    }
+    inquiry.print(test, json)
 }
 
 /// Where to look for an answer.
@@ -121,7 +101,7 @@ struct Inquiry {
 }
 
 impl Inquiry {
-    fn print(&self, test: &[OsString], as_json: bool) -> Result<(), RunsError> {
+    fn print(&self, test: &[OsString], as_json: bool) -> Result<(), CommandError> {
         let (text, json) = match tree::texts("TEST", test)?.first() {
             Some(test) => self
                 .about_test(test)
@@ -138,11 +118,11 @@ impl Inquiry {
         Ok(io::stdout().lock().write_all(shown.as_bytes())?)
     }
 
-    fn named_or_last(&self) -> Result<RunReader, RunsError> {
+    fn named_or_last(&self) -> Result<RunReader, CommandError> {
         self.place.open(&self.run.clone().unwrap_or_default())
     }
 
-    fn about_machines(&self) -> Result<MachinesAnswer, RunsError> {
+    fn about_machines(&self) -> Result<MachinesAnswer, CommandError> {
         let mut reader = self.named_or_last()?;
         let mut machines = MachineParts::default();
         reader.play(&mut |event| machines.event(event))?;
@@ -152,13 +132,15 @@ impl Inquiry {
         })
     }
 
-    fn about_test(&self, text: &str) -> Result<TestAnswer, RunsError> {
+    fn about_test(&self, text: &str) -> Result<TestAnswer, CommandError> {
         let store = self.place.store();
         let mut reader = if self.run.is_some() {
             Some(self.named_or_last()?)
         } else {
             self.named_or_last().ok()
         };
+        // The tree tells which test the text means, and a run tells with which options to open the tree. So the search
+        // begins with the named or last run, and opens the tree again if another run turns out to be the one to explain.
         let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
         let test = asked_test(
             text,
@@ -174,22 +156,25 @@ impl Inquiry {
             .map(|store| records::mentions(store, &test, &mut answer.notes))
             .unwrap_or_default();
         let last = reader.as_ref().and_then(RunReader::number);
+        // The run to explain is the latest one that has the test, or the latest of all if none has it.
         let best = mentions
             .iter()
             .max_by_key(|one| (!one.findings.is_empty(), one.number))
             .map(|one| one.number);
         if self.run.is_none() && best != last {
-            let lacking = mentions.iter().find(|one| Some(one.number) == last);
-            answer
-                .notes
-                .extend(lacking.zip(reader.as_ref()).map(|(last, run)| {
-                    let cause = cause(run, last.state, &test, tree.as_ref().ok());
-                    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-                    format!(
-                        "The last run ({}) does not have this test{cause}.",
-                        last.number
-                    )
-                }));
+            if let Some(run) = &reader
+                && let Some(last) = mentions.iter().find(|one| Some(one.number) == last)
+            {
+                let cause = clause(
+                    ": ",
+                    cause_of_absence(run, last.state, &test, tree.as_ref().ok()),
+                    "",
+                );
+                answer.notes.push(format!(
+                    "The last run ({}) does not have this test{cause}.",
+                    last.number
+                ));
+            }
             reader = best
                 .map(|number| self.place.open(&RunRef::Number(number)))
                 .transpose()?;
@@ -199,7 +184,7 @@ impl Inquiry {
             Some(mut run) => {
                 add_run(&mut answer, &mut run, &test, mentions)?;
                 if answer.results.is_empty() {
-                    answer.absent = cause(&run, run.state(), &test, tree.as_ref().ok());
+                    answer.absent = cause_of_absence(&run, run.state(), &test, tree.as_ref().ok());
                 }
                 // The history knows only the latest change, and only of runs on this build.
                 if let Ok(store) = &store
@@ -226,6 +211,7 @@ impl Inquiry {
             .as_ref()
             .map(|tree| tree.answers(&test))
             .unwrap_or_default();
+        // A test that neither the run nor the tree has is an error. If only the tree lacks it, the answer says so.
         match tree {
             _ if !answer.today.is_empty() => {}
             tree if answer.results.is_empty() => {
@@ -259,7 +245,8 @@ impl Inquiry {
                 "no test matches '{text}': {} has no such variant",
                 test.path
             ),
-            Err(error) => match recorded().filter(|_| error.exit_code() == 2) {
+            Err(error) if error.exit_code() != ExitCode::Usage => return error,
+            Err(error) => match recorded() {
                 None => return error,
                 near => message(near),
             },
@@ -270,7 +257,11 @@ impl Inquiry {
 /// Returns the test that a text means, given the `names` that it selects in the current tree.
 fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
     // A test's own name may end in brackets.
-    let printed = PrintedName::parse(text).filter(|_| names != [text]);
+    let printed = if names == [text] {
+        None
+    } else {
+        PrintedName::parse(text)
+    };
     let typed = match (&printed, unquote(text)) {
         (Some(printed), _) => printed.name.to_string(),
         (None, Some(Ok((name, "")))) => name,
@@ -299,20 +290,21 @@ fn add_run(
     reader: &mut RunReader,
     test: &AskedTest,
     all: Vec<records::Mention>,
-) -> Result<(), RunsError> {
+) -> Result<(), CommandError> {
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
-    results
-        .iter_mut()
-        .for_each(|finding| finding.recall(&earlier));
+    for finding in results.iter_mut() {
+        finding.recall(&earlier);
+    }
     answer.run = Some(records::label(reader));
     answer.results = results;
     answer.machines = Some(machines);
     Ok(())
 }
 
-/// Returns the cause, or the possible ones; `None` if the run gives no hint.
-pub fn cause(
+/// Returns why a run has no result for a test, or the possible causes; `None` if the run gives no hint. A log does not
+/// name the tests that were not selected, so this is inferred from its command line.
+fn cause_of_absence(
     run: &RunReader,
     state: RunState,
     test: &AskedTest,
@@ -344,9 +336,12 @@ pub fn cause(
             .any(|one| !one.test.instances.is_empty())
     })?;
     // A merged run has only the command line of its first part.
+    if info.merged > 0 {
+        return None;
+    }
     let cli = Cli::try_parse_from(info.argv.iter().map(|word| os_string(word)))
-        .ok()
-        .filter(|_| info.merged == 0)?;
+        .inspect_err(|error| log::debug!("cannot parse the run's command line: {error}"))
+        .ok()?;
     let selects = |texts: &[OsString]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);
     if selects(&cli.tests) == Some(false) {
         return Some("the run selected other tests".into());
@@ -359,7 +354,7 @@ pub fn cause(
     {
         return Some(format!(
             "it was left out by --exclude {}",
-            String::from_utf8_lossy(&shell_words::words(text))
+            command_line(text)
         ));
     }
     let possible = [

@@ -5,15 +5,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_history::{DatabaseError, HistoryReader, KeptTest};
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::{Cases, EventKind, shell_words};
-use flotilla_report::format::date;
+use flotilla_messages::{Cases, EventKind};
+use flotilla_report::format::{command_line, date};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::RunLabel;
 use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
-use flotilla_report::why::machines::MachineParts;
+use flotilla_report::why::trail::MachineParts;
 
 use super::today::deciding_options;
-use crate::runner::session::history::Name;
+use crate::runner::session::history::IdParts;
 
 /// What a recorded run says about a test, without where it ran and why.
 pub struct Mention {
@@ -113,21 +113,24 @@ pub fn older_changes(
                     variation,
                     record,
                 }: KeptTest| {
-        let variation = variation.unwrap_or_else(|| Name::of(&id).variation());
+        let variation = variation.unwrap_or_else(|| IdParts::new(&id).variation());
         let is_news = results.is_empty()
             || results
                 .iter()
                 .any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
-        let before = record
-            .changed_from
-            .filter(|_| is_news && test.includes(&variation))?;
+        if !is_news || !test.includes(&variation) {
+            return None;
+        }
+        let before = record.changed_from?;
         let now = record.last.outcome;
         let since = date(record.last_change);
         Some(format!(
             "({variation}) {now} since {since}, {before} before that (from the history)"
         ))
     };
-    let kept = history.tests(configuration, |kept| Name::of(&kept.id).path == test.path)?;
+    let kept = history.tests(configuration, |kept| {
+        IdParts::new(&kept.id).path == test.path
+    })?;
     Ok(Vec::from_iter(
         kept.into_iter().filter_map(line).collect::<BTreeSet<_>>(),
     ))
@@ -167,7 +170,7 @@ pub fn label(reader: &RunReader) -> RunLabel {
             .as_secs(),
         machine: info.machine.clone(),
         commit: info.commit.clone(),
-        command: String::from_utf8_lossy(&shell_words::words(words)).into_owned(),
+        command: command_line(words),
         incomplete: match reader.state() {
             RunState::Running => Some("still running"),
             RunState::Cut => Some("it was killed, or its record is truncated"),

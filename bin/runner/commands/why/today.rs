@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, Parser};
-use flotilla_messages::shell_words;
+use flotilla_report::format::command_line;
 use flotilla_report::record::{RunReader, os_string};
 use flotilla_report::why::TreeAnswer;
 use flotilla_report::why::finding::AskedTest;
@@ -18,50 +18,29 @@ use flotilla_suites::{Options, Products, Wanted};
 
 use crate::options::{Class, Declares, all};
 use crate::runner::cli::selection::PrintedNames;
-use crate::runner::cli::{Cli, rerun_command};
+use crate::runner::cli::{Cli, heading, rerun_command};
+use crate::runner::config;
 use crate::runner::error::AppError;
-use crate::runner::session;
 use crate::runner::tree::{self, left_out};
 
 /// The headings of options that change nothing that a tree says about a test.
 const OTHER_HEADINGS: [&str; 6] = [
-    "Repeats and reruns",
-    "Listing",
-    "Reports",
-    "Special runs",
-    "Output",
-    "Other machines",
+    heading::REPEATS,
+    heading::LISTING,
+    heading::REPORTS,
+    heading::SPECIAL_RUNS,
+    heading::OUTPUT,
+    heading::OTHER_MACHINES,
 ];
 /// Further such options, and those that would hide the test, by their ids.
-const OTHER_OPTIONS: [&str; 17] = [
-    "root",
-    "test_list",
-    "exclude",
-    "filter",
-    "shard_count",
-    "shard_run",
-    "jobs",
-    "max_heavy_tests",
-    "exit_after_n_failures",
-    "no_sorting",
-    "shuffle",
-    "total_timeout_sec",
-    "changing_inputs",
-    "max_output",
-    "no_record",
-    "conformance",
-    "keep_compiled",
-];
+const OTHER_OPTIONS: &[&str] = option_ids!(Cli: root, shard_count, shard_run, shuffle, choosing.test_list,
+    choosing.exclude, choosing.filter, settings.jobs, settings.max_heavy_tests, settings.exit_after_n_failures,
+    settings.no_sorting, settings.total_timeout_sec, settings.changing_inputs, settings.max_output,
+    settings.no_record, test262.conformance, test262.keep_compiled);
 
 /// Options that choose which tests run or where the build is, but change no outcome.
-const CHOOSING_OPTIONS: [&str; 6] = [
-    "variants",
-    "no_variants",
-    "exhaustive_variants",
-    "outdir",
-    "arch",
-    "mode",
-];
+const CHOOSING_OPTIONS: &[&str] = option_ids!(Cli: settings.variants, settings.no_variants,
+    settings.exhaustive_variants, settings.outdir, settings.arch, settings.mode);
 
 /// The tree, opened for the tests that a text selects.
 pub struct TodaysTree {
@@ -69,7 +48,7 @@ pub struct TodaysTree {
     options: Options,
     /// The options of the run that it was opened with.
     taken: Vec<OsString>,
-    /// Those that it was opened without.
+    /// The options that it was opened without.
     dropped: Vec<OsString>,
 }
 
@@ -83,7 +62,7 @@ impl TodaysTree {
     /// Opens the tree with the `given` options, and as many further ones of the run as it can be opened with.
     ///
     /// # Errors
-    /// It cannot be opened even without any of the run's.
+    /// The tree cannot be opened even without any of the run's.
     pub fn open(given: &ArgMatches, run: Option<&RunReader>, text: &str) -> Result<Self, AppError> {
         let options = run
             .map(|run| options_of(run, &|arg| !is_given(arg, given)))
@@ -121,6 +100,8 @@ impl TodaysTree {
         // Tests in the sandbox can change the record.
         let is_sandboxed = options.iter().any(|one| one.words == ["--sandbox"])
             || typed.iter().any(|it| it == "--sandbox");
+        // The first attempt takes all options of the run. If that is not safe, or the tree cannot be opened so (the engine
+        // may be gone), the second takes the harmless ones, and the last only those that restrict.
         if is_own
             && !is_sandboxed
             && any(false)
@@ -176,10 +157,7 @@ impl TodaysTree {
 
     /// Returns what the tree says about a test, for each build that has it.
     pub fn answers(&self, asked: &AskedTest) -> Vec<TreeAnswer> {
-        let text = |words: &[OsString]| {
-            (!words.is_empty())
-                .then(|| String::from_utf8_lossy(&shell_words::words(words)).into_owned())
-        };
+        let text = |words: &[OsString]| (!words.is_empty()).then(|| command_line(words));
         let answers = self.products.trees().filter_map(|tree| {
             let description = tree.description();
             let product = description
@@ -206,10 +184,7 @@ pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
     let options = options_of(run, &|arg| {
         !CHOOSING_OPTIONS.contains(&arg.get_id().as_str())
     });
-    options
-        .iter()
-        .map(|one| String::from_utf8_lossy(&shell_words::words(&one.words)).into_owned())
-        .collect()
+    options.iter().map(|one| command_line(&one.words)).collect()
 }
 
 /// Returns the `wanted` ones among the options of a run that shape tests.
@@ -242,7 +217,7 @@ fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, O
     cli.list = true;
     let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     // Looking for the records has printed the notices.
-    let settings = session::settings_with(&mut cli, &root, &|_| ())?;
+    let settings = config::resolve_telling(&mut cli, &root, &|_| ())?;
     let root = tree::tree_root(&root, &cli, &settings)?;
     let mut options = Options {
         tests: PrintedNames::selectors(&[text.to_owned()]),
@@ -260,25 +235,4 @@ fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, O
         .find_tests()
         .map_err(|error| AppError::Unreadable(error.to_string()))?;
     Ok((products, options))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_headings_and_options_that_are_left_out_exist() {
-        let cli = Cli::command();
-        for name in OTHER_HEADINGS
-            .into_iter()
-            .chain(OTHER_OPTIONS)
-            .chain(CHOOSING_OPTIONS)
-        {
-            assert!(
-                cli.get_arguments()
-                    .any(|arg| arg.get_id() == name || arg.get_help_heading() == Some(name)),
-                "{name}"
-            );
-        }
-    }
 }

@@ -296,7 +296,7 @@ impl Audit {
         let exit_code = end.conclusion().exit_code;
         assert!(
             exit_code == code,
-            "exit code: {exit_code} instead of {ending}"
+            "exit code: {exit_code:?} instead of {ending}"
         );
 
         if plan.local_jobs > 0 && plan.confirm == ConfirmFailures::All && summary.stopped.is_none()

@@ -2,7 +2,7 @@
 //! field of the runner's types: if one of those changes, this module does not compile until somebody has decided what
 //! that means for the log.
 //!
-//! Within a major [version](start::FORMAT), only add: optional fields, types of lines, and words. The comments on types
+//! Within a major [version](run::FormatVersion), only add: optional fields, types of lines, and words. The comments on types
 //! and fields become the descriptions in conf/schemas/events.schema.json.
 
 /// Declares objects of the log. Optional fields are left out if they are empty, zero or false.
@@ -26,16 +26,33 @@ macro_rules! forms {
     )*};
 }
 
+/// Converts in both directions between a type of the runner and a form with the same fields. All fields are named, so a
+/// new one on either side does not compile.
+macro_rules! same_fields {
+    ($own:ident, $form:ident { $($field:ident),* }) => {
+        impl From<$own> for $form {
+            fn from($own { $($field),* }: $own) -> Self {
+                Self { $($field),* }
+            }
+        }
+
+        impl From<$form> for $own {
+            fn from($form { $($field),* }: $form) -> Self {
+                Self { $($field),* }
+            }
+        }
+    };
+}
+
 pub mod run;
 pub mod test;
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
-use std::io::Write;
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{CaseId, Counts, Outcome, Place, RunStats, StopReason, TestName};
-use run::{EndForm, FORMAT, FormatVersion, NotRunForm, SkippedForm, StartForm};
+use run::{EndForm, FORMAT_NAME, MAJOR_VERSION, NotRunForm, SkippedForm, StartForm};
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 use test::{
@@ -51,8 +68,9 @@ pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub type Word = Cow<'static, str>;
 
 /// The fields that hold words of the format, and nothing from outside.
-pub const OWN_WORDS: [&str; 8] = [
+pub const OWN_WORDS: [&str; 9] = [
     "type",
+    "format",
     "conclusion",
     "key",
     "outcome",
@@ -112,41 +130,15 @@ forms! {
     }
 }
 
-impl From<TestName> for TestForm {
-    fn from(
-        TestName {
-            suite,
-            name,
-            variant,
-            detail,
-        }: TestName,
-    ) -> Self {
-        Self {
-            suite,
-            name,
-            variant,
-            detail,
-        }
+same_fields!(
+    TestName,
+    TestForm {
+        suite,
+        name,
+        variant,
+        detail
     }
-}
-
-impl From<TestForm> for TestName {
-    fn from(
-        TestForm {
-            suite,
-            name,
-            variant,
-            detail,
-        }: TestForm,
-    ) -> Self {
-        Self {
-            suite,
-            name,
-            variant,
-            detail,
-        }
-    }
-}
+);
 
 impl From<CaseId> for TestKey {
     fn from(id: CaseId) -> Self {
@@ -236,25 +228,25 @@ forms! {
 
 impl From<StopReason> for StopForm {
     fn from(reason: StopReason) -> Self {
-        let of = |cause: &'static str| Self {
+        let plain = |cause: &'static str| Self {
             cause: cause.into(),
             ..Self::default()
         };
         match reason {
-            StopReason::Interrupted => of("interrupted"),
-            StopReason::Terminated => of("terminated"),
+            StopReason::Interrupted => plain("interrupted"),
+            StopReason::Terminated => plain("terminated"),
             StopReason::TooManyFailures(failures) => Self {
                 failures,
-                ..of("too_many_failures")
+                ..plain("too_many_failures")
             },
-            StopReason::TotalTimeout => of("total_timeout"),
-            StopReason::Infrastructure => of("infrastructure"),
-            StopReason::EngineChanged => of("engine_changed"),
+            StopReason::TotalTimeout => plain("total_timeout"),
+            StopReason::Infrastructure => plain("infrastructure"),
+            StopReason::EngineChanged => plain("engine_changed"),
             StopReason::CouldNotStart { exit_code } => Self {
-                exit_code,
-                ..of("could_not_start")
+                exit_code: exit_code.into(),
+                ..plain("could_not_start")
             },
-            StopReason::Broken => of("broken"),
+            StopReason::Broken => plain("broken"),
         }
     }
 }
@@ -269,7 +261,7 @@ impl From<StopForm> for StopReason {
             "infrastructure" => Self::Infrastructure,
             "engine_changed" => Self::EngineChanged,
             "could_not_start" if form.exit_code != 0 => Self::CouldNotStart {
-                exit_code: form.exit_code,
+                exit_code: form.exit_code.into(),
             },
             _ => Self::Broken,
         }
@@ -328,7 +320,7 @@ pub fn os_string(text: &str) -> OsString {
 }
 
 /// The maximum length of a line in bytes.
-pub const LONGEST_LINE: usize = 64 << 20;
+pub const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// The maximum number of values in a line. An empty string takes three bytes there, and dozens in memory.
 const MAX_VALUES: usize = 500_000;
@@ -408,36 +400,36 @@ forms! {
     /// Numbers of tests.
     #[derive(Copy)]
     struct CountsForm {
-        /// Those that are listed.
+        /// The tests that are listed.
         listed: u64,
-        /// Those that are running.
+        /// The tests that are running.
         running: u64,
-        /// Those whose verdict is as expected.
+        /// The tests whose verdict is as expected.
         expected: u64,
-        /// Those whose verdict is not.
+        /// The tests whose verdict is not.
         unexpected: u64,
     } optional {
         /// Whether `listed` may still grow.
         listing: bool,
-        /// Those of `expected` that needed a rerun.
+        /// The tests of `expected` that needed a rerun.
         flaky: u64,
-        /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
+        /// The tests of `expected` that failed, crashed or timed out, without the flaky ones.
         failed_as_expected: u64,
-        /// Those of `expected` that skipped themselves.
+        /// The tests of `expected` that skipped themselves.
         skipped: u64,
-        /// Those of `unexpected` that crashed.
+        /// The tests of `unexpected` that crashed.
         crashed: u64,
-        /// Those of `unexpected` that timed out.
+        /// The tests of `unexpected` that timed out.
         timed_out: u64,
-        /// Those of `unexpected` that passed.
+        /// The tests of `unexpected` that passed.
         passed_unexpectedly: u64,
-        /// Those of `unexpected` to which a rule may apply that was not understood.
+        /// The tests of `unexpected` to which a rule may apply that was not understood.
         doubtful: u64,
-        /// Those that left processes behind.
+        /// The tests that left processes behind.
         leaked: u64,
-        /// Those whose result is from an action cache.
+        /// The tests whose result is from an action cache.
         cached: u64,
-        /// Those whose result is from a warm engine.
+        /// The tests whose result is from a warm engine.
         warm: u64,
     }
 }
@@ -469,6 +461,20 @@ fn separators(json: &[u8]) -> usize {
     count
 }
 
+/// Why a file is not read as a log.
+#[derive(Debug, thiserror::Error)]
+pub enum VersionError {
+    /// The first line names no format.
+    #[error("it is not an event log")]
+    NoLog(#[source] serde_json::Error),
+    /// The log has this major and minor version.
+    #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
+    Major(u32, u32),
+    /// The format has no name.
+    #[error("it was written by a build before the first release, whose format is no longer read")]
+    Prerelease,
+}
+
 impl EventLine {
     /// Reads a line; `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
@@ -491,53 +497,35 @@ impl EventLine {
         }))
     }
 
-    /// Fails unless this is the first line of a log that this version can read.
-    pub fn check_version(line: &[u8]) -> serde_json::Result<()> {
+    /// Checks that this is the first line of a log that this version can read.
+    pub fn check_version(line: &[u8]) -> Result<(), VersionError> {
         #[derive(Deserialize)]
-        struct Versioned {
-            format: FormatVersion,
+        struct FirstLine {
+            format: Format,
         }
-        let fault = match serde_json::from_slice(line) {
-            Ok(Versioned { format }) if format.major == FORMAT.major => return Ok(()),
-            Ok(Versioned {
-                format: FormatVersion { major, minor },
-            }) => {
-                format!(
-                    "its format is {major}.{minor}, and this runner reads only {}.x",
-                    FORMAT.major
-                )
-            }
-            Err(_) => "it is not an event log".to_owned(),
-        };
-        Err(serde_json::Error::custom(fault))
+
+        #[derive(Deserialize)]
+        struct Format {
+            name: Option<String>,
+            major: u32,
+            minor: u32,
+        }
+
+        let FirstLine { format } = serde_json::from_slice(line).map_err(VersionError::NoLog)?;
+        if format.major != MAJOR_VERSION {
+            return Err(VersionError::Major(format.major, format.minor));
+        }
+        if format.name.as_deref() != Some(FORMAT_NAME) {
+            return Err(VersionError::Prerelease);
+        }
+        Ok(())
     }
 
     /// Appends the line, with its line feed.
     pub fn write(&self, out: &mut Vec<u8>) {
-        LineEnd::new(self.counts, self.time_us, self.elapsed_ns).write(&self.body, out);
-    }
-}
-
-/// The fields after the body of an [`EventLine`], encoded. The last event of a run has thousands of lines that share them.
-pub struct LineEnd(Vec<u8>);
-
-impl LineEnd {
-    /// Encodes the fields.
-    pub fn new(counts: CountsForm, time_us: u64, elapsed_ns: u64) -> Self {
-        let mut end = Vec::with_capacity(256);
-        end.extend_from_slice(br#","counts":"#);
         // Neither these types nor a vector can fail.
-        let _ = serde_json::to_writer(&mut end, &counts);
-        let _ = writeln!(end, r#","time_us":{time_us},"elapsed_ns":{elapsed_ns}}}"#);
-        Self(end)
-    }
-
-    /// Appends the line with this body.
-    pub fn write(&self, body: &LineBody, out: &mut Vec<u8>) {
-        let _ = serde_json::to_writer(&mut *out, body);
-        // In place of the closing brace.
-        out.pop();
-        out.extend_from_slice(&self.0);
+        let _ = serde_json::to_writer(&mut *out, self);
+        out.push(b'\n');
     }
 }
 

@@ -1,4 +1,4 @@
-//! The first line of a log.
+//! The first and the last lines of a log: what a run is about to do, and how it ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
@@ -10,13 +10,22 @@ use flotilla_messages::{
 };
 
 use super::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
+use crate::Rerun;
 
-/// The version that this program writes. It reads all with the same major number.
-pub const FORMAT: FormatVersion = FormatVersion { major: 1, minor: 4 };
+/// The name of the format. Builds before the first release wrote logs without it, and counted their versions from 1.0 too.
+pub const FORMAT_NAME: &str = "flotilla-events";
+
+/// The major version that this program writes and reads.
+pub const MAJOR_VERSION: u32 = 1;
+
+/// The minor version that this program writes. It reads all.
+pub const MINOR_VERSION: u32 = 0;
 
 forms! {
     /// The version of the format.
     struct FormatVersion {
+        /// Always `flotilla-events`.
+        name: Word,
         /// Rises if a field is removed or changes its meaning.
         major: u32,
         /// Rises if fields, events or words are added.
@@ -52,7 +61,7 @@ forms! {
         version: String,
         /// The host name of its machine.
         machine: String,
-        /// Its command line, with the program.
+        /// The runner's command line, with the program.
         argv: Vec<String>,
         /// The root of the tree, in which tests run.
         root: String,
@@ -93,7 +102,7 @@ forms! {
 
     /// A shard.
     struct ShardForm {
-        /// Its number, from 1.
+        /// The shard's number, from 1.
         number: u32,
         /// The number of shards.
         count: u32,
@@ -119,11 +128,11 @@ forms! {
         /// The selected variants.
         variants: Vec<String>,
     } optional {
-        /// Its directory.
+        /// The build's directory.
         dir: Option<String>,
-        /// Its options, such as `asan`.
+        /// The build's options, such as `asan`.
         detected: Vec<String>,
-        /// Its architecture and mode, such as `x64.release`.
+        /// The build's architecture and mode, such as `x64.release`.
         product: Option<String>,
         /// The version of V8 whose rules apply, with `--report` or `--verbose`.
         rules: Option<String>,
@@ -142,20 +151,43 @@ forms! {
     struct ForecastForm {
         /// All tests.
         total: u64,
-        /// Those that are skipped.
+        /// The tests that are skipped.
         skipped: u64,
-        /// Those that cannot run.
+        /// The tests that cannot run.
         unrunnable: u64,
-        /// Those that must pass.
+        /// The tests that must pass.
         pass: u64,
-        /// Those that must fail.
+        /// The tests that must fail.
         fail: u64,
-        /// Those that may crash.
+        /// The tests that may crash.
         may_crash: u64,
-        /// Those that may pass or fail.
+        /// The tests that may pass or fail.
         either: u64,
     }
 }
+
+same_fields!(Rounds, RoundsForm { seeds, count });
+same_fields!(
+    Forecast,
+    ForecastForm {
+        total,
+        skipped,
+        unrunnable,
+        pass,
+        fail,
+        may_crash,
+        either
+    }
+);
+same_fields!(
+    Rerun,
+    RerunForm {
+        command,
+        unlimited,
+        is_exact,
+        limit
+    }
+);
 
 impl StartForm {
     /// Converts the header of a run.
@@ -169,35 +201,17 @@ impl StartForm {
             local_only,
             flaky_fails,
         } = header;
-        let rounds = rounds.map(|Rounds { count, seeds }| RoundsForm { seeds, count });
-        let forecast = forecast.map(
-            |Forecast {
-                 total,
-                 skipped,
-                 unrunnable,
-                 pass,
-                 fail,
-                 may_crash,
-                 either,
-             }| {
-                ForecastForm {
-                    total,
-                    skipped,
-                    unrunnable,
-                    pass,
-                    fail,
-                    may_crash,
-                    either,
-                }
-            },
-        );
         Self {
-            format: FORMAT,
+            format: FormatVersion {
+                name: FORMAT_NAME.into(),
+                major: MAJOR_VERSION,
+                minor: MINOR_VERSION,
+            },
             run,
             builds: each(builds),
-            rounds,
+            rounds: rounds.map(Into::into),
             shuffle,
-            forecast,
+            forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
             flaky_fails,
@@ -218,33 +232,11 @@ impl From<StartForm> for RunHeader {
             local_only,
             flaky_fails,
         } = form;
-        let rounds = rounds.map(|RoundsForm { count, seeds }| Rounds { count, seeds });
-        let forecast = forecast.map(
-            |ForecastForm {
-                 total,
-                 skipped,
-                 unrunnable,
-                 pass,
-                 fail,
-                 may_crash,
-                 either,
-             }| {
-                Forecast {
-                    total,
-                    skipped,
-                    unrunnable,
-                    pass,
-                    fail,
-                    may_crash,
-                    either,
-                }
-            },
-        );
         Self {
             builds: each(builds),
-            rounds,
+            rounds: rounds.map(Into::into),
             shuffle,
-            forecast,
+            forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
             flaky_fails,
@@ -299,9 +291,9 @@ impl From<BuildForm> for BuildHeader {
 forms! {
     /// A test that was not selected to run.
     struct SkippedForm {
-        /// Its names.
+        /// The test's names.
         test: TestForm,
-        /// Its identity, which is the same in every run.
+        /// The test's identity, which is the same in every run.
         id: String,
         /// The rule or option that skips it, or why the host or the build cannot run it.
         rule: String,
@@ -312,7 +304,7 @@ forms! {
         variant: Option<String>,
         /// The rule's file, relative to the root.
         file: Option<String>,
-        /// Its line, from 1.
+        /// The test's line, from 1.
         line: usize,
         /// The reason that the file gives.
         reason: Option<String>,
@@ -322,9 +314,9 @@ forms! {
     struct NotRunForm {
         /// The test's key.
         key: TestKey,
-        /// Its names.
+        /// The test's names.
         test: TestForm,
-        /// Its identity, which is the same in every run.
+        /// The test's identity, which is the same in every run.
         id: String,
     }
 
@@ -340,9 +332,9 @@ forms! {
         not_run: u64,
         /// Whether all tests were listed.
         all_listed: bool,
-    } optional {
         /// `passed`, `failed`, `incomplete` or `could_not_start`. Only the first is green.
         conclusion: Word,
+    } optional {
         /// What counts against the engine, in words.
         failures: Vec<String>,
         /// Why the run says less than it was asked to, in words.
@@ -417,7 +409,11 @@ impl EndForm {
             key: test.into(),
             reason,
         };
-        let omission = |Omission { reason, exit_code }| OmissionForm { reason, exit_code };
+
+        let omission = |Omission { reason, exit_code }| OmissionForm {
+            reason,
+            exit_code: exit_code.into(),
+        };
         let mut form = Self {
             duration_ns: nanos(summary.elapsed),
             skipped: summary.skipped,
@@ -445,7 +441,7 @@ impl EndForm {
             gaps,
         } = self.concluded(counts);
         self.conclusion = status.as_str().into();
-        self.exit_code = exit_code;
+        self.exit_code = exit_code.into();
         self.failures = failures;
         self.gaps = gaps;
     }
@@ -462,7 +458,7 @@ impl EndForm {
     pub fn brief(&self, counts: Counts) -> RunBrief {
         // A newer runner may have ended for a reason that this one does not know.
         let conclusion = Conclusion {
-            exit_code: self.exit_code,
+            exit_code: self.exit_code.into(),
             ..self.concluded(counts)
         };
         RunBrief {
@@ -492,7 +488,10 @@ impl EndForm {
 
 impl From<OmissionForm> for Omission {
     fn from(OmissionForm { reason, exit_code }: OmissionForm) -> Self {
-        Self { reason, exit_code }
+        Self {
+            reason,
+            exit_code: exit_code.into(),
+        }
     }
 }
 

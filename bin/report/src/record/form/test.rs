@@ -1,4 +1,4 @@
-//! The lines about tests before their results, and about peers.
+//! The lines about tests and peers: where a test is placed, how it is run, and its result.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ forms! {
     struct PlacedForm {
         /// The test's key.
         key: TestKey,
-        /// Its names.
+        /// The test's names.
         test: TestForm,
         /// The number of the attempt, from 1.
         attempt: u32,
@@ -49,9 +49,9 @@ forms! {
     struct StartedForm {
         /// The test's key.
         key: TestKey,
-        /// Its names.
+        /// The test's names.
         test: TestForm,
-        /// Its time limit.
+        /// The test's time limit.
         timeout_ns: u64,
     } optional {
         /// The peer that runs it.
@@ -60,11 +60,11 @@ forms! {
 
     /// A test that is slow.
     struct SlowForm {
-        /// Its names.
+        /// The test's names.
         test: TestForm,
         /// The time from the run's start to its own.
         since_ns: u64,
-        /// Its time limit.
+        /// The test's time limit.
         timeout_ns: u64,
     } optional {
         /// The peer that runs it.
@@ -83,7 +83,7 @@ forms! {
 
     /// A peer's part in the run.
     struct PeerForm {
-        /// Its name.
+        /// The peer's name.
         peer: String,
         /// `idle` (not used for now), `asked`, `joined` or `out`.
         part: Word,
@@ -235,24 +235,24 @@ impl From<SlowForm> for RunningTest {
 
 impl From<PeerNews> for PeerForm {
     fn from(PeerNews { peer, part }: PeerNews) -> Self {
-        let of = |part: &'static str| Self {
+        let plain = |part: &'static str| Self {
             peer,
             part: part.into(),
             ..Self::default()
         };
         match part {
-            PeerPart::Asked => of("asked"),
+            PeerPart::Asked => plain("asked"),
             PeerPart::Joined { sent } => Self {
                 sent_bytes: sent,
-                ..of("joined")
+                ..plain("joined")
             },
             PeerPart::Idle { reason } => Self {
                 reason,
-                ..of("idle")
+                ..plain("idle")
             },
             PeerPart::Out { reason } => Self {
                 reason,
-                ..of("out")
+                ..plain("out")
             },
         }
     }
@@ -286,9 +286,9 @@ forms! {
     struct ResultForm {
         /// The test's key.
         key: TestKey,
-        /// Its names.
+        /// The test's names.
         test: TestForm,
-        /// Its identity, which is the same in every run.
+        /// The test's identity, which is the same in every run.
         id: String,
         /// `pass`, `fail`, `crash`, `timeout` or `skip`.
         outcome: Word,
@@ -315,11 +315,11 @@ forms! {
         differs_on: Option<String>,
         /// The attempt on that peer. It does not count.
         refuted: Option<Box<ResultForm>>,
-        /// Its files that had changed since the run began.
+        /// The test's files that had changed since the run began.
         changed_files: Vec<String>,
-        /// Its source, if a peer ran the content from before a change.
+        /// The test's source, if a peer ran the content from before a change.
         changed_source: Option<String>,
-        /// Its labels, in a checkout of test262.
+        /// The test's labels, in a checkout of test262.
         labels: Option<LabelsForm>,
         /// The earlier attempts that count. If there are any and this one is as expected, the test is flaky.
         earlier: Vec<ResultForm>,
@@ -330,7 +330,7 @@ forms! {
         /// How long it ran.
         duration_ns: u64,
     } optional {
-        /// Its exit code, unless a signal ended it.
+        /// The process's exit code, unless a signal ended it.
         exit_code: Option<i32>,
         /// The signal that ended it.
         signal: Option<i32>,
@@ -338,13 +338,13 @@ forms! {
         timed_out: bool,
         /// When it started, in microseconds since 1970; unknown on peers.
         started_us: Option<u64>,
-        /// Its standard output. Of tests that are as expected at once, only if the run shows it.
+        /// The process's standard output. Of tests that are as expected at once, only if the run shows it.
         stdout: StreamForm,
-        /// Its standard error, likewise.
+        /// The process's standard error, likewise.
         stderr: StreamForm,
-        /// Its peak resident memory; measured only for `--json-test-results`.
+        /// The process's peak resident memory; measured only for `--json-test-results`.
         max_rss_bytes: u64,
-        /// Its peak address space, likewise.
+        /// The process's peak address space, likewise.
         max_vms_bytes: u64,
         /// The processes that it left behind.
         left_behind: Vec<LeftBehindForm>,
@@ -371,22 +371,22 @@ forms! {
     struct LeftBehindForm {
         /// The name of its program.
         name: String,
-        /// Its number.
+        /// The process's number.
         pid: u32,
     }
 
     /// The labels of a test of test262.
     struct LabelsForm {
-        /// Its first two directories.
+        /// The test's first two directories.
         area: String,
     } optional {
         /// The features that it needs.
         features: Vec<String>,
-        /// Its section of the specification.
+        /// The test's section of the specification.
         esid: Option<String>,
-        /// Its section of the fifth edition.
+        /// The test's section of the fifth edition.
         es5id: Option<String>,
-        /// Its section of the sixth edition.
+        /// The test's section of the sixth edition.
         es6id: Option<String>,
     }
 }
@@ -487,7 +487,7 @@ impl From<Output> for ProcessForm {
             Exit::Code(code) => (Some(code), None),
             Exit::Signal(signal) => (None, Some(signal)),
         };
-        let left = |LeftBehind { name, pid }| LeftBehindForm { name, pid };
+
         Self {
             duration_ns: nanos(duration),
             exit_code,
@@ -498,7 +498,7 @@ impl From<Output> for ProcessForm {
             stderr: stderr.into(),
             max_rss_bytes: memory.max_rss,
             max_vms_bytes: memory.max_vms,
-            left_behind: left_behind.into_iter().map(left).collect(),
+            left_behind: each(left_behind),
             cached,
             warm: warmth == Some(Warmth::Warm),
             passed_warm: warmth == Some(Warmth::Refuted),
@@ -508,7 +508,6 @@ impl From<Output> for ProcessForm {
 
 impl From<ProcessForm> for Output {
     fn from(form: ProcessForm) -> Self {
-        let left = |LeftBehindForm { name, pid }| LeftBehind { name, pid };
         Self {
             exit: form
                 .exit_code
@@ -521,12 +520,13 @@ impl From<ProcessForm> for Output {
                 max_rss: form.max_rss_bytes,
                 max_vms: form.max_vms_bytes,
             },
-            left_behind: form.left_behind.into_iter().map(left).collect(),
+            left_behind: each(form.left_behind),
             cached: form.cached,
-            warmth: form
-                .warm
-                .then_some(Warmth::Warm)
-                .or(form.passed_warm.then_some(Warmth::Refuted)),
+            warmth: match (form.warm, form.passed_warm) {
+                (true, _) => Some(Warmth::Warm),
+                (_, true) => Some(Warmth::Refuted),
+                _ => None,
+            },
             started: form.started_us.map(time_of),
         }
     }
@@ -562,45 +562,17 @@ impl From<StreamForm> for Captured {
     }
 }
 
-impl From<Labels> for LabelsForm {
-    fn from(
-        Labels {
-            area,
-            features,
-            esid,
-            es5id,
-            es6id,
-        }: Labels,
-    ) -> Self {
-        Self {
-            area,
-            features,
-            esid,
-            es5id,
-            es6id,
-        }
+same_fields!(
+    Labels,
+    LabelsForm {
+        area,
+        features,
+        esid,
+        es5id,
+        es6id
     }
-}
-
-impl From<LabelsForm> for Labels {
-    fn from(
-        LabelsForm {
-            area,
-            features,
-            esid,
-            es5id,
-            es6id,
-        }: LabelsForm,
-    ) -> Self {
-        Self {
-            area,
-            features,
-            esid,
-            es5id,
-            es6id,
-        }
-    }
-}
+);
+same_fields!(LeftBehind, LeftBehindForm { name, pid });
 
 forms! {
     /// How a test is run, and what is expected of it.
@@ -638,9 +610,9 @@ forms! {
         slow: bool,
         /// Whether it is marked HEAVY.
         heavy: bool,
-        /// Its group.
+        /// The test's group.
         group: Option<String>,
-        /// Its own number of reruns.
+        /// The test's own number of reruns.
         retries: Option<u32>,
         /// Whether only one such test runs at a time in a network namespace.
         serial: bool,
@@ -724,7 +696,9 @@ impl From<TestCase> for CaseForm {
             Program::Shell(path) => form.push(path),
             Program::Builtin => form.argv.extend(BUILTIN.map(String::from)),
         }
-        args.into_iter().for_each(|arg| form.push(arg));
+        for arg in args {
+            form.push(arg);
+        }
         form
     }
 }

@@ -1,16 +1,149 @@
-//! What `peerd top` draws: charts, and below them one of three views that scroll.
+//! `peerd top`: the cluster in a terminal, as charts and below them one of three views that scroll.
 
-use ratatui::Frame;
-use ratatui::crossterm::event::KeyCode;
+use std::io::{self, IsTerminal, Stdout};
+use std::mem::ManuallyDrop;
+use std::pin::pin;
+use std::time::Duration;
+
+use actix_rt::signal::unix::{SignalKind, signal};
+use flotilla_cluster::daemon_client::{AskError, Client};
+use flotilla_net::trust::identity::Home;
+use flotilla_os::unix_seconds;
+use flotilla_report::terminal::is_capable;
+use ratatui::backend::CrosstermBackend;
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::{Layout, Rect};
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, Sparkline, Tabs};
+use ratatui::{Frame, Terminal};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use unicode_width::UnicodeWidthStr;
 
 use crate::peerd::cluster::words::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
+use crate::peerd::error::{CommandError, ServeError};
+use crate::peerd::online::Online;
+use crate::peerd::status::WATCH_INTERVAL;
+
+/// How long the daemon may take to answer before the screen is marked as out of date.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+
+/// A reason to draw again.
+enum TopNews {
+    Cluster(Box<Cluster>),
+    Stale,
+    Terminal(io::Result<Event>),
+}
+
+/// Shows the cluster until the user quits, or the daemon ends.
+pub fn top(home: &Home) -> Result<(), CommandError> {
+    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    if !is_capable() || !io::stdin().is_terminal() {
+        return Err(CommandError::NoScreen);
+    }
+    daemon.ask(async |client| {
+        // The first question makes the neighbours report.
+        client.activities().await?;
+        let mut hangup = signal(SignalKind::hangup()).map_err(ServeError::Signals)?;
+        let mut quit = signal(SignalKind::quit()).map_err(ServeError::Signals)?;
+        let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
+        // Dropping a `Terminal` panics if the terminal has hung up.
+        let mut terminal = ManuallyDrop::new(ratatui::try_init()?);
+        let ended = tokio::select! {
+            ended = draw_until_quit(client, &mut terminal) => ended,
+            _ = hangup.recv() => Ok(()),
+            _ = quit.recv() => Ok(()),
+            _ = terminate.recv() => Ok(()),
+            _ = interrupt.recv() => Ok(()),
+        };
+        ratatui::try_restore()?;
+        terminal.show_cursor()?;
+        ended
+    })
+}
+
+async fn draw_until_quit(
+    client: &mut Client,
+    terminal: &mut Terminal<CrosstermBackend<Stdout>>,
+) -> Result<(), CommandError> {
+    let (sender, mut news) = unbounded_channel();
+    let keys = sender.clone();
+    // This thread ends with the process.
+    std::thread::Builder::new()
+        .spawn(move || while keys.send(TopNews::Terminal(event::read())).is_ok() {})?;
+    let drawing = async {
+        let mut screen = TopScreen::default();
+        let mut cluster = None;
+        let mut is_stale = false;
+        while let Some(news) = news.recv().await {
+            match news {
+                TopNews::Cluster(latest) => {
+                    cluster = Some(latest);
+                    is_stale = false;
+                }
+                TopNews::Stale => is_stale = true,
+                TopNews::Terminal(event) => {
+                    match event?
+                        .as_key_press_event()
+                        .map(|key| (key.code, key.modifiers))
+                    {
+                        Some(
+                            (KeyCode::Char('q') | KeyCode::Esc, _)
+                            | (KeyCode::Char('c'), KeyModifiers::CONTROL),
+                        ) => break,
+                        Some((key, _)) => screen.press(key),
+                        None => {}
+                    }
+                }
+            }
+            terminal.draw(|frame| {
+                if let Some(cluster) = &cluster {
+                    screen.draw(frame, cluster);
+                }
+                if is_stale {
+                    mark_stale(frame);
+                }
+            })?;
+        }
+        Ok(())
+    };
+    // Side by side, so that keys work while the daemon is not responding.
+    tokio::select! {
+        ended = drawing => ended,
+        ended = poll_daemon(client, sender) => Ok(ended?),
+    }
+}
+
+async fn poll_daemon(client: &mut Client, news: UnboundedSender<TopNews>) -> Result<(), AskError> {
+    loop {
+        let mut answer = pin!(ask_for_cluster(client));
+        let cluster = match actix_rt::time::timeout(STALE_AFTER, &mut answer).await {
+            Ok(cluster) => cluster?,
+            Err(_) => {
+                let _ = news.send(TopNews::Stale);
+                answer.await?
+            }
+        };
+        if news.send(TopNews::Cluster(Box::new(cluster))).is_err() {
+            return Ok(());
+        }
+        actix_rt::time::sleep(WATCH_INTERVAL).await;
+    }
+}
+
+async fn ask_for_cluster(client: &mut Client) -> Result<Cluster, AskError> {
+    let own = client.overview().await?;
+    let peers = client.peers().await?;
+    Ok(Cluster::new(
+        unix_seconds(),
+        own,
+        peers,
+        client.activities().await?,
+    ))
+}
 
 const VIEWS: [&str; 3] = ["Machines", "Trust", "Refused"];
 /// The widths of [`words::COLUMNS`].
@@ -20,7 +153,7 @@ const BAR: usize = 20;
 
 /// What the user has chosen to see.
 #[derive(Default)]
-pub struct TopScreen {
+struct TopScreen {
     /// An index of [`VIEWS`].
     view: usize,
     /// Number of lines above the screen.
@@ -32,18 +165,24 @@ pub struct TopScreen {
 impl TopScreen {
     /// Handles a key.
     pub fn press(&mut self, key: KeyCode) {
-        let Self { view, scroll, page } = *self;
-        (self.view, self.scroll) = match key {
-            KeyCode::Tab | KeyCode::Right => ((view + 1) % VIEWS.len(), 0),
-            KeyCode::BackTab | KeyCode::Left => ((view + VIEWS.len() - 1) % VIEWS.len(), 0),
-            KeyCode::Down | KeyCode::Char('j') => (view, scroll.saturating_add(1)),
-            KeyCode::Up | KeyCode::Char('k') => (view, scroll.saturating_sub(1)),
-            KeyCode::PageDown | KeyCode::Char(' ') => (view, scroll.saturating_add(page)),
-            KeyCode::PageUp => (view, scroll.saturating_sub(page)),
-            KeyCode::Home => (view, 0),
-            KeyCode::End => (view, usize::MAX),
-            _ => (view, scroll),
-        };
+        match key {
+            KeyCode::Tab | KeyCode::Right => self.switch_to(self.view + 1),
+            KeyCode::BackTab | KeyCode::Left => self.switch_to(self.view + VIEWS.len() - 1),
+            KeyCode::Down | KeyCode::Char('j') => self.scroll = self.scroll.saturating_add(1),
+            KeyCode::Up | KeyCode::Char('k') => self.scroll = self.scroll.saturating_sub(1),
+            KeyCode::PageDown | KeyCode::Char(' ') => {
+                self.scroll = self.scroll.saturating_add(self.page)
+            }
+            KeyCode::PageUp => self.scroll = self.scroll.saturating_sub(self.page),
+            KeyCode::Home => self.scroll = 0,
+            KeyCode::End => self.scroll = usize::MAX,
+            _ => {}
+        }
+    }
+
+    fn switch_to(&mut self, view: usize) {
+        self.view = view % VIEWS.len();
+        self.scroll = 0;
     }
 
     /// Draws the whole screen.
@@ -102,7 +241,7 @@ impl TopScreen {
 }
 
 /// Greys out what was drawn, and says why in the empty line below the title.
-pub fn mark_stale(frame: &mut Frame<'_>) {
+fn mark_stale(frame: &mut Frame<'_>) {
     let area = frame.area();
     frame.buffer_mut().set_style(area, Style::reset().dim());
     if let Some(line) = area.rows().nth(1) {
@@ -161,9 +300,9 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
             let mut bar = "━".repeat(done).cyan()
                 + "─".repeat(BAR - done).dim()
                 + Span::from(format!(" {}", words::progress(run)));
-            bar.extend(
-                (run.unexpected > 0).then(|| format!(", {} unexpected", run.unexpected).red()),
-            );
+            if run.unexpected > 0 {
+                bar.push_span(format!(", {} unexpected", run.unexpected).red());
+            }
             lines.extend([
                 words::subject(&run.subject).bold()
                     + format!(" from {}", cluster.name(member.key)).dim(),
@@ -196,9 +335,9 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
                 .map(|(number, width)| Span::from(format!(" {number:>width$}"))),
         );
         // A cut address would look like another one.
-        line.extend(
-            (line.width() + 2 + place.width() <= width).then(|| format!("  {place}").dim()),
-        );
+        if line.width() + 2 + place.width() <= width {
+            line.push_span(format!("  {place}").dim());
+        }
         line
     };
     let mut lines =
@@ -291,7 +430,7 @@ mod tests {
     use ratatui::backend::TestBackend;
 
     use super::*;
-    use crate::peerd::cluster::example::cluster;
+    use crate::peerd::snapshots::cluster;
 
     fn drawn(width: u16, height: u16, keys: &[KeyCode]) -> String {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();

@@ -1,24 +1,25 @@
 //! `approve`, `revoke`, `peers` and `status`. They ask the daemon if one runs; else, except for `status`, they use the files
 //! on disk.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use ed25519_dalek::VerifyingKey;
+use flotilla_daemon::registry::{Viewpoint, view};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Consequence, PeerView};
-use flotilla_net::trust::identity::{Home, public_key_file};
-use flotilla_net::trust::{Input, Policy};
+use flotilla_messages::wire::SUPPORTED_VERSIONS;
+use flotilla_net::trust::identity::{Home, Lock, public_key_file};
+use flotilla_net::trust::{Effect, Input, Ledger, Policy, consequences};
+use flotilla_os::unix_seconds;
 
-use crate::peerd::changed::Changed;
 use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
-use crate::peerd::offline::Offline;
 use crate::peerd::online::{Online, key_to_approve};
-use crate::peerd::out::print;
-use crate::peerd::{config, peers, status};
+use crate::peerd::{config, peers, print, status};
 
 /// Trusts a key: that of a file, or a known one by digits of its fingerprint. Unless `force` is set, a revoked key needs
 /// a confirmation.
@@ -27,7 +28,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
     let digits = named
         .to_str()
         .filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let changed = match (Online::of(home)?, digits) {
+    let changed = match (Online::find(home)?, digits) {
         (Some(daemon), Some(digits)) => {
             let peers = daemon.peers()?;
             let name = key_to_approve(digits, &peers)?;
@@ -80,11 +81,10 @@ fn confirm_if_revoked(
             "{} was {revocation}. Approve it all the same? [y/N] ",
             key.short()
         ))?;
-        let answer = io::stdin()
-            .lines()
-            .next()
-            .and_then(Result::ok)
-            .unwrap_or_default();
+        let mut answer = String::new();
+        if let Err(error) = io::stdin().read_line(&mut answer) {
+            log::debug!("cannot read the answer: {error}");
+        }
         if matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
             return Ok(());
         }
@@ -107,8 +107,9 @@ fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
 
 /// Explains why a host name is not enough to approve a machine. The digits of a revoked one are not offered.
 fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
-    let Some(name) = named.to_str().filter(|_| !means_file(named)) else {
-        return Ok(());
+    let name = match named.to_str() {
+        Some(name) if !means_file(named) => name,
+        _ => return Ok(()),
     };
     match peers
         .iter()
@@ -125,7 +126,7 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
 /// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted machine
 /// if the daemon runs.
 pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
-    let changed = match Online::of(home)? {
+    let changed = match Online::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
         None => {
             let mut offline = Offline::open(home, policy(home)?)?;
@@ -138,7 +139,7 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
 
 /// Shows what is known of other machines.
 pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
-    let known = match Online::of(home)? {
+    let known = match Online::find(home)? {
         Some(daemon) => daemon.peers()?,
         None => Offline::open(home, policy(home)?)?.peers(),
     };
@@ -157,7 +158,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
         verbose,
     } = *args;
     loop {
-        let daemon = Online::of(home)?.ok_or(CommandError::NotRunning)?;
+        let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
         let (overview, peers) = daemon.status()?;
         let web = home.ports()?.and_then(|ports| ports.web);
         let mut text = if json {
@@ -178,10 +179,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
 
 /// The configured rules of transitive trust.
 fn policy(home: &Home) -> Result<Policy, CommandError> {
-    Ok(config::load(home, std::env::vars_os(), &[])?
-        .settings
-        .trust
-        .policy())
+    Ok(config::current(home)?.trust.policy())
 }
 
 /// Prints what was done, and the consequences for other keys.
@@ -218,6 +216,102 @@ fn change_text(
         });
     }
     text
+}
+
+/// The result of a change of trust.
+pub struct Changed {
+    /// Whether anything was changed.
+    pub changed: bool,
+    /// The key that was approved or revoked.
+    pub key: Fingerprint,
+    /// The consequences for other keys.
+    pub follows: Vec<Consequence>,
+    /// The host names of the machines with these keys, as far as the daemon knows them.
+    pub names: BTreeMap<Fingerprint, String>,
+}
+
+/// The trust of a home directory, which is locked meanwhile.
+pub struct Offline {
+    ledger: Ledger,
+    now: u64,
+    _lock: Lock,
+}
+
+impl Offline {
+    /// Locks and reads the home. Warns on standard error of files that are ignored.
+    pub fn open(home: &Home, policy: Policy) -> Result<Self, CommandError> {
+        let lock = home.lock()?;
+        if let Some(pid) = home.running(&lock)? {
+            return Err(CommandError::Running(pid));
+        }
+        let now = unix_seconds();
+        // Only the daemon makes changes that are due by time: a command that only reads changes nothing.
+        let (ledger, warnings) = Ledger::open(home, policy, now)?;
+        for warning in warnings {
+            notice!("peerd: warning: {warning}");
+        }
+        Ok(Self {
+            ledger,
+            now,
+            _lock: lock,
+        })
+    }
+
+    /// All known keys, as peers.
+    pub fn peers(&self) -> Vec<PeerView> {
+        let own = self.ledger.identity().fingerprint();
+        let here = Viewpoint {
+            now: Instant::now(),
+            versions: SUPPORTED_VERSIONS,
+            own,
+            others: None,
+        };
+        let standings = self.ledger.core().standings(self.now);
+        let peers = standings.iter().map(|standing| {
+            let mut peer = view(standing.key, None, Some(standing), here);
+            if standing.trust.is_ok() {
+                peer.obstacle = Some("peerd is not running here".to_owned());
+                peer.remedy = Some("run `peerd start`".to_owned());
+            }
+            peer
+        });
+        peers.collect()
+    }
+
+    /// The fingerprints of all known keys.
+    pub fn known(&self) -> impl Iterator<Item = Fingerprint> {
+        self.ledger
+            .core()
+            .standings(self.now)
+            .into_iter()
+            .map(|standing| standing.key)
+    }
+
+    /// The key of this fingerprint, if it is known.
+    pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
+        self.ledger.key(name)
+    }
+
+    /// Handles a command about this key, and saves the consequences.
+    pub fn change(&mut self, key: Fingerprint, input: Input) -> Result<Changed, CommandError> {
+        let handled = self.ledger.handle(self.now, input);
+        if let Some(error) = handled.unsaved {
+            return Err(error.into());
+        }
+        for effect in &handled.effects {
+            if let Effect::Refused(refusal) = effect {
+                return Err(refusal.clone().into());
+            }
+        }
+        let follows = consequences(&handled.effects, &key);
+        // Only a daemon hears names.
+        Ok(Changed {
+            changed: handled.changed,
+            key,
+            follows,
+            names: BTreeMap::new(),
+        })
+    }
 }
 
 #[cfg(test)]
