@@ -7,9 +7,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_os::files::DiskSpace;
+use flotilla_os::linux::trash::remove_tree;
 
 use super::blobs::BlobStore;
-use super::workspace::{FoundWorkspace, remove_tree};
+use super::workspace::FoundWorkspace;
 
 /// The maximum number of workspaces kept, however small they are.
 const MAX_WORKSPACES: usize = 32;
@@ -46,7 +47,7 @@ impl Retention {
                 (count >= MAX_WORKSPACES).then_some("there are too many workspaces")
             };
             if !why.is_some_and(|why| remove(&found, why)) {
-                count = count + 1;
+                count += 1;
                 bytes = with_it;
             }
         }
@@ -95,12 +96,11 @@ impl Retention {
 fn free(work: &Path, store: &mut BlobStore, lacking: impl Fn(&Path) -> u64) {
     const WHY: &str = "the disk is short of space (work.min-free-disk)";
     if lacking(work) > 0 {
-        for found in FoundWorkspace::all(work)
-            .iter()
-            .rev()
-            .take_while(|_| lacking(work) > 0)
-        {
+        for found in FoundWorkspace::all(work).iter().rev() {
             remove(found, WHY);
+            if lacking(work) == 0 {
+                break;
+            }
         }
     }
     let before = store.usage().blobs;

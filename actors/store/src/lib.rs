@@ -1,17 +1,14 @@
 //! The inputs of a run, addressed by content: from the files of a tree to a directory on another machine.
 //!
-//! | module | holds |
-//! |---|---|
-//! | [`inputs`] | the files of a run as a Merkle tree, and packs of the blobs that a peer lacks |
-//! | [`blobs`] | the store in which a peer keeps blobs |
-//! | [`workspace`] | the directory that a peer lays out for a run |
-//! | [`cleaning`] | what is removed from store and workspaces: by age, size and free space |
-//! | [`engine`] | what an engine needs from a machine, and what a machine provides |
-//! | `damage` | how damage on a disk shows |
-//! | [`sealed`] | files that can be regenerated: read if intact, otherwise ignored |
+//! A tour, in the order in which a file travels:
 //!
-//! Threads: this module has none. Hashing and laying out use rayon's threads; callers must be on threads that may
-//! block.
+//! 1. On the client, [`engine::survey`] finds the libraries that must go along with the engine.
+//! 2. [`inputs::scan`] reads the selected files into a Merkle tree, and [`inputs::Packs`] packs the blobs that a peer lacks.
+//! 3. On the peer, a [`blobs::BlobStore`] keeps these packs from run to run.
+//! 4. A [`workspace::Workspace`] is changed by differences until it matches the tree. The tests run there.
+//! 5. Afterwards, [`cleaning::Retention`] removes what is too old or too much.
+//!
+//! Threads: this crate has none. Hashing and laying out use rayon's threads; callers must be on threads that may block.
 //!
 //! Invariants: a blob is verified against its digest when it is stored and when it is laid out; a stored file is
 //! complete before it gets its name.
@@ -21,9 +18,10 @@
 pub mod blobs;
 pub mod cleaning;
 mod damage;
+mod disk;
 pub mod engine;
 pub mod inputs;
 pub mod workspace;
 
-pub use damage::Findings;
-pub use damage::digest_of;
+pub use damage::{Findings, digest_of};
+pub use disk::DiskError;

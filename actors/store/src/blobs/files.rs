@@ -4,21 +4,18 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_messages::inputs::Digest;
-use flotilla_os::files::create_private_dirs;
 use rayon::prelude::*;
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT};
 
-use super::error::BlobError;
 use super::ledger::Unit;
 use super::packed::{self, BlobList};
 use crate::damage::{digest_of, is_damage};
+use crate::disk::{DiskError, create_directory, remove_file};
 
 /// The directory of packs.
 pub(super) const PACKS: &str = "packs";
-/// A second in nanoseconds.
-const SECOND: i64 = 1_000_000_000;
 
 /// A file without its final name. It is removed when dropped, unless it is kept.
 #[derive(Debug)]
@@ -29,14 +26,14 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    pub fn create(path: PathBuf) -> Result<Self, BlobError> {
+    pub fn create(path: PathBuf) -> Result<Self, DiskError> {
         // Nobody may write to a blob, not even its owner by mistake.
         let opened = OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o400)
             .open(&path);
-        let file = opened.map_err(BlobError::io("write", &path))?;
+        let file = opened.map_err(DiskError::at("write", &path))?;
         Ok(Self {
             file,
             path,
@@ -44,30 +41,32 @@ impl Incoming {
         })
     }
 
-    pub fn write(&mut self, bytes: &[u8]) -> Result<(), BlobError> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
         self.file
             .write_all(bytes)
-            .map_err(BlobError::io("write", &self.path))
+            .map_err(DiskError::at("write", &self.path))
     }
 
-    pub fn keep(mut self, path: &Path) -> Result<(), BlobError> {
+    pub fn keep(mut self, path: &Path) -> Result<(), DiskError> {
         let mut renamed = fs::rename(&self.path, path);
         if let (Err(error), Some(parent)) = (&renamed, path.parent())
             && error.kind() == io::ErrorKind::NotFound
         {
-            create_private_dirs(parent).map_err(BlobError::io("create the directory", parent))?;
+            create_directory(parent)?;
             renamed = fs::rename(&self.path, path);
         }
         self.kept = renamed.is_ok();
-        renamed.map_err(BlobError::io("write", path))
+        renamed.map_err(DiskError::at("write", path))
     }
 }
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        if !self.kept {
-            // If the file stays, the next start removes it.
-            let _ = fs::remove_file(&self.path);
+        // If the file stays, the next start removes it.
+        if !self.kept
+            && let Err(error) = remove_file(&self.path)
+        {
+            log::debug!("{error}");
         }
     }
 }
@@ -95,9 +94,9 @@ pub(super) struct Indexed {
 
 /// Finds the packs in a directory and reads their lists. Damage to the data after a list is found when the pack is
 /// read.
-pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
+pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, DiskError> {
     let index = |(path, name): (PathBuf, Digest)| {
-        let io = |error| BlobError::io("read", &path)(error);
+        let io = |error| DiskError::at("read", &path)(error);
         let mut file = File::open(&path).map_err(io)?;
         let meta = file.metadata().map_err(io)?;
         let list = match packed::list(&mut file) {
@@ -116,10 +115,10 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, BlobError> {
 }
 
 /// Returns the paths and names of the packs in a directory.
-pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, BlobError> {
+pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, DiskError> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(dir).map_err(BlobError::io("read", dir))? {
-        let path = entry.map_err(BlobError::io("read", dir))?.path();
+    for entry in fs::read_dir(dir).map_err(DiskError::at("read", dir))? {
+        let path = entry.map_err(DiskError::at("read", dir))?.path();
         match path
             .file_name()
             .and_then(|name| name.to_str()?.parse::<Digest>().ok())
@@ -132,22 +131,20 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, BlobError
 }
 
 fn mtime(meta: &fs::Metadata) -> i64 {
-    meta.mtime()
-        .saturating_mul(SECOND)
-        .saturating_add(meta.mtime_nsec())
+    flotilla_os::nanoseconds(meta.mtime(), meta.mtime_nsec())
 }
 
 /// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
-pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, BlobError> {
+pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, DiskError> {
     let first = format!("{first:02x}");
     let dir = dir.join(&first);
     let entries = match fs::read_dir(&dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(BlobError::io("read", &dir))?,
+        entries => entries.map_err(DiskError::at("read", &dir))?,
     };
     let mut blobs = Vec::new();
     for entry in entries {
-        let entry = entry.map_err(BlobError::io("read", &dir))?;
+        let entry = entry.map_err(DiskError::at("read", &dir))?;
         let name = entry.file_name();
         let digest = name
             .to_str()
@@ -155,7 +152,7 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Bl
         let meta = match entry.metadata() {
             // The process that has the store open has just evicted it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            meta => meta.map_err(BlobError::io("read", entry.path()))?,
+            meta => meta.map_err(DiskError::at("read", &entry.path()))?,
         };
         match digest {
             Some(digest) if meta.is_file() => {
@@ -178,18 +175,10 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
 
 /// Saves the time of the last use of a unit.
 pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
-    let time = Timespec {
-        tv_sec: used.div_euclid(SECOND),
-        tv_nsec: used.rem_euclid(SECOND) as _,
-    };
-    let omit = Timespec {
-        tv_sec: 0,
-        tv_nsec: UTIME_OMIT as _,
-    };
-    let times = Timestamps {
-        last_access: omit,
-        last_modification: time,
-    };
+    let path = path(dir, unit);
+    let time = UNIX_EPOCH + Duration::from_nanos(used.try_into().unwrap_or(0));
     // A failure only makes the choice of what to evict worse.
-    let _ = rustix::fs::utimensat(CWD, path(dir, unit), &times, AtFlags::SYMLINK_NOFOLLOW);
+    if let Err(error) = File::open(&path).and_then(|file| file.set_modified(time)) {
+        log::debug!("cannot record the use of {}: {error}", path.display());
+    }
 }

@@ -128,7 +128,6 @@ fn a_blob_in_pieces_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     take(&mut store, ME, &[front]).unwrap();
     let error = take(&mut store, ME, &[back]).unwrap_err();
     assert!(matches!(error, BlobError::NotItsDigest { claimed, .. } if claimed == lie));
-    assert_eq!(error.fault(), Fault::Sender);
     assert_eq!(store.missing([lie]), [lie]);
     assert!(!file(dir.path(), &lie).exists());
     assert_eq!(incoming(dir.path()), 0);
@@ -171,7 +170,10 @@ fn pieces_out_of_order_are_refused_and_forgotten() {
             .last()
             .unwrap();
         let error = result.unwrap_err();
-        assert_eq!(error.fault(), Fault::Sender);
+        assert!(
+            matches!(error, BlobError::Order { .. } | BlobError::Total { .. }),
+            "{error}"
+        );
         assert_eq!(
             (store.usage().used, incoming(dir.path())),
             (0, 0),
@@ -250,7 +252,6 @@ fn what_a_run_needs_is_not_evicted() {
         ),
         "{error}"
     );
-    assert_eq!(error.fault(), Fault::Infrastructure);
     store.unpin(pin);
     put(&mut store, b"3");
     assert_eq!(store.missing([one]), [one]);
@@ -363,7 +364,7 @@ fn ten_days_later(store: BlobStore, dir: &Path) -> BlobStore {
     let then = SystemTime::now() - 10 * DAY;
     packs(dir)
         .iter()
-        .for_each(|path| fs::File::open(path).unwrap().set_modified(then).unwrap());
+        .for_each(|path| File::open(path).unwrap().set_modified(then).unwrap());
     BlobStore::open(dir, LIMIT).unwrap()
 }
 
@@ -465,12 +466,17 @@ fn a_full_disk_is_this_machines_fault_and_no_corrupt_blob() {
     let mut large = vec![0; 200 << 10];
     fastrand::Rng::with_seed(1).fill(&mut large);
     let error = take(&mut store, ME, &[whole(&large)]).unwrap_err();
-    assert!(matches!(error, BlobError::DiskFull { .. }), "{error}");
-    assert_eq!(error.fault(), Fault::Infrastructure);
+    assert!(
+        error
+            .to_string()
+            .ends_with("; free some space on that disk"),
+        "{error}"
+    );
+    let is_full = |error| matches!(error, BlobError::Disk(error) if error.is_full());
+    assert!(is_full(error));
     let [front, back] = halves(&large);
-    let results =
-        [front, back].map(|part| take(&mut store, ME, &[part]).map_err(|error| error.fault()));
-    assert!(results.contains(&Err(Fault::Infrastructure)));
+    let results = [front, back].map(|part| take(&mut store, ME, &[part]).map_err(is_full));
+    assert!(results.contains(&Err(true)));
     assert_eq!(store.missing([Digest::of(&large)]).len(), 1);
     assert_eq!((store.usage().used, incoming(dir)), (0, 0));
     let small = put(&mut store, b"small");

@@ -47,7 +47,7 @@ pub(super) struct Library {
 
 impl Search {
     /// Creates the search of this machine, with the directories of LD_LIBRARY_PATH before the system's.
-    pub(super) fn here(environment: Vec<PathBuf>) -> Self {
+    pub(super) fn new(environment: Vec<PathBuf>) -> Self {
         let mut system = Vec::new();
         listed(Path::new(LIST), DEPTH, &mut system);
         // Multiarch directories, for systems without such a list.
@@ -73,28 +73,15 @@ impl Search {
         of: &Object,
         inherited: &[PathBuf],
     ) -> Option<Library> {
-        let origin = path.parent().unwrap_or(Path::new("/"));
-        let own = |words: &[String]| {
-            words
-                .iter()
-                .map(|word| expand(word, origin))
-                .collect::<Vec<_>>()
-        };
-        let relative = |word: &String| word.contains("ORIGIN");
-        let places = own(&of.rpath)
-            .into_iter()
-            .zip(of.rpath.iter().map(relative))
-            .chain(inherited.iter().map(|dir| (dir.clone(), false)))
-            .chain(self.environment.iter().map(|dir| (dir.clone(), false)))
-            .chain(
-                own(&of.runpath)
-                    .into_iter()
-                    .zip(of.runpath.iter().map(relative)),
-            )
-            .chain(self.system.iter().map(|dir| (dir.clone(), false)));
-        places.into_iter().find_map(|(dir, beside)| {
+        let named = |word: &String| (expand(word, path), word.contains("ORIGIN"));
+        let given = |dir: &PathBuf| (dir.clone(), false);
+        let mut places = (of.rpath.iter().map(named))
+            .chain(inherited.iter().chain(&self.environment).map(given))
+            .chain(of.runpath.iter().map(named))
+            .chain(self.system.iter().map(given));
+        places.find_map(|(dir, beside)| {
             let path = dir.join(name);
-            let object = of_kind(&path, of.kind)?;
+            let object = read_library(&path, of.kind)?;
             Some(Library {
                 path,
                 object,
@@ -104,21 +91,16 @@ impl Search {
     }
 
     /// Returns the system's library with this name.
-    pub(super) fn of_system(&self, name: &str, kind: Kind) -> Option<Object> {
+    pub(super) fn find_in_system(&self, name: &str, kind: Kind) -> Option<Object> {
         self.system
             .iter()
-            .find_map(|dir| of_kind(&dir.join(name), kind))
+            .find_map(|dir| read_library(&dir.join(name), kind))
     }
 }
 
 /// Returns the directories that a program or library passes on to what it loads.
 pub(super) fn passed_on_dirs(path: &Path, object: &Object) -> Vec<PathBuf> {
-    let origin = path.parent().unwrap_or(Path::new("/"));
-    object
-        .rpath
-        .iter()
-        .map(|word| expand(word, origin))
-        .collect()
+    object.rpath.iter().map(|word| expand(word, path)).collect()
 }
 
 /// Whether a library is in one of the system's directories.
@@ -126,7 +108,8 @@ pub(super) fn is_in_system_dir(path: &Path) -> bool {
     SYSTEM.iter().any(|dir| path.starts_with(dir))
 }
 
-fn of_kind(path: &Path, kind: Kind) -> Option<Object> {
+/// Reads the library at this path, if there is one of this kind.
+fn read_library(path: &Path, kind: Kind) -> Option<Object> {
     // The loader, too, skips files that it cannot read.
     let object = if path.is_file() {
         elf::read(path).ok().flatten()
@@ -136,8 +119,9 @@ fn of_kind(path: &Path, kind: Kind) -> Option<Object> {
     object.filter(|object| object.kind == kind)
 }
 
-fn expand(word: &str, origin: &Path) -> PathBuf {
-    let origin = origin.to_string_lossy();
+/// Replaces `$ORIGIN` in a directory that the file at `path` names.
+fn expand(word: &str, path: &Path) -> PathBuf {
+    let origin = path.parent().unwrap_or(Path::new("/")).to_string_lossy();
     PathBuf::from(
         word.replace("${ORIGIN}", &origin)
             .replace("$ORIGIN", &origin),

@@ -10,8 +10,8 @@ use flotilla_messages::for_tests::skipped;
 use flotilla_messages::packet::{Native, Version};
 
 use super::elf;
-use super::version::numbered;
-use super::{Host, Survey, survey};
+use super::machine::numbered;
+use super::{Machine, Survey, survey};
 
 /// A directory in which C programs are compiled.
 struct Bench {
@@ -213,7 +213,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
         numbered(&libc.name).is_some_and(|(family, _)| family == "GLIBC"),
         "{libc:?}"
     );
-    let host = Host::detect();
+    let host = Machine::detect();
     let native = Native {
         versions: found.versions.clone(),
         level: found.level,

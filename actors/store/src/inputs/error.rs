@@ -1,7 +1,7 @@
 //! Why inputs cannot be sent. Tests that need them run on this machine.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
 
@@ -84,4 +84,15 @@ pub enum SendError {
     /// A pack cannot be made.
     #[error("cannot send: {0}")]
     Pack(#[from] PackError),
+}
+
+impl SendError {
+    /// Converts an error of reading a file. If the file ends too early, it has changed.
+    pub(super) fn reading(path: &Path, source: io::Error) -> Self {
+        let path = path.to_owned();
+        match source.kind() {
+            io::ErrorKind::UnexpectedEof => Self::Changed(path),
+            _ => Self::Io { path, source },
+        }
+    }
 }

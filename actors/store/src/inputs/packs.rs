@@ -1,14 +1,15 @@
 //! The blobs that a peer lacks, pack by pack.
 
 use std::fs::File;
-use std::io::{self, Read};
-use std::path::PathBuf;
+use std::io::Read;
+use std::path::Path;
 use std::vec;
 
-use flotilla_messages::inputs::{Digest, Hasher, Pack, PackPart, Packer};
+use flotilla_messages::inputs::{Digest, Effort, Hasher, Pack, PackPart, Packer};
 
 use super::error::SendError;
-use super::tree::Tree;
+use super::file;
+use super::tree::{Source, Tree};
 
 /// An iterator over packs that contain all requested blobs, each once. Each step reads files and compresses up to 1
 /// MiB, which blocks for some milliseconds.
@@ -25,6 +26,7 @@ pub struct Packs<'a> {
     packer: Packer,
     /// The piece of a file that was read last.
     piece: Vec<u8>,
+    has_failed: bool,
 }
 
 /// A blob that is read piece by piece.
@@ -33,16 +35,34 @@ struct Begun<'a> {
     digest: Digest,
     total: u64,
     offset: u64,
-    path: PathBuf,
     content: PackContent<'a>,
-    /// `None` if the content was kept in memory when its digest was computed.
-    hasher: Option<Hasher>,
 }
 
 #[derive(Debug)]
 enum PackContent<'a> {
-    File(File),
+    /// A file that may have changed since the scan, so it is hashed again while it is read.
+    File {
+        file: File,
+        path: &'a Path,
+        hasher: Box<Hasher>,
+    },
+    /// What is left of content that was kept in memory when its digest was computed.
     Bytes(&'a [u8]),
+}
+
+impl<'a> PackContent<'a> {
+    fn open(source: &'a Source) -> Result<Self, SendError> {
+        if let Some(bytes) = &source.content {
+            return Ok(Self::Bytes(bytes));
+        }
+        let path = &source.path;
+        let file = file::open(path).map_err(|error| SendError::reading(path, error))?;
+        Ok(Self::File {
+            file,
+            path,
+            hasher: Box::new(Hasher::new()),
+        })
+    }
 }
 
 impl<'a> Packs<'a> {
@@ -69,92 +89,59 @@ impl<'a> Packs<'a> {
             begun: None,
             packer: Packer::new()?,
             piece: Vec::new(),
+            has_failed: false,
         })
     }
 
-    /// Returns the packer, to change how the next packs are made.
-    pub fn packer(&mut self) -> &mut Packer {
-        &mut self.packer
-    }
-
-    /// Returns the number of blobs of which nothing has been packed.
-    pub fn blobs_left(&self) -> usize {
-        self.ahead.len()
+    /// Sets how hard the next packs are compressed.
+    pub fn set_effort(&mut self, effort: Effort) {
+        self.packer.set_effort(effort);
     }
 
     fn next_pack(&mut self) -> Result<Option<Pack>, SendError> {
-        loop {
-            let mut begun = match self.begun.take() {
-                Some(begun) => begun,
-                None => match self.ahead.next() {
-                    Some(digest) => self.open(digest)?,
-                    None if self.packer.is_empty() => return Ok(None),
-                    None => return Ok(Some(self.packer.finish()?)),
-                },
-            };
-            let room = self.packer.room();
-            if let Some(room) =
-                room.filter(|room| self.packer.is_empty() || *room as u64 >= begun.left())
-            {
-                let first = begun.offset == 0;
-                begun.add_to(&mut self.packer, room, &mut self.piece)?;
-                match begun.left() {
-                    0 if first => continue,
-                    0 => {}
-                    _ => self.begun = Some(begun),
-                }
-            } else {
-                self.begun = Some(begun);
+        while let Some(mut blob) = self.next_blob()? {
+            let room = self.packer.room().unwrap_or(0);
+            // A blob is split only if no pack could hold it. One that does not fit beside others begins the next pack.
+            let fits = self.packer.room().is_some() && blob.left() <= room as u64;
+            if !fits && !self.packer.is_empty() {
+                self.begun = Some(blob);
+                break;
             }
-            return Ok(Some(self.packer.finish()?));
+            let is_whole = fits && blob.offset == 0;
+            blob.add_to(&mut self.packer, room, &mut self.piece)?;
+            if blob.left() > 0 {
+                self.begun = Some(blob);
+            }
+            // A piece shares its pack with nothing, not even the last piece of a blob.
+            if !is_whole {
+                break;
+            }
         }
+        if self.packer.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(self.packer.finish()?))
     }
 
-    fn open(&self, digest: Digest) -> Result<Begun<'a>, SendError> {
-        let kept = |bytes: &'a [u8]| {
-            (
-                PackContent::Bytes(bytes),
-                PathBuf::new(),
-                bytes.len() as u64,
-                None,
-            )
+    /// Returns the blob that was begun, or else opens the next one.
+    fn next_blob(&mut self) -> Result<Option<Begun<'a>>, SendError> {
+        if self.begun.is_some() {
+            return Ok(self.begun.take());
+        }
+        let Some(digest) = self.ahead.next() else {
+            return Ok(None);
         };
-        let (content, path, total, hasher) = if let Some(bytes) = self.tree.directories.get(&digest)
-        {
-            kept(bytes)
-        } else {
-            let source = self
-                .tree
-                .files
-                .get(&digest)
-                .ok_or(SendError::NotInTree(digest))?;
-            match &source.content {
-                Some(bytes) => kept(bytes),
-                None => {
-                    let path = source.path.clone();
-                    let file = flotilla_os::files::open_unfollowed(&path).map_err(|source| {
-                        SendError::Io {
-                            path: path.clone(),
-                            source,
-                        }
-                    })?;
-                    (
-                        PackContent::File(file),
-                        path,
-                        source.size,
-                        Some(Hasher::new()),
-                    )
-                }
-            }
+        let content = match self.tree.directories.get(&digest) {
+            Some(bytes) => PackContent::Bytes(bytes),
+            // `new` has made sure that the tree has every blob.
+            None => PackContent::open(&self.tree.files[&digest])?,
         };
-        Ok(Begun {
+        Ok(Some(Begun {
             digest,
-            total,
+            total: self.tree.size(&digest),
             offset: 0,
-            path,
             content,
-            hasher,
-        })
+        }))
     }
 }
 
@@ -162,14 +149,11 @@ impl Iterator for Packs<'_> {
     type Item = Result<Pack, SendError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let next = self.next_pack();
-        if next.is_err() {
-            self.begun = None;
-            self.ahead = Vec::new().into_iter();
-            if let Ok(packer) = Packer::new() {
-                self.packer = packer;
-            }
+        if self.has_failed {
+            return None;
         }
+        let next = self.next_pack();
+        self.has_failed = next.is_err();
         next.transpose()
     }
 }
@@ -187,18 +171,19 @@ impl Begun<'_> {
         piece: &mut Vec<u8>,
     ) -> Result<(), SendError> {
         let count = room.min(usize::try_from(self.left()).unwrap_or(room));
+        let is_last = count as u64 == self.left();
         let bytes = match &mut self.content {
-            PackContent::File(file) => {
+            PackContent::File { file, path, hasher } => {
                 piece.resize(count.max(piece.len()), 0);
-                file.read_exact(&mut piece[..count])
-                    .map_err(|source| match source.kind() {
-                        io::ErrorKind::UnexpectedEof => SendError::Changed(self.path.clone()),
-                        _ => SendError::Io {
-                            path: self.path.clone(),
-                            source,
-                        },
-                    })?;
-                &piece[..count]
+                let bytes = &mut piece[..count];
+                file.read_exact(bytes)
+                    .map_err(|error| SendError::reading(path, error))?;
+                hasher.update(bytes);
+                // The peer would reject the blob too, but it could not report why.
+                if is_last && hasher.digest() != self.digest {
+                    return Err(SendError::Changed(path.to_path_buf()));
+                }
+                &*bytes
             }
             PackContent::Bytes(blob) => {
                 let (bytes, rest) = blob.split_at(count);
@@ -213,13 +198,6 @@ impl Begun<'_> {
             bytes,
         };
         self.offset += count as u64;
-        if let Some(hasher) = &mut self.hasher {
-            hasher.update(bytes);
-            // The peer would reject the blob too, but it could not report why.
-            if self.offset == self.total && hasher.digest() != self.digest {
-                return Err(SendError::Changed(self.path.clone()));
-            }
-        }
         packer.add(part)?;
         Ok(())
     }

@@ -382,7 +382,6 @@ fn packs_contain_everything_requested_and_large_files_in_chunks() {
         .collect();
     // Requested twice, sent once.
     let packs = Packs::new(&tree, all.iter().chain(&all).copied()).unwrap();
-    assert_eq!(packs.blobs_left(), 6);
     let blobs = received(packs);
     assert_eq!(blobs.len(), 6);
     assert!(

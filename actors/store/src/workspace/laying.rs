@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,15 +16,14 @@ use rayon::prelude::*;
 use rustix::io::Errno;
 
 use super::confined::{self, Trash, enter};
-use super::differences::Differences;
-use super::error::WorkspaceError;
-use super::shelf::SLACK;
-use super::state::{FileTable, KeptFile};
+use super::state::{FileTable, Files, KeptFile};
+use super::{SLACK, WorkspaceError};
 use crate::blobs::{BlobStore, Located, PackName};
 use crate::damage::{copy_and_digest, digest_of, is_damage};
+use crate::disk::DiskError;
 
 /// The number of files of one directory that a thread writes at a time.
-const AT_A_TIME: usize = 64;
+const FILES_PER_TASK: usize = 64;
 
 /// The results of an update.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,7 +65,7 @@ struct FilePlace {
 /// A file that will be written.
 #[derive(Clone, Copy, Debug)]
 struct FileToWrite<'a> {
-    spot: FilePlace,
+    at: FilePlace,
     digest: Digest,
     content: FileContent<'a>,
 }
@@ -123,7 +122,7 @@ impl Laying {
             .wanted
             .values()
             .flatten()
-            .filter_map(|spot| size(self.entry(*spot)?));
+            .filter_map(|at| size(self.entry(*at)));
         sizes.map(|size| size + SLACK).sum()
     }
 
@@ -131,44 +130,29 @@ impl Laying {
         (self.trash, self.state, self.updated)
     }
 
-    /// Writes the files whose blobs are complete in a pack. The pack must have been verified.
+    /// Writes the files whose blobs are complete in a pack.
     ///
     /// # Errors
     /// [`WorkspaceError`] if a file cannot be written.
     pub fn take(&mut self, unpacked: &Unpacked) -> Result<(), WorkspaceError> {
         let whole = unpacked.parts().filter(PackPart::is_whole);
-        self.write_all(whole.map(|part| (part.digest, part.bytes)))
-    }
-
-    /// Writes the files with these blobs, which must have been verified.
-    fn write_all<'b>(
-        &mut self,
-        blobs: impl Iterator<Item = (Digest, &'b [u8])>,
-    ) -> Result<(), WorkspaceError> {
-        let mut jobs = Vec::new();
-        for (digest, bytes) in blobs {
-            let spots = self.wanted.remove(&digest).unwrap_or_default();
-            jobs.extend(spots.into_iter().map(|spot| FileToWrite {
-                spot,
-                digest,
-                content: FileContent::Bytes(bytes),
-            }));
-        }
-        self.write(jobs).map(drop)
+        self.write(whole.map(|part| (part.digest, FileContent::Bytes(part.bytes))))?;
+        Ok(())
     }
 
     /// Writes the remaining files from the store. Returns the digests of the blobs that the store lacks, sorted.
     pub(super) fn rest(&mut self, store: &mut BlobStore) -> Result<Vec<Digest>, WorkspaceError> {
+        // First, find each blob without reading it. If any is missing, the client is asked before anything is copied.
         let mut missing = Vec::new();
         let mut files = Vec::new();
         let mut packs: BTreeMap<PackName, Vec<Digest>> = BTreeMap::new();
-        for (digest, spots) in &self.wanted {
+        for (digest, places) in &self.wanted {
             let Some(located) = store.locate(digest) else {
                 missing.push(*digest);
                 continue;
             };
             let actual = located.size();
-            let mut claims = spots.iter().filter_map(|spot| size(self.entry(*spot)?));
+            let mut claims = places.iter().filter_map(|at| size(self.entry(*at)));
             if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
                 // Either the tree lies or the file is damaged. A lie must not cost other clients their blob.
                 if store.check(digest)? {
@@ -190,27 +174,21 @@ impl Laying {
             missing.sort_unstable();
             return Ok(missing);
         }
+        // Small blobs are written pack by pack, so that each pack is unpacked once. A damaged pack has no body.
         for (pack, digests) in packs {
             let body = store.body(pack)?;
             let blob = |digest: &Digest| body.as_ref().and_then(|body| body.get(digest));
             missing.extend(digests.iter().filter(|digest| blob(digest).is_none()));
-            self.write_all(
-                digests
-                    .iter()
-                    .filter_map(|digest| Some((*digest, blob(digest)?))),
-            )?;
+            let found = digests
+                .iter()
+                .filter_map(|digest| Some((*digest, FileContent::Bytes(blob(digest)?))));
+            self.write(found)?;
         }
-        let mut jobs = Vec::new();
-        for (digest, path, size) in &files {
-            let content = FileContent::Blob { path, size: *size };
-            let spots = self.wanted.remove(digest).unwrap_or_default();
-            jobs.extend(spots.into_iter().map(|spot| FileToWrite {
-                spot,
-                digest: *digest,
-                content,
-            }));
-        }
-        for digest in self.write(jobs)? {
+        // Large blobs are verified while they are copied, so their damage shows only now.
+        let blobs = files
+            .iter()
+            .map(|(digest, path, size)| (*digest, FileContent::Blob { path, size: *size }));
+        for digest in self.write(blobs)? {
             store.damaged(&digest);
             missing.push(digest);
         }
@@ -232,9 +210,8 @@ impl Laying {
             owner,
             ..
         } = self;
-        let failed = |place, error: Errno| {
-            WorkspaceError::io("update", &shown(root_path, place, b""))(error)
-        };
+        let failed =
+            |place, error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
         // A job's first test waits for this, and most of it is one system call for each file.
         let found: Vec<_> = (tree.directories.par_iter())
             .map(|place| Differences::find(root, place, before.0.get(&place.path), *owner))
@@ -272,11 +249,9 @@ impl Laying {
         for place in &tree.directories {
             way.truncate(place.depth);
             let failed =
-                |error: Errno| WorkspaceError::io("update", &shown(root_path, place, b""))(error);
+                |error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
             let opened = match way.last() {
-                None => root
-                    .try_clone()
-                    .map_err(WorkspaceError::io("open", root_path))?,
+                None => root.try_clone().map_err(DiskError::at("open", root_path))?,
                 Some(parent) => {
                     let name = place
                         .path
@@ -293,89 +268,78 @@ impl Laying {
         Ok(())
     }
 
-    /// Writes files, on all cores. Returns the digests of blobs that are missing or damaged.
-    fn write(&mut self, mut jobs: Vec<FileToWrite<'_>>) -> Result<Vec<Digest>, WorkspaceError> {
-        // Each thread opens one directory at a time: a large tree has more directories than a process may have
-        // descriptors.
-        jobs.sort_unstable_by_key(|job| job.spot);
-        let chunks: Vec<_> = jobs
-            .chunk_by(|a, b| a.spot.directory == b.spot.directory)
-            .flat_map(|jobs| jobs.chunks(AT_A_TIME))
+    /// Writes the files that have these blobs, on all cores. Returns the digests of blobs that are missing or damaged.
+    fn write<'b>(
+        &mut self,
+        blobs: impl Iterator<Item = (Digest, FileContent<'b>)>,
+    ) -> Result<Vec<Digest>, DiskError> {
+        let mut files = Vec::new();
+        for (digest, content) in blobs {
+            for at in self.wanted.remove(&digest).unwrap_or_default() {
+                files.push(FileToWrite {
+                    at,
+                    digest,
+                    content,
+                });
+            }
+        }
+        // Each task writes to one directory, and opens only that: a large tree has more directories than a process may
+        // have descriptors.
+        files.sort_unstable_by_key(|file| file.at);
+        let tasks: Vec<_> = files
+            .chunk_by(|a, b| a.at.directory == b.at.directory)
+            .flat_map(|files| files.chunks(FILES_PER_TASK))
             .collect();
-        let written: Vec<_> = chunks
+        let results: Vec<_> = tasks
             .into_par_iter()
-            .flat_map_iter(|jobs| self.write_some(jobs))
+            .flat_map_iter(|files| self.write_some(files))
             .collect();
+        // Even after an error, the state must record each file that was written, or it would be written again.
         let mut damaged = Vec::new();
-        let mut result = Ok(());
-        for (FileToWrite { spot, digest, .. }, written) in written {
-            match written {
+        let mut first_error = None;
+        for (file, result) in files.iter().zip(results) {
+            match result {
                 Ok(Written::Done(kept)) => {
                     self.updated.written += 1;
                     self.updated.bytes += kept.stamp.size;
-                    let Some(place) = self.tree.directories.get(spot.directory) else {
-                        continue;
-                    };
-                    let Some(entry) = place.directory.entries().get(spot.entry) else {
-                        continue;
-                    };
-                    let name = entry.name.as_bytes().to_vec();
-                    match self.state.0.get_mut(&place.path) {
-                        Some(files) => files.insert(name, kept),
-                        None => self
-                            .state
-                            .0
-                            .entry(place.path.clone())
-                            .or_default()
-                            .insert(name, kept),
-                    };
+                    let name = self.entry(file.at).name.as_bytes().to_vec();
+                    let directory = self.tree.directories[file.at.directory].path.clone();
+                    self.state
+                        .0
+                        .entry(directory)
+                        .or_default()
+                        .insert(name, kept);
                 }
-                Ok(Written::Damaged) => damaged.push(digest),
-                Err(error) => result = result.and(Err(error)),
+                Ok(Written::Damaged) => damaged.push(file.digest),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        result.map(|()| damaged)
+        first_error.map_or(Ok(damaged), Err)
     }
 
-    /// Writes files of one directory.
-    fn write_some<'j>(
-        &self,
-        jobs: &[FileToWrite<'j>],
-    ) -> Vec<(FileToWrite<'j>, Result<Written, WorkspaceError>)> {
-        let place = jobs
-            .first()
-            .and_then(|job| self.tree.directories.get(job.spot.directory));
-        let directory = place
-            .ok_or(Errno::NOENT)
-            .and_then(|place| confined::open_path(&self.root, &place.path));
-        let write = |job: &FileToWrite<'j>| -> io::Result<Written> {
-            let directory = directory.as_ref().map_err(|error| *error)?;
-            let entry = self.entry(job.spot).ok_or(Errno::NOENT)?;
-            write_file(directory, entry, job, &self.share_blocks, self.owner)
+    /// Writes one or more files of one directory. Returns a result for each.
+    fn write_some(&self, files: &[FileToWrite<'_>]) -> Vec<Result<Written, DiskError>> {
+        let place = &self.tree.directories[files[0].at.directory];
+        let directory = confined::open_path(&self.root, &place.path);
+        let write = |file: &FileToWrite<'_>| {
+            let entry = self.entry(file.at);
+            let written = match &directory {
+                Ok(directory) => write_file(directory, entry, file, &self.share_blocks, self.owner),
+                Err(error) => Err((*error).into()),
+            };
+            written.map_err(|error| {
+                DiskError::at(
+                    "write",
+                    &shown(&self.root_path, place, entry.name.as_bytes()),
+                )(error)
+            })
         };
-        let write = |job: &FileToWrite<'j>| {
-            let written = write(job).map_err(|error| {
-                let name = self
-                    .entry(job.spot)
-                    .map_or(&b""[..], |entry| entry.name.as_bytes());
-                let path = place.map_or_else(
-                    || self.root_path.clone(),
-                    |p| shown(&self.root_path, p, name),
-                );
-                WorkspaceError::io("write", &path)(error)
-            });
-            (*job, written)
-        };
-        jobs.iter().map(write).collect()
+        files.iter().map(write).collect()
     }
 
-    fn entry(&self, spot: FilePlace) -> Option<&DirectoryEntry> {
-        self.tree
-            .directories
-            .get(spot.directory)?
-            .directory
-            .entries()
-            .get(spot.entry)
+    /// Returns the entry of a file. Every place was taken from this tree.
+    fn entry(&self, at: FilePlace) -> &DirectoryEntry {
+        &self.tree.directories[at.directory].directory.entries()[at.entry]
     }
 }
 
@@ -398,7 +362,7 @@ fn shown(root: &Path, directory: &SurveyedDirectory, name: &[u8]) -> PathBuf {
 fn write_file(
     directory: &OwnedFd,
     entry: &DirectoryEntry,
-    job: &FileToWrite<'_>,
+    wanted: &FileToWrite<'_>,
     share_blocks: &AtomicBool,
     owner: Option<u32>,
 ) -> io::Result<Written> {
@@ -410,11 +374,11 @@ fn write_file(
     let done = |file: &File| -> io::Result<Written> {
         let stamp = confined::finish(file, mode, owner)?;
         Ok(Written::Done(KeptFile {
-            digest: job.digest,
+            digest: wanted.digest,
             stamp,
         }))
     };
-    let (path, size) = match job.content {
+    let (path, size) = match wanted.content {
         FileContent::Bytes(bytes) => {
             let mut file = confined::create(directory, name, mode)?;
             file.write_all(bytes)?;
@@ -438,8 +402,98 @@ fn write_file(
         copy_and_digest(bytes, &file)?
     };
     match read {
-        Ok(digest) if digest == job.digest => done(&file),
+        Ok(digest) if digest == wanted.digest => done(&file),
         Err(error) if !is_damage(&error) => Err(error),
         _ => Ok(Written::Damaged),
+    }
+}
+
+/// The differences of one directory, without those of the directories in it.
+#[derive(Debug, Default)]
+struct Differences {
+    /// The files that are as they were laid out, and as the tree has them.
+    pub kept: Files,
+    /// The files that must be written: the index of the entry, and its blob.
+    pub missing: Vec<(usize, Digest)>,
+    /// The names of what is in the place of those.
+    outdated: Vec<Vec<u8>>,
+    /// The names that the tree does not have.
+    surplus: Vec<Vec<u8>>,
+}
+
+impl Differences {
+    /// Compares a directory, which must exist. `before` is what was laid out in it. Changes nothing, so that many
+    /// directories can be compared at once.
+    pub fn find(
+        root: &OwnedFd,
+        place: &SurveyedDirectory,
+        before: Option<&Files>,
+        owner: Option<u32>,
+    ) -> Result<Self, Errno> {
+        let opened = confined::peek_path(root, &place.path)?;
+        let (names, surplus): (Vec<_>, Vec<_>) = confined::names(&opened)?
+            .into_iter()
+            .partition(|name| place.directory.get(name).is_some());
+        let mut found = Self {
+            surplus,
+            ..Self::default()
+        };
+        let mut kept = Vec::new();
+        // Both are sorted.
+        let mut names = names.into_iter().peekable();
+        for (at, entry) in place.directory.entries().iter().enumerate() {
+            let name = names.next_if(|name| name == entry.name.as_bytes());
+            let EntryKind::File { digest, mode, .. } = entry.node else {
+                continue;
+            };
+            if let Some(name) = name
+                && let Some(stat) = confined::stat(&opened, &name)?
+            {
+                let same = before.and_then(|before| before.get(&name)).filter(|file| {
+                    file.digest == digest
+                        && confined::is_file(&stat, mode.bits().into())
+                        && confined::stamp(&stat) == file.stamp
+                        && owner.is_none_or(|owner| stat.st_uid == owner)
+                });
+                if let Some(file) = same {
+                    kept.push((name, *file));
+                    continue;
+                }
+                found.outdated.push(name);
+            }
+            found.missing.push((at, digest));
+        }
+        Ok(Self {
+            kept: kept.into_iter().collect(),
+            ..found
+        })
+    }
+
+    /// Removes what is outdated or surplus, and creates the links. Returns the number of entries that were removed, not
+    /// counting those that files will replace.
+    pub fn clear(
+        &self,
+        root: &OwnedFd,
+        place: &SurveyedDirectory,
+        trash: &mut Trash,
+    ) -> Result<u64, Errno> {
+        let links: Vec<_> = (place.directory.entries().iter())
+            .filter_map(|entry| match &entry.node {
+                EntryKind::Symlink { target } => Some((entry.name.as_bytes(), target)),
+                _ => None,
+            })
+            .collect();
+        if links.is_empty() && self.surplus.is_empty() && self.outdated.is_empty() {
+            return Ok(0);
+        }
+        let opened = confined::open_path(root, &place.path)?;
+        for name in self.surplus.iter().chain(&self.outdated) {
+            trash.take(opened.as_fd(), name)?;
+        }
+        let mut removed = self.surplus.len() as u64;
+        for (name, target) in links {
+            removed += u64::from(confined::put_link(&opened, name, target, trash)?);
+        }
+        Ok(removed)
     }
 }

@@ -7,11 +7,19 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::{fs, io};
+use std::ffi::OsStr;
+use std::fs;
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_os::sealed::{self, Magic, array, take};
+use rayon::prelude::*;
+
+use super::confined;
+use crate::damage::{digest_of, is_damage};
 
 const MAGIC: Magic = *b"FLLAID\0\x01";
 
@@ -52,7 +60,7 @@ impl FileTable {
     }
 
     pub fn save(&self, path: &Path, boot: &str) -> io::Result<()> {
-        sealed::write(path, &MAGIC, &self.write(boot)).map(drop)
+        sealed::write(path, &MAGIC, &self.write(boot))
     }
 
     fn read(body: &mut &[u8], boot: &str) -> Option<Self> {
@@ -121,6 +129,40 @@ pub(super) fn boot_id() -> String {
         .unwrap_or_default()
         .trim()
         .to_owned()
+}
+
+/// Finds the files whose content has changed behind an unchanged stamp, as on a failing disk.
+///
+/// Reads all files of the state, on all cores. Drops the damaged ones from it, and returns their paths from the root.
+/// Changes nothing on disk, so tests may be running.
+pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf> {
+    let damaged = state.0.par_iter_mut().flat_map_iter(|(path, files)| {
+        let mut damaged = Vec::new();
+        let Ok(directory) = confined::peek_path(root, path) else {
+            return damaged;
+        };
+        files.retain(|name, kept| {
+            let is_damaged = is_damaged(&directory, name, kept);
+            if is_damaged {
+                damaged.push(Path::new(OsStr::from_bytes(path)).join(OsStr::from_bytes(name)));
+            }
+            !is_damaged
+        });
+        damaged
+    });
+    damaged.collect()
+}
+
+/// A file with another stamp does not count: a test may have changed it, and every update restores it.
+fn is_damaged(directory: &OwnedFd, name: &[u8], kept: &KeptFile) -> bool {
+    let read = || -> io::Result<_> {
+        digest_of(confined::open_file(directory, name)?.take(kept.stamp.size))
+    };
+    read().map_or_else(|error| is_damage(&error), |digest| digest != kept.digest)
+        && confined::stat(directory, name)
+            .ok()
+            .flatten()
+            .is_some_and(|stat| confined::stamp(&stat) == kept.stamp)
 }
 
 #[cfg(test)]

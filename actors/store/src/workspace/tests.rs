@@ -4,7 +4,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::{
-    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, Target, TreeLimits,
+    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, Target, TreeLimits, survey,
 };
 
 use super::*;
@@ -73,9 +73,17 @@ impl Peer {
         }
     }
 
+    /// Takes the steps that a daemon takes for a tree whose blobs have all arrived.
     fn update_to(&mut self, root: Digest) -> Result<Updated, WorkspaceError> {
-        self.workspace
-            .update(root, &TreeLimits::default(), &mut self.store)
+        let read = |digest: &Digest| self.store.read(digest).map_err(WorkspaceError::from);
+        let tree = survey(root, &TreeLimits::default(), read)?;
+        if !tree.missing.is_empty() {
+            return Err(WorkspaceError::Missing(tree.missing));
+        }
+        let laying = self.workspace.begin(tree)?;
+        let updated = self.workspace.finish(laying, &mut self.store);
+        self.workspace.save()?;
+        updated
     }
 
     /// Sends the client's files and updates the workspace, which must then hold exactly these.
@@ -223,7 +231,7 @@ fn changes_that_tests_make_to_their_inputs_are_undone() {
     let a = peer.at("test/a.js");
     let modified = fs::metadata(&a).unwrap().modified().unwrap();
     fs::write(&a, "XX").unwrap();
-    fs::File::options()
+    File::options()
         .write(true)
         .open(&a)
         .unwrap()
@@ -313,7 +321,7 @@ fn directories_of_any_depth_are_removed() {
     let mut at = confined::open_top(peer.workspace.root()).unwrap();
     // More levels than a process may have descriptors by default.
     for _ in 0..1100 {
-        rustix::fs::mkdirat(&at, c"d", rustix::fs::Mode::RWXU).unwrap();
+        rustix::fs::mkdirat(&at, c"d", Mode::RWXU).unwrap();
         at = confined::open_directory(&at, b"d").unwrap();
     }
     drop(at);
@@ -430,7 +438,7 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
     let tree = peer.scan();
     let directories: Vec<_> = tree.directories.keys().copied().collect();
     peer.ship(&tree, directories);
-    let found = flotilla_messages::inputs::survey(tree.root, &TreeLimits::default(), |digest| {
+    let found = survey(tree.root, &TreeLimits::default(), |digest| {
         peer.store.read(digest).map_err(WorkspaceError::from)
     })
     .unwrap();
@@ -464,7 +472,6 @@ fn a_hostile_tree_is_refused_before_anything_is_made() {
     };
     let error = peer.update_to(digest).unwrap_err();
     assert!(matches!(error, WorkspaceError::Tree(_)), "{error}");
-    assert_eq!(error.fault(), crate::blobs::Fault::Sender);
     assert!(!peer.workspace.root().exists());
     // A chain of links, each harmless by its text: up through a link, and up again.
     let up = peer.forge(&[("up", link(b"../.."))]);
@@ -508,7 +515,6 @@ fn a_size_that_is_not_the_blobs_is_refused() {
         "{error}"
     );
     assert_eq!(peer.store.missing([digest]), [], "a lie removes nothing");
-    assert_eq!(error.fault(), crate::blobs::Fault::Sender);
 }
 
 #[test]

@@ -7,45 +7,37 @@ use flotilla_messages::untrusted::{NAME, untrusted_text};
 
 use super::elf;
 use super::search::Search;
-use super::version::numbered;
 
 /// The libraries whose versions engines from other machines may require.
 const LIBRARIES: [&str; 4] = ["libc.so.6", "libm.so.6", "libstdc++.so.6", "libgcc_s.so.1"];
 
 /// What a machine provides for engines from other machines. The default knows nothing and finds nothing lacking.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Host {
+pub struct Machine {
     /// The symbol versions that each library defines.
     libraries: BTreeMap<String, BTreeSet<String>>,
     /// The processor's x86-64 level, from 1; 0 if it has another architecture or is unknown.
     level: u8,
 }
 
-impl Host {
+impl Machine {
     /// Inspects this machine. Reads the tables of a few libraries, which takes some milliseconds.
     pub fn detect() -> Self {
         let own = std::env::current_exe()
             .ok()
             .and_then(|path| elf::read(&path).ok().flatten());
-        let Some(kind) = own.map(|own| own.kind) else {
-            return Self {
-                level: level(),
-                ..Self::default()
-            };
+        let search = Search::new(Vec::new());
+        let defined = |name: &str| {
+            Some((
+                name.to_owned(),
+                search.find_in_system(name, own.as_ref()?.kind)?.defined,
+            ))
         };
-        let search = Search::here(Vec::new());
-        let defined = |name: &str| Some((name.to_owned(), search.of_system(name, kind)?.defined));
-        Self {
-            libraries: LIBRARIES.into_iter().filter_map(defined).collect(),
-            level: level(),
-        }
+        Self::new(LIBRARIES.into_iter().filter_map(defined), level())
     }
 
-    /// Creates a host whose libraries define these versions and whose processor has this level.
-    pub fn with(
-        libraries: impl IntoIterator<Item = (String, BTreeSet<String>)>,
-        level: u8,
-    ) -> Self {
+    /// Describes a machine whose libraries define these versions and whose processor has this level.
+    pub fn new(libraries: impl IntoIterator<Item = (String, BTreeSet<String>)>, level: u8) -> Self {
         Self {
             libraries: libraries.into_iter().collect(),
             level,
@@ -73,34 +65,22 @@ impl Host {
         if defined.contains(name) {
             return None;
         }
-        let wanted = numbered(name);
-        let family = |other: &&String| {
-            let (family, numbers) = numbered(other)?;
-            (family == wanted.as_ref()?.0).then_some(numbers)
+        let shown = untrusted_text(name, NAME);
+        let lacking = format!("the engine needs {shown}, which this machine's {library} lacks");
+        let Some((family, wanted)) = numbered(name) else {
+            return Some(lacking);
         };
-        let highest = defined
-            .iter()
-            .max_by_key(family)
-            .filter(|highest| family(highest).is_some());
-        match highest {
+        let of_family = defined.iter().filter_map(|other| {
+            let (other_family, numbers) = numbered(other)?;
+            (other_family == family).then_some((numbers, other))
+        });
+        match of_family.max() {
             // A library for another word size starts with another version, so a missing older version is not a lack.
-            Some(highest)
-                if wanted.as_ref().map(|(_, numbers)| numbers) <= family(&highest).as_ref() =>
-            {
-                None
-            }
-            Some(highest) => {
-                let name = untrusted_text(name, NAME);
-                Some(format!(
-                    "the engine needs {name}, this machine has {highest} ({library})"
-                ))
-            }
-            None => {
-                let name = untrusted_text(name, NAME);
-                Some(format!(
-                    "the engine needs {name}, which this machine's {library} lacks"
-                ))
-            }
+            Some((numbers, _)) if wanted <= numbers => None,
+            Some((_, highest)) => Some(format!(
+                "the engine needs {shown}, this machine has {highest} ({library})"
+            )),
+            None => Some(lacking),
         }
     }
 }
@@ -137,4 +117,45 @@ fn level() -> u8 {
 #[cfg(not(target_arch = "x86_64"))]
 fn level() -> u8 {
     0
+}
+
+/// Splits a version into its family and its numbers: `GLIBC_2.38` is (`GLIBC`, [2, 38]). Returns `None` for a version
+/// without numbers, such as `GLIBC_ABI_DT_RELR`, which can only be equal to another or different.
+pub(super) fn numbered(name: &str) -> Option<(&str, Vec<u32>)> {
+    let (family, numbers) = name.rsplit_once('_')?;
+    let numbers: Vec<u32> = numbers
+        .split('.')
+        .map(str::parse)
+        .collect::<Result<_, _>>()
+        .ok()?;
+    Some((family, numbers))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_compare_by_their_numbers() {
+        let numbers = |name| numbered(name).map(|(_, numbers)| numbers);
+        assert!(
+            numbers("GLIBC_2.4") < numbers("GLIBC_2.38")
+                && numbers("GLIBC_2.2.5") < numbers("GLIBC_2.3")
+        );
+        assert_eq!(
+            numbered("GLIBCXX_3.4.30").map(|(family, _)| family),
+            Some("GLIBCXX")
+        );
+        for none in [
+            "GLIBC_ABI_DT_RELR",
+            "GLIBC_PRIVATE",
+            "GLIBC",
+            "",
+            "A_",
+            "A_1.",
+            "A_-1",
+        ] {
+            assert_eq!(numbered(none), None, "{none}");
+        }
+    }
 }
