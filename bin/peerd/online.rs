@@ -159,7 +159,7 @@ async fn change(client: &mut Client, question: Question) -> Result<Changed, Onli
         return Err(AskError::Other.into());
     };
     let peers = client.peers().await?;
-    let names = PeerNames::of(&peers);
+    let names = PeerNames::new(&peers);
     let named = peers.iter().filter(|peer| peer.name.is_some());
     let names = named
         .map(|peer| (peer.fingerprint, names.name(peer)))

@@ -3,15 +3,15 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{Args};
-use flotilla_os::{ReadRoot};
-use flotilla_os::process::{RunId};
-use flotilla_os::process::preparation::{check_isolation};
-use flotilla_report::{refuse_links};
+use clap::Args;
+use flotilla_os::ReadRoot;
+use flotilla_os::process::RunId;
+use flotilla_os::process::preparation::check_isolation;
+use flotilla_report::refuse_links;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
 
+use super::given;
 use crate::runner::config::settings::{OnFlaky, Progress, Settings};
-use super::{given};
 
 options! {
     /// The options.

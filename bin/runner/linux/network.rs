@@ -382,7 +382,7 @@ impl Network {
             let is_not_running = matches!(error, PeersError::Connect(ConnectError::Nobody { .. }));
             NoPeers::new(error, is_not_running && !asked_for)
         })?;
-        let names = PeerNames::of(&peers);
+        let names = PeerNames::new(&peers);
         self.unusable = obstacles(&peers, &names);
         let targets: Vec<Target> = in_dialling_order(&peers)
             .filter_map(|peer| Target::reported(peer, &names))

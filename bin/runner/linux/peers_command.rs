@@ -128,9 +128,10 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 Some(0) => text,
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
+            let checked = check_port(address, &peers.identity, keys).await;
             (
                 "peerd",
-                check_port(address, &peers.identity, keys).await.map(later),
+                checked.map(later).map_err(|error| error.to_string()),
             )
         }
         Reach::Worker(start) => {
@@ -147,7 +148,8 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
             {
                 name = format!("{name} to {}", slurm.pilots);
             }
-            (by, launchers.check(&start).await)
+            let checked = launchers.check(&start).await;
+            (by, checked.map_err(|error| error.to_string()))
         }
         Reach::Gateway => {
             let gateway = peers.gateway.as_ref().map(Arc::clone);

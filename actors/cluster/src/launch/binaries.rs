@@ -10,13 +10,15 @@ use flotilla_messages::inputs::Digest;
 use flotilla_store::digest_of;
 use tokio::sync::OnceCell;
 
+use super::LaunchError;
+
 /// A program that can be sent.
 #[derive(Clone, Debug)]
 pub(super) struct WorkerBinary {
     pub path: PathBuf,
-    /// Its size in bytes.
+    /// The size in bytes.
     pub size: u64,
-    /// Its name on other machines, which follows from its content.
+    /// The name on other machines, which follows from the content.
     pub name: String,
 }
 
@@ -44,7 +46,7 @@ pub(super) fn platform(uname: &str) -> String {
         .to_lowercase()
 }
 
-fn own_platform() -> String {
+pub(super) fn own_platform() -> String {
     let uname = rustix::system::uname();
     platform(&format!(
         "{} {}",
@@ -81,24 +83,13 @@ impl Binaries {
     }
 
     /// Returns the program for a platform. Fails if it is missing or unreadable.
-    pub(super) async fn of(&self, platform: &str) -> Result<WorkerBinary, String> {
+    pub(super) async fn get(&self, platform: &str) -> Result<WorkerBinary, LaunchError> {
         let name = format!("runner-{platform}");
-        let own = own_platform();
         let path = match self.dir.as_ref().map(|dir| dir.join(&name)) {
             Some(path) if path.exists() => path,
-            _ if platform == own => self.own.clone(),
-            Some(path) => {
-                return Err(format!(
-                    "it is {platform}, and there is no {}",
-                    path.display()
-                ));
-            }
-            None => {
-                return Err(format!(
-                    "it is {platform}, this runner is for {own}: put a build named {name} into a directory, and pass \
-                     that as --worker-binaries"
-                ));
-            }
+            _ if platform == own_platform() => self.own.clone(),
+            Some(path) => return Err(LaunchError::NoBinary(platform.into(), path)),
+            None => return Err(LaunchError::OtherPlatform(platform.into())),
         };
         let cell = Rc::clone(self.read.borrow_mut().entry(path.clone()).or_default());
         let file = path.clone();
@@ -106,7 +97,7 @@ impl Binaries {
             .get_or_try_init(|| async { tokio::task::spawn_blocking(move || read(&file)).await? });
         read.await
             .cloned()
-            .map_err(|error: io::Error| format!("cannot read {}: {error}", path.display()))
+            .map_err(LaunchError::file("read", &path))
     }
 }
 
@@ -139,15 +130,16 @@ mod tests {
         let alone = Binaries::new(own.clone(), None);
         assert!(
             alone
-                .of("vax-linux")
+                .get("vax-linux")
                 .await
                 .unwrap_err()
+                .to_string()
                 .contains("a build named runner-vax-linux")
         );
         let both = Binaries::new(own.clone(), Some(dir.path().into()));
         let [here, there] = [
-            both.of(&own_platform()).await.unwrap(),
-            both.of("vax-linux").await.unwrap(),
+            both.get(&own_platform()).await.unwrap(),
+            both.get("vax-linux").await.unwrap(),
         ];
         assert_eq!((here.path, there.path, there.size), (own, other, 2));
         assert_ne!(here.name, there.name);

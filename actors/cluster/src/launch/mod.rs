@@ -1,23 +1,263 @@
-//! Starts workers: by ssh, by any command, or as pilots of Slurm. Each way ends in a stream to a worker that has greeted.
-//! From there on, the worker is a peer like any other.
+//! Starts workers: by ssh, by any command, or as pilots of Slurm.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `launchers` | [`Launchers`]: from a [`WorkerStart`] to a stream |
-//! | `options` | [`LaunchOptions`], and how users name hosts |
-//! | `process` | a command whose standard input and output are a stream |
-//! | `binaries` | the worker's program for each platform |
-//! | `ssh` | the conversation that gets the program to a host and starts it |
-//! | `slurm` | the job of the pilots, and their connections |
+//! [`Launchers::open`] turns a [`WorkerStart`] into a stream to a worker that has greeted. From there on, the worker is a
+//! peer like any other.
 //!
 //! Invariant: nothing that was started outlives the run, even if the runner is killed.
 
 mod binaries;
-mod launchers;
 mod options;
 mod process;
 mod slurm;
 mod ssh;
 
-pub use launchers::{LaunchError, Launchers};
-pub use options::{LaunchOptions, SlurmOptions, SshHost, SshOptions, WorkerStart};
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use flotilla_messages::amount::bytes;
+use flotilla_net::link::{ByteStream, WORKER, begin, find_line};
+use tokio::io::BufReader;
+use tokio::net::UnixStream;
+use tokio::time::{sleep, timeout};
+
+use self::binaries::Binaries;
+pub use self::options::{LaunchOptions, SlurmOptions, SshHost, SshOptions, WorkerStart};
+use self::slurm::Pilots;
+use self::ssh::SshSession;
+
+/// After this time the user is told what a command has said so far.
+const SILENT: Duration = Duration::from_secs(3);
+
+/// Why a worker has not started. The text reads well after the worker's name and a colon.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    /// A program is not installed.
+    #[error("cannot start `{}`: no such program", .0.display())]
+    NoProgram(OsString),
+    /// The system refuses to start or to follow a command.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A file or a socket cannot be used.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    File {
+        /// The operation, as a verb for the message.
+        doing: &'static str,
+        /// The file or socket.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// A command or a job has failed; its last words, or else how it ended.
+    #[error("{0}")]
+    Failed(String),
+    /// A command of Slurm has not ended in this time.
+    #[error("no answer in {} s", .0.as_secs())]
+    CommandTimeout(Duration),
+    /// A step of ssh has not ended in this time.
+    #[error("no answer by ssh in {} s", .0.as_secs())]
+    SshTimeout(Duration),
+    /// A worker has not greeted in this time.
+    #[error("no worker answered in {} s (--peer-timeout)", .0.as_secs())]
+    WorkerTimeout(Duration),
+    /// Another program listens at the socket.
+    #[error("it is not the socket of a worker")]
+    OtherSocket,
+    /// The worker has left after its greeting.
+    #[error("the worker has ended: {0}")]
+    Left(#[source] io::Error),
+    /// The directory of `--worker-binaries` lacks this file for this platform.
+    #[error("it is {0}, and there is no {path}", path = .1.display())]
+    NoBinary(String, PathBuf),
+    /// The machine has this platform, and no program was given for it.
+    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and pass that as --worker-binaries", own = binaries::own_platform())]
+    OtherPlatform(String),
+    /// The worker's program has been rebuilt.
+    #[error("cannot send {}: it has changed since the run began", .0.display())]
+    BinaryChanged(PathBuf),
+    /// No port can be opened for pilots.
+    #[error("cannot listen for pilots (--slurm-listen): {0}")]
+    Listen(#[source] io::Error),
+    /// An error, and what the command had printed by then.
+    #[error("{0}: {1}")]
+    WithWords(#[source] Box<Self>, String),
+    /// An error, and what the user can do about it.
+    #[error("{0}; {1}")]
+    WithAdvice(#[source] Box<Self>, String),
+}
+
+impl LaunchError {
+    /// Converts an error of the system; for `map_err`.
+    fn file(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> Self {
+        move |source| Self::File {
+            doing,
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    fn with_words(self, words: Option<String>) -> Self {
+        match words {
+            Some(words) => Self::WithWords(Box::new(self), words),
+            None => self,
+        }
+    }
+
+    fn with_advice(self, advice: Option<String>) -> Self {
+        match advice {
+            Some(advice) => Self::WithAdvice(Box::new(self), advice),
+            None => self,
+        }
+    }
+}
+
+/// Starts the workers of one run.
+pub struct Launchers {
+    options: LaunchOptions,
+    binaries: Binaries,
+    /// How long a launcher may make no progress. A pilot may wait in its queue for any time.
+    limit: Duration,
+    pilots: Rc<Pilots>,
+}
+
+impl Launchers {
+    /// Starts nothing yet. `limit` is how long a launcher may make no progress.
+    pub fn new(options: LaunchOptions, limit: Duration) -> Self {
+        let binaries = Binaries::new(options.program.clone(), options.binaries.clone());
+        Self {
+            options,
+            binaries,
+            limit,
+            pilots: Rc::default(),
+        }
+    }
+
+    /// Submits the pilots, if the run has any, and serves them until [`close`](Self::close). `tell` gets lines for the
+    /// user.
+    pub async fn run_pilots(&self, tell: &dyn Fn(String)) {
+        if let Some(slurm) = &self.options.slurm {
+            self.pilots
+                .run(slurm, &self.options.program, &self.binaries, tell)
+                .await;
+        }
+    }
+
+    /// Cancels the pilots. Takes a few seconds at most.
+    pub async fn close(&self) {
+        self.pilots.close().await;
+    }
+
+    /// Starts a worker, or waits for a pilot. Returns the stream for its link. `tell` gets news that read well after the
+    /// worker's name.
+    ///
+    /// # Errors
+    /// [`LaunchError`]
+    pub async fn open(
+        &self,
+        start: &WorkerStart,
+        tell: &dyn Fn(String),
+    ) -> Result<Box<dyn ByteStream>, LaunchError> {
+        loop {
+            let mut stream = self.greeted(start, tell).await?;
+            match begin(&mut *stream).await {
+                Ok(()) => return Ok(stream),
+                // The next wait for the pilot ends when Slurm tells why it has left.
+                Err(error) if matches!(start, WorkerStart::Pilot(_)) => {
+                    log::debug!("a pilot has left: {error}")
+                }
+                Err(error) => return Err(LaunchError::Left(error)),
+            }
+        }
+    }
+
+    /// Finds out whether a worker can be started, without sending or submitting anything. Returns what is known of it.
+    ///
+    /// # Errors
+    /// [`LaunchError`]
+    pub async fn check(&self, start: &WorkerStart) -> Result<String, LaunchError> {
+        match (start, &self.options.slurm) {
+            (WorkerStart::Ssh(host), _) => {
+                let session =
+                    SshSession::open(host, &self.options, &self.binaries, self.limit).await;
+                let session = session.map_err(|error| {
+                    let advice = start.way_out(&error.to_string());
+                    error.with_advice(advice)
+                })?;
+                Ok(match session.lacks {
+                    Some(binary) => {
+                        format!(
+                            "{}; it will get runner ({})",
+                            session.platform,
+                            bytes(binary.size)
+                        )
+                    }
+                    None => format!("{}; it has this version of runner", session.platform),
+                })
+            }
+            (WorkerStart::Pilot(_), Some(slurm)) => {
+                slurm::check(slurm, &self.options.program).await
+            }
+            // A connection would use the worker up.
+            (WorkerStart::Socket(path), _) => {
+                path.metadata()?;
+                Ok("the socket exists".into())
+            }
+            _ => self
+                .greeted(start, &drop)
+                .await
+                .map(|_| "its worker answers".into()),
+        }
+    }
+
+    async fn greeted(
+        &self,
+        start: &WorkerStart,
+        tell: &dyn Fn(String),
+    ) -> Result<Box<dyn ByteStream>, LaunchError> {
+        let late = LaunchError::WorkerTimeout(self.limit);
+        match start {
+            WorkerStart::Ssh(host) => {
+                let session =
+                    SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
+                Ok(Box::new(session.start(host, tell).await?))
+            }
+            WorkerStart::Command(command) => {
+                let argv = ["/bin/sh", "-c", command].map(Into::into).into();
+                let (mut stream, mut watch) = process::start(&self.options.program, argv).await?;
+                let explain = async {
+                    sleep(SILENT).await;
+                    if let Some(words) = watch.last_words() {
+                        tell(format!("is not ready yet; its command says: {words}"));
+                    }
+                    std::future::pending().await
+                };
+                let greeting = tokio::select! {
+                    greeting = timeout(self.limit, find_line(&mut stream, &[WORKER])) => greeting,
+                    never = explain => never,
+                };
+                match greeting {
+                    Ok(Ok(_)) => Ok(Box::new(stream)),
+                    Ok(Err(stdout)) => Err(LaunchError::Failed(format!(
+                        "its command started no worker: {}",
+                        watch.failure(&stdout).await
+                    ))),
+                    Err(_) => Err(late.with_words(watch.last_words())),
+                }
+            }
+            WorkerStart::Socket(path) => {
+                let stream = UnixStream::connect(path)
+                    .await
+                    .map_err(LaunchError::file("connect to", path))?;
+                let mut stream = BufReader::new(stream);
+                match timeout(self.limit, find_line(&mut stream, &[WORKER])).await {
+                    Ok(Ok(_)) => Ok(Box::new(stream)),
+                    Ok(Err(_)) => Err(LaunchError::OtherSocket),
+                    Err(_) => Err(late),
+                }
+            }
+            WorkerStart::Pilot(number) => self.pilots.take(*number).await,
+        }
+    }
+}

@@ -12,14 +12,14 @@ pub enum WorkerStart {
     Ssh(SshHost),
     /// By this command for `sh`, whose standard input and output are those of the worker.
     Command(String),
-    /// It runs already, and listens at this unix socket.
+    /// The worker runs already, and listens at this unix socket.
     Socket(PathBuf),
     /// As the pilot with this number, from 1.
     Pilot(u32),
 }
 
 /// Parts of the messages with which a worker, or the script that starts it, complains about its directory.
-const STORE_FAULTS: [&str; 5] = [
+const STORE_COMPLAINTS: [&str; 5] = [
     "cannot keep runner in",
     "cannot use the store",
     "work.min-free-disk",
@@ -28,19 +28,19 @@ const STORE_FAULTS: [&str; 5] = [
 ];
 
 impl WorkerStart {
-    /// Adds the setting that helps to the reason why a worker is not used, if its directory is at fault.
-    pub fn with_way_out(&self, reason: String) -> String {
+    /// Returns the setting that helps if the worker's directory is the reason why it is not used.
+    pub fn way_out(&self, reason: &str) -> Option<String> {
+        if !STORE_COMPLAINTS.iter().any(|words| reason.contains(words)) {
+            return None;
+        }
         let key = match self {
             Self::Ssh(_) => "launch.ssh.store",
             Self::Command(_) | Self::Socket(_) => "the worker's --store",
             Self::Pilot(_) => "launch.slurm.store",
         };
-        if STORE_FAULTS.iter().any(|fault| reason.contains(fault)) {
-            return format!(
-                "{reason}; set {key} to a private directory that has room and where programs can run"
-            );
-        }
-        reason
+        Some(format!(
+            "set {key} to a private directory that has room and where programs can run"
+        ))
     }
 }
 
@@ -71,7 +71,7 @@ pub struct SshOptions {
 /// How pilots are submitted.
 #[derive(Clone, Debug)]
 pub struct SlurmOptions {
-    /// Their number.
+    /// The number of pilots.
     pub pilots: u32,
     /// More arguments for `sbatch`.
     pub args: Vec<String>,
@@ -143,12 +143,11 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_told_with_the_setting_that_names_another() {
-        let told = WorkerStart::Pilot(1).with_way_out("Disk quota exceeded (os error 122)".into());
-        assert!(told.contains("; set launch.slurm.store to"), "{told}");
-        assert_eq!(
-            WorkerStart::Pilot(1).with_way_out("its job has failed".into()),
-            "its job has failed"
-        );
+        let told = WorkerStart::Pilot(1)
+            .way_out("Disk quota exceeded (os error 122)")
+            .unwrap();
+        assert!(told.starts_with("set launch.slurm.store to"), "{told}");
+        assert_eq!(WorkerStart::Pilot(1).way_out("its job has failed"), None);
     }
 
     #[test]

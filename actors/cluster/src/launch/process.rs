@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::io::{self, Read};
-use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,6 +16,8 @@ use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
+
+use super::LaunchError;
 
 /// The number of bytes that are kept of the end of standard error.
 const KEPT: usize = 4096;
@@ -48,7 +49,7 @@ struct Terminator(Pid, Arc<Mutex<CommandState>>);
 impl Drop for Terminator {
     fn drop(&mut self) {
         if locked(&self.1).status.is_none() {
-            // It has no group of its own in its first moments.
+            // The command has no group of its own in its first moments.
             let _ = kill_process_group(self.0, Signal::TERM)
                 .or_else(|_| kill_process(self.0, Signal::TERM));
         }
@@ -64,12 +65,9 @@ fn locked(state: &Mutex<CommandState>) -> MutexGuard<'_, CommandState> {
 pub(super) async fn start(
     program: &Path,
     argv: Vec<OsString>,
-) -> io::Result<(CommandStream, CommandWatch)> {
+) -> Result<(CommandStream, CommandWatch), LaunchError> {
     if let Some(name) = argv.first().filter(|name| which::which(name).is_err()) {
-        return Err(io::Error::other(format!(
-            "cannot start `{}`: no such program",
-            name.display()
-        )));
+        return Err(LaunchError::NoProgram(name.clone()));
     }
     let words = preparation::command(program.as_os_str(), &[PrepareStep::Attendant], argv);
     // The file may have been removed since the run began.
@@ -92,30 +90,26 @@ pub(super) async fn start(
     // A thread of its own: the children of the main thread are taken for orphans of tests.
     std::thread::Builder::new()
         .name("launch".into())
-        .spawn(move || match command.spawn() {
-            Ok(mut child) => {
-                let pipes = child
-                    .stdout
-                    .take()
-                    .map(OwnedFd::from)
-                    .zip(child.stdin.take().map(OwnedFd::from));
-                let terminator = Terminator(Pid::from_child(&child), Arc::clone(&shared));
-                drop(
-                    started.send(
-                        pipes
-                            .map(|pipes| (pipes, terminator))
-                            .ok_or_else(|| io::ErrorKind::BrokenPipe.into()),
-                    ),
-                );
-                follow(child, &shared);
-                drop(ending);
+        .spawn(move || {
+            // If nobody waits for the command any more, the failed send drops its terminator, which ends it.
+            match command.spawn() {
+                Ok(mut child) => {
+                    let terminator = Terminator(Pid::from_child(&child), Arc::clone(&shared));
+                    let _ = started.send(Ok((child.stdout.take(), child.stdin.take(), terminator)));
+                    follow(child, &shared);
+                    drop(ending);
+                }
+                Err(error) => {
+                    let _ = started.send(Err(error));
+                }
             }
-            Err(error) => drop(started.send(Err(error))),
         })?;
-    let ((output, input), terminator) = outcome.await.map_err(io::Error::other)??;
+    let (Some(output), Some(input), terminator) = outcome.await.map_err(io::Error::other)?? else {
+        return Err(LaunchError::Io(io::ErrorKind::BrokenPipe.into()));
+    };
     let stream = Duplex::new(
-        pipe::Receiver::from_owned_fd(output)?,
-        pipe::Sender::from_owned_fd(input)?,
+        pipe::Receiver::from_owned_fd(output.into())?,
+        pipe::Sender::from_owned_fd(input.into())?,
         terminator,
     );
     Ok((BufReader::new(stream), CommandWatch { state, ended }))
@@ -141,21 +135,18 @@ pub(super) async fn output(
     program: &Path,
     argv: Vec<OsString>,
     limit: Duration,
-) -> Result<[String; 2], String> {
-    let (mut stream, mut watch) = start(program, argv)
-        .await
-        .map_err(|error| error.to_string())?;
+) -> Result<[String; 2], LaunchError> {
+    let (mut stream, mut watch) = start(program, argv).await?;
     let mut bytes = Vec::new();
     timeout(limit, stream.read_to_end(&mut bytes))
         .await
-        .map_err(|_| format!("no answer in {} s", limit.as_secs()))?
-        .map_err(|error| error.to_string())?;
+        .map_err(|_| LaunchError::CommandTimeout(limit))??;
     let words = watch.failure(&[]).await;
     match watch.status() {
         Some(status) if status.success() => {
             Ok([String::from_utf8_lossy(&bytes).into_owned(), words])
         }
-        _ => Err(words),
+        _ => Err(LaunchError::Failed(words)),
     }
 }
 

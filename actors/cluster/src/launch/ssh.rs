@@ -10,7 +10,7 @@
 //! ```
 
 use std::ffi::OsString;
-use std::io::{self, Read};
+use std::io::Read;
 use std::time::Duration;
 
 use flotilla_messages::amount::bytes;
@@ -19,6 +19,7 @@ use flotilla_net::link::{WORKER, find_line};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
+use super::LaunchError;
 use super::binaries::{Binaries, WorkerBinary, platform};
 use super::options::{LaunchOptions, SshHost, SshOptions};
 use super::process::{self, CommandStream, CommandWatch};
@@ -79,10 +80,8 @@ impl SshSession {
         options: &LaunchOptions,
         binaries: &Binaries,
         limit: Duration,
-    ) -> Result<Self, String> {
-        let (stream, watch) = process::start(&options.program, argv(host, &options.ssh))
-            .await
-            .map_err(|error| error.to_string())?;
+    ) -> Result<Self, LaunchError> {
+        let (stream, watch) = process::start(&options.program, argv(host, &options.ssh)).await?;
         let mut session = Self {
             stream,
             watch,
@@ -93,10 +92,10 @@ impl SshSession {
         let uname = session
             .logged_in()
             .await
-            .map_err(|words| explained(words, host))?;
+            .map_err(|error| explained(error, host))?;
         session.limit = limit;
         session.platform = platform(&uname);
-        let binary = binaries.of(&session.platform).await?;
+        let binary = binaries.get(&session.platform).await?;
         let jobs = host.jobs.map_or(0, u16::from);
         let store = options.ssh.store.as_deref().unwrap_or_default();
         session
@@ -105,7 +104,7 @@ impl SshSession {
         let (answer, _) = session
             .line(&[SEND, WORKER])
             .await
-            .map_err(|words| explained(words, host))?;
+            .map_err(|error| explained(error, host))?;
         session.lacks = (answer == SEND).then_some(binary);
         Ok(session)
     }
@@ -115,7 +114,7 @@ impl SshSession {
         mut self,
         host: &SshHost,
         tell: &dyn Fn(String),
-    ) -> Result<CommandStream, String> {
+    ) -> Result<CommandStream, LaunchError> {
         let Some(binary) = self.lacks.take() else {
             return Ok(self.stream);
         };
@@ -123,74 +122,68 @@ impl SshSession {
             "gets this version of runner ({})",
             bytes(binary.size)
         ));
-        let unreadable =
-            |error: io::Error| format!("cannot read {}: {error}", binary.path.display());
-        let mut file = flotilla_os::open(&binary.path).map_err(unreadable)?;
+        let unreadable = LaunchError::file("read", &binary.path);
+        let mut file = flotilla_os::open(&binary.path).map_err(&unreadable)?;
         let mut buffer = vec![0; 64 << 10];
         let mut hasher = Hasher::new();
         let mut left = binary.size;
         while left > 0 {
             let piece = &mut buffer[..left.min(64 << 10) as usize];
-            file.read_exact(piece).map_err(unreadable)?;
+            file.read_exact(piece).map_err(&unreadable)?;
             hasher.update(piece);
             left -= piece.len() as u64;
             // The host would keep other content under this name.
             if left == 0 && !binary.has(hasher.digest()) {
-                return Err(format!(
-                    "cannot send {}: it has changed since the run began",
-                    binary.path.display()
-                ));
+                return Err(LaunchError::BinaryChanged(binary.path.clone()));
             }
             self.send(piece).await?;
         }
         self.line(&[WORKER])
             .await
-            .map_err(|words| explained(words, host))?;
+            .map_err(|error| explained(error, host))?;
         Ok(self.stream)
     }
 
     /// Waits for the first line of the script. Returns the output of `uname` in it.
-    async fn logged_in(&mut self) -> Result<String, String> {
+    async fn logged_in(&mut self) -> Result<String, LaunchError> {
         match self.line(&[HOST]).await {
             Ok((_, uname)) => Ok(uname),
             // A banner may be all that was printed, and would be no reason by itself.
-            Err(words)
+            Err(error)
                 if self
                     .watch
                     .status()
                     .is_some_and(|status| status.code() != Some(SSH_ERROR)) =>
             {
-                Err(format!(
-                    "the login ended without running the command: {words}"
-                ))
+                Err(LaunchError::Failed(format!(
+                    "the login ended without running the command: {error}"
+                )))
             }
-            Err(words) => Err(words),
+            Err(error) => Err(error),
         }
     }
 
-    async fn line(&mut self, words: &[&'static str]) -> Result<(&'static str, String), String> {
+    async fn line(
+        &mut self,
+        words: &[&'static str],
+    ) -> Result<(&'static str, String), LaunchError> {
         match timeout(self.limit, find_line(&mut self.stream, words)).await {
             Ok(Ok(line)) => Ok(line),
-            Ok(Err(stdout)) => Err(self.watch.failure(&stdout).await),
+            Ok(Err(stdout)) => Err(LaunchError::Failed(self.watch.failure(&stdout).await)),
             Err(_) => Err(self.late()),
         }
     }
 
-    async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
+    async fn send(&mut self, bytes: &[u8]) -> Result<(), LaunchError> {
         match timeout(self.limit, self.stream.write_all(bytes)).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(self.watch.failure(&[]).await),
+            Ok(Err(_)) => Err(LaunchError::Failed(self.watch.failure(&[]).await)),
             Err(_) => Err(self.late()),
         }
     }
 
-    fn late(&self) -> String {
-        let words = self
-            .watch
-            .last_words()
-            .map(|words| format!(": {words}"))
-            .unwrap_or_default();
-        format!("no answer by ssh in {} s{words}", self.limit.as_secs())
+    fn late(&self) -> LaunchError {
+        LaunchError::SshTimeout(self.limit).with_words(self.watch.last_words())
     }
 }
 
@@ -215,26 +208,34 @@ fn argv(host: &SshHost, options: &SshOptions) -> Vec<OsString> {
 }
 
 /// Adds what the user can do about the last words of ssh, or of the host.
-fn explained(words: String, host: &SshHost) -> String {
+fn explained(error: LaunchError, host: &SshHost) -> LaunchError {
+    let advice = advice(&error.to_string(), host);
+    error.with_advice(advice)
+}
+
+fn advice(words: &str, host: &SshHost) -> Option<String> {
     let port = host
         .port
         .map(|port| format!("-p {port} "))
         .unwrap_or_default();
     let host = format!("{port}{}", host.destination);
     if words.contains("Host key verification failed") {
-        format!("{words}; its host key is unknown or has changed: check it with `ssh {host}`")
+        Some(format!(
+            "its host key is unknown or has changed: check it with `ssh {host}`"
+        ))
     } else if words.contains("Permission denied (") {
-        format!(
-            "{words}; runner cannot type a password: use a key (`ssh-copy-id {host}`) or an open ControlMaster"
-        )
+        Some(format!(
+            "runner cannot type a password: use a key (`ssh-copy-id {host}`) or an open ControlMaster"
+        ))
     } else if words.contains("GLIBC_")
         || words.contains(": not found") && words.contains("/runner-")
     {
-        format!(
-            "{words}; this build of runner does not run there: pass one that does with --worker-binaries"
+        Some(
+            "this build of runner does not run there: pass one that does with --worker-binaries"
+                .into(),
         )
     } else {
-        words
+        None
     }
 }
 

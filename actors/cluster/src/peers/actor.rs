@@ -1,8 +1,5 @@
 //! The actor that starts and ends the proxies of peers.
 
-mod rescan;
-
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
@@ -22,9 +19,9 @@ use flotilla_os::starting_threads;
 use flotilla_runtime::reactor_now;
 use flotilla_runtime::shell::run_later;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
-use flotilla_scheduler::changes::{InputWatch, SentChanges};
+use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
-use flotilla_store::inputs::{StatCache, Tree, scan};
+use flotilla_store::inputs::{ScanError, StatCache, scan};
 
 use super::core::{Effect, Input, PeersCore};
 use super::options::PeersOptions;
@@ -32,8 +29,8 @@ use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::Launchers;
 use crate::proxy::{
-    CaseMaker, Distrust, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent, StopProxy,
-    Target,
+    CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent,
+    ProxyEventKind, StopProxy, Target,
 };
 
 /// Maximum time to tell peers that the run is over.
@@ -61,7 +58,7 @@ pub struct Peers {
     joining_since: Option<Instant>,
     /// The terms of the job for all peers, once the inputs are known.
     job: Option<Rc<JobTerms>>,
-    rescans: Rescans,
+    scans: Scans,
     core: PeersCore,
     /// The latest proxy of each peer, by the peer's number, while the peer has one.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
@@ -72,8 +69,6 @@ pub struct Peers {
     dialler: PortDialler,
     launchers: Rc<Launchers>,
     over: bool,
-    /// Emptied after each input; kept for its allocation.
-    effects: Vec<Effect>,
 }
 
 /// The pause of this peer is over: it may be dialled again.
@@ -84,21 +79,30 @@ struct PauseOver(usize);
 /// The scan for inputs has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Scanned(Result<ScannedInputs, String>);
+struct Scanned(Result<JobInputs, InputsError>);
 
-/// The jobs that come from later scans. Each peer is offered the first scan first, since it may have its blobs.
-#[derive(Default)]
-struct Rescans {
-    latest: Option<Rc<JobTerms>>,
-    /// By the number of the peer.
-    offered: BTreeMap<usize, Rc<JobTerms>>,
-    /// The peers that wait for a scan to end.
-    waiting: Vec<usize>,
+/// Why the inputs for peers are not known.
+#[derive(Debug, thiserror::Error)]
+enum InputsError {
+    #[error(transparent)]
+    Scan(#[from] ScanError),
+    #[error("cannot start a thread for the inputs: {0}")]
+    Thread(#[from] std::io::Error),
 }
 
-struct ScannedInputs {
-    tree: Tree,
-    changed: SentChanges,
+/// The scans of the inputs. Each peer is offered the first one, since it may have its blobs already.
+///
+/// If a peer lacks a file whose scanned content is gone, it is offered a later scan. It then has the inputs as they are
+/// now, like this machine, and its verdicts name the changed files. To leave the file out would fail the tests that load it.
+#[derive(Default)]
+struct Scans {
+    first: Option<Rc<JobInputs>>,
+    /// The latest of the other scans.
+    latest: Option<Rc<JobInputs>>,
+    /// The scan that each peer gets instead of the first, by the number of the peer.
+    offered: BTreeMap<usize, Rc<JobInputs>>,
+    /// The peers that wait for a scan to end.
+    waiting: Vec<usize>,
 }
 
 /// The run is over: say Bye to all peers. Answered when they have received it, or after a time limit.
@@ -148,12 +152,11 @@ impl Peers {
             scanned: false,
             joining_since: None,
             job: None,
-            rescans: Rescans::default(),
+            scans: Scans::default(),
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
             over: false,
-            effects: Vec::new(),
         }
     }
 
@@ -161,15 +164,21 @@ impl Peers {
     fn estimate(&self, started: Instant, join: Option<Duration>, context: &mut Context<Self>) {
         run_later(context, ESTIMATE_EVERY, move |this, context| {
             let join = join.unwrap_or_else(|| this.join_time().expected());
-            context.spawn(this.scheduler.send(TimeLeft).into_actor(this).map(
-                move |left, this, context| match left.ok().flatten().filter(|_| !this.over) {
-                    Some(left) if is_worthwhile(reactor_now() - started, left, join) => {
-                        this.begin(context)
-                    }
-                    Some(_) => this.estimate(started, Some(join), context),
-                    None => {}
-                },
-            ));
+            let asked = this.scheduler.send(TimeLeft).into_actor(this);
+            context.spawn(asked.map(move |left, this, context| {
+                let Ok(Some(left)) = left else { return };
+                if this.over {
+                    return;
+                }
+                if is_worthwhile(reactor_now() - started, left, join) {
+                    log::debug!(
+                        "asking peers: tests for {left:.1?} wait, and a peer joins in {join:.1?}"
+                    );
+                    this.begin(context);
+                } else {
+                    this.estimate(started, Some(join), context);
+                }
+            }));
         });
     }
 
@@ -180,9 +189,11 @@ impl Peers {
         )
     }
 
-    /// Called when peers have become worthwhile.
+    /// Begins to bring peers in, now that they are worthwhile.
     fn begin(&mut self, context: &mut Context<Self>) {
-        if let Some(daemon) = self.options.daemon.as_ref().filter(|_| !self.over) {
+        if !self.over
+            && let Some(daemon) = &self.options.daemon
+        {
             daemon.watch(context.address().recipient());
         }
         // Pilots wait in their queue while the inputs are read.
@@ -199,31 +210,37 @@ impl Peers {
     }
 
     fn scan_once(&mut self, context: &mut Context<Self>) {
-        if !self.over && !std::mem::replace(&mut self.scanned, true) {
+        if !self.over && !self.scanned {
+            self.scanned = true;
             self.joining_since = Some(reactor_now());
             self.all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
     }
 
-    /// Records why a peer runs no tests for now.
-    fn idle(&self, peer: &str, reason: &str) {
-        let news = PeerNews {
-            peer: peer.to_owned(),
+    fn report(&self, event: EventKind) {
+        self.aggregator.do_send(AggregatorMsg::Event(event));
+    }
+
+    fn notice(&self, text: String) {
+        self.aggregator.do_send(AggregatorMsg::notice(text));
+    }
+
+    /// Records why a peer that the core does not know yet runs no tests for now.
+    fn idle(&self, peer: &Target, reason: &str) {
+        self.report(EventKind::Peer(PeerNews {
+            peer: peer.name.clone(),
             part: PeerPart::Idle {
                 reason: reason.to_owned(),
             },
-        };
-        self.aggregator
-            .do_send(AggregatorMsg::Event(EventKind::Peer(news)));
+        }));
     }
 
-    /// The same for all peers, as long as none is dialled.
+    /// Records one reason for all peers. Does nothing once the core has them.
     fn all_idle(&self, reason: &str) {
-        self.options
-            .peers
-            .iter()
-            .for_each(|peer| self.idle(&peer.name, reason));
+        for peer in &self.options.peers {
+            self.idle(peer, reason);
+        }
     }
 
     /// Finds the inputs, on a thread that the run's end does not wait for.
@@ -235,20 +252,18 @@ impl Peers {
         let again = self.job.is_some();
         let life = move || {
             if again {
+                // A file that was deleted since the first scan is no error now.
                 selection
                     .chosen
                     .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
             }
             let mut cache = StatCache::load(cache);
-            let scanned = match starting_threads(|| scan(&selection, &mut cache)) {
-                Ok(scanned) => scanned.map_err(|error| error.to_string()),
-                Err(error) => Err(format!("cannot start a thread for the inputs: {error}")),
-            };
-            let scanned = scanned.map(|mut tree| {
+            let mut inputs = || {
+                let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
                 let changed = watch.scanned(std::mem::take(&mut tree.scanned));
-                ScannedInputs { tree, changed }
-            });
-            own.do_send(Scanned(scanned));
+                Ok(JobInputs::new(tree, changed))
+            };
+            own.do_send(Scanned(inputs()));
             watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
@@ -258,14 +273,12 @@ impl Peers {
             .name("inputs".into())
             .spawn(life)
         {
-            context.notify(Scanned(Err(format!(
-                "cannot start a thread for the inputs: {error}"
-            ))));
+            context.notify(Scanned(Err(error.into())));
         }
     }
 
     /// Asks the scheduler for the number of tests, which each peer writes to its log, and then brings the peers in.
-    fn count(&self, inputs: ScannedInputs, context: &mut Context<Self>) {
+    fn count(&self, inputs: JobInputs, context: &mut Context<Self>) {
         let asked = self.scheduler.send(HowMany).into_actor(self);
         context.spawn(asked.map(|tests, this, context| {
             this.packet.tests = tests.unwrap_or_default();
@@ -275,36 +288,28 @@ impl Peers {
         }));
     }
 
-    fn bring_in(
-        &mut self,
-        ScannedInputs { tree, changed }: ScannedInputs,
-        context: &mut Context<Self>,
-    ) {
-        let counts = tree.counts;
+    fn bring_in(&mut self, inputs: JobInputs, context: &mut Context<Self>) {
+        let counts = inputs.tree.counts;
         log::info!(
             "inputs: {} files, {} bytes, {} files read",
             counts.files,
             counts.bytes,
             counts.read
         );
-        if let Some(notice) = tree.unsent.notice() {
-            self.aggregator.do_send(AggregatorMsg::notice(notice));
+        if let Some(notice) = inputs.tree.unsent.notice() {
+            self.notice(notice);
         }
         let maker = match CaseMaker::start(Arc::clone(&self.cases), Some(Arc::clone(&self.watch))) {
             Ok(maker) => maker,
             Err(error) => {
                 let why = format!("cannot start a thread for test cases: {error}");
-                return self.handle(Input::Unusable(why), context);
+                self.handle(Input::Unusable(why), context);
+                return;
             }
         };
         let job = Rc::new(JobTerms {
             dialler: self.dialler.clone(),
-            packet: WorkPacket {
-                root: tree.root,
-                ..self.packet.clone()
-            },
-            tree: Arc::new(tree),
-            changed,
+            packet: self.packet.clone(),
             limits: self.limits,
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
@@ -312,14 +317,44 @@ impl Peers {
             joins: self.scheduler.clone().recipient(),
             news: self.scheduler.clone().recipient(),
             owner: context.address().recipient(),
-            exchange: RefCell::default(),
-            askers: RefCell::default(),
         });
         self.job = Some(job);
+        self.scans.first = Some(Rc::new(inputs));
         self.all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
         self.follow_demand(context);
+    }
+
+    /// Offers this peer a later scan than its last one.
+    fn rescan(&mut self, peer: usize, context: &mut Context<Self>) {
+        let latest = self.scans.latest.as_ref().map(Rc::as_ptr);
+        if latest != self.scans.offered.get(&peer).map(Rc::as_ptr) {
+            self.offer_latest(peer, context);
+            return;
+        }
+        self.scans.waiting.push(peer);
+        if self.scans.waiting.len() == 1 {
+            self.scan(context);
+        }
+    }
+
+    /// Dials the peers that waited for this scan. If it has failed, they soon ask for another.
+    fn rescanned(&mut self, scanned: Result<JobInputs, InputsError>, context: &mut Context<Self>) {
+        match scanned {
+            Ok(inputs) => self.scans.latest = Some(Rc::new(inputs)),
+            Err(error) => log::info!("cannot scan the inputs again: {error}"),
+        }
+        for peer in std::mem::take(&mut self.scans.waiting) {
+            self.offer_latest(peer, context);
+        }
+    }
+
+    fn offer_latest(&mut self, peer: usize, context: &mut Context<Self>) {
+        if let Some(latest) = &self.scans.latest {
+            self.scans.offered.insert(peer, Rc::clone(latest));
+        }
+        self.handle(Input::PauseOver(peer), context);
     }
 
     /// Brings in as many peers as the scheduler wants, from now on.
@@ -343,17 +378,14 @@ impl Peers {
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match &input {
             Input::Unusable(why) => self.all_idle(why),
-            Input::Usable(target) if !self.core.knows(target.key) => {
-                self.idle(&target.name, UNNEEDED)
-            }
+            Input::Usable(target) if !self.core.knows(target.key) => self.idle(target, UNNEEDED),
             _ => {}
         }
-        let mut effects = std::mem::take(&mut self.effects);
+        let mut effects = Vec::new();
         self.core.handle(reactor_now(), input, &mut effects);
-        for effect in effects.drain(..) {
+        for effect in effects {
             self.perform(effect, context);
         }
-        self.effects = effects;
     }
 
     fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
@@ -373,14 +405,8 @@ impl Peers {
                     daemon.unresponsive(key, &reason);
                 }
             }
-            Effect::Part { peer, part } => {
-                self.aggregator
-                    .do_send(AggregatorMsg::Event(EventKind::Peer(PeerNews {
-                        peer,
-                        part,
-                    })));
-            }
-            Effect::Notice(text) => self.aggregator.do_send(AggregatorMsg::notice(text)),
+            Effect::Part { peer, part } => self.report(EventKind::Peer(PeerNews { peer, part })),
+            Effect::Notice(text) => self.notice(text),
             Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
             Effect::NoneLeft { reason } => {
                 if let Some(executor) = self.idle_local_executor {
@@ -394,15 +420,18 @@ impl Peers {
     }
 
     fn dial(&mut self, number: usize, target: Target) {
-        let Some(job) = self.rescans.offered.get(&number).or(self.job.as_ref()) else {
+        let inputs = self
+            .scans
+            .offered
+            .get(&number)
+            .or(self.scans.first.as_ref());
+        let (Some(job), Some(inputs)) = (&self.job, inputs) else {
             return;
         };
         self.last_executor += 1;
         let executor = ExecutorId(self.last_executor);
-        self.proxies.insert(
-            number,
-            PeerProxy::new(executor, target, Rc::clone(job)).start(),
-        );
+        let proxy = PeerProxy::new(executor, target, Rc::clone(job), Rc::clone(inputs));
+        self.proxies.insert(number, proxy.start());
         self.executors.insert(executor, number);
     }
 
@@ -460,7 +489,7 @@ impl Handler<Scanned> for Peers {
             _ if self.over => {}
             _ if self.job.is_some() => self.rescanned(scanned, context),
             Ok(inputs) => self.count(inputs, context),
-            Err(why) => self.handle(Input::Unusable(why), context),
+            Err(error) => self.handle(Input::Unusable(error.to_string()), context),
         }
     }
 }
@@ -468,92 +497,41 @@ impl Handler<Scanned> for Peers {
 impl Handler<ProxyEvent> for Peers {
     type Result = ();
 
-    fn handle(&mut self, event: ProxyEvent, context: &mut Self::Context) {
-        let (ProxyEvent::Joined { executor, .. }
-        | ProxyEvent::Caveat { executor, .. }
-        | ProxyEvent::Notice { executor, .. }
-        | ProxyEvent::Worked { executor }
-        | ProxyEvent::Unneeded { executor }
-        | ProxyEvent::JobDied { executor }
-        | ProxyEvent::Outdated { executor }
-        | ProxyEvent::Waits { executor, .. }
-        | ProxyEvent::Service { executor, .. }
-        | ProxyEvent::Over { executor, .. }
-        | ProxyEvent::Sending { executor, .. }) = event;
+    fn handle(&mut self, ProxyEvent { executor, kind }: ProxyEvent, context: &mut Self::Context) {
         let Some(&peer) = self.executors.get(&executor) else {
             return;
         };
-        match event {
+        let name = self.core.name(peer).unwrap_or_default();
+        match kind {
             _ if self.over => {}
-            ProxyEvent::Service { key, refusal, .. } => {
+            ProxyEventKind::Service { key, refusal } => {
                 if let Some(daemon) = &self.options.daemon {
                     daemon.inform_service(key, refusal.as_deref());
                 }
             }
-            ProxyEvent::Sending { sent, total, .. } => {
-                let Some(peer) = self.core.name(peer).map(str::to_owned) else {
-                    return;
-                };
-                self.aggregator
-                    .do_send(AggregatorMsg::Event(EventKind::Sending {
-                        peer,
-                        sent,
-                        total,
-                    }));
+            ProxyEventKind::Sending { sent, total } => {
+                let peer = name.to_owned();
+                self.report(EventKind::Sending { peer, sent, total });
             }
-            ProxyEvent::Caveat { caveat, .. } => {
-                let Some(name) = self.core.name(peer) else {
-                    return;
-                };
-                self.aggregator
-                    .do_send(AggregatorMsg::notice(format!("{name}: {caveat}")));
-            }
-            ProxyEvent::Notice { text, .. } => {
-                self.handle(Input::Answers(peer), context);
-                let Some(name) = self.core.name(peer) else {
-                    return;
-                };
-                if !self.core.is_here(peer) {
-                    self.idle(name, &format!("it {text}"));
-                }
-                self.aggregator
-                    .do_send(AggregatorMsg::notice(format!("{name} {text}")));
-            }
-            ProxyEvent::JobDied { .. } => self.handle(Input::JobDied(peer), context),
-            ProxyEvent::Outdated { .. } => self.handle(Input::Outdated(peer), context),
-            ProxyEvent::Unneeded { .. } => self.handle(Input::Unneeded(peer), context),
-            ProxyEvent::Worked { .. } => self.handle(Input::Worked(peer), context),
-            ProxyEvent::Waits { ahead, .. } => self.handle(Input::Waits { peer, ahead }, context),
-            ProxyEvent::Joined {
-                key, sent, after, ..
-            } => {
+            ProxyEventKind::Caveat(caveat) => self.notice(format!("{name}: {caveat}")),
+            ProxyEventKind::Notice(text) => self.handle(Input::Notice { peer, text }, context),
+            ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),
+            ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
+            ProxyEventKind::Joined { key, sent, after } => {
                 self.handle(Input::Joined { peer, sent, after }, context);
                 self.rate(executor, key);
                 // A worker's time says nothing about daemons: it may have waited in a queue.
-                if let Some(since) = self.joining_since.take().filter(|_| key.is_some()) {
+                if let Some(since) = self.joining_since.take()
+                    && key.is_some()
+                {
                     let history = self.join_time();
                     let took = reactor_now() - since;
                     actix_rt::task::spawn_blocking(move || history.record(took));
                 }
             }
-            ProxyEvent::Over {
-                key,
-                reason,
-                joined,
-                again,
-                ..
-            } => {
+            ProxyEventKind::Over { key, end } => {
                 self.proxies.remove(&peer);
-                self.handle(
-                    Input::Over {
-                        peer,
-                        key,
-                        reason,
-                        joined,
-                        again,
-                    },
-                    context,
-                );
+                self.handle(Input::Over { peer, key, end }, context);
             }
         }
     }
@@ -595,7 +573,7 @@ impl Handler<PeerChange> for Peers {
                     .iter_mut()
                     .find(|known| known.key == target.key);
                 match known {
-                    // It keeps its first name.
+                    // The peer keeps its first name.
                     Some(known) => known.reach = target.reach,
                     None if self.options.others_join => self.options.peers.push(target),
                     None => return,
@@ -634,7 +612,12 @@ impl Handler<StopPeers> for Peers {
                 // This fails only if the proxy has died; then its link is closed already.
                 let _ = proxy.send(StopProxy).await;
             }
-            let _ = tokio::time::timeout(LAST_WORDS, open.drained()).await;
+            if tokio::time::timeout(LAST_WORDS, open.drained())
+                .await
+                .is_err()
+            {
+                log::debug!("not all peers have received the end of the run");
+            }
             launchers.close().await;
         })
     }

@@ -8,10 +8,9 @@
 //!     └────────Over──────────┴──▶ GivenUp ──Usable──▶ Dialled
 //! ```
 //!
-//! A peer that was given up is dialled again only if this host's daemon reports that it can be used since then, or has
-//! moved. One that the scheduler dismissed is never dialled again.
-
-mod reserve;
+//! A peer that was given up is dialled again only if this machine's daemon reports that it can be used since then, or has
+//! moved. One that the scheduler dismissed is never dialled again. Peers stay in reserve until the work is worth them:
+//! each costs a transfer, a workspace and a job process.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,28 +19,31 @@ use flotilla_messages::amount::bytes;
 use flotilla_messages::{Fingerprint, PeerPart};
 use flotilla_scheduler::scheduler::Candidates;
 
-use crate::proxy::{Reach, Target};
+use crate::proxy::{Excuse, ProxyEnd, Reach, Target};
 
 /// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
 /// machine for its copy.
-pub(super) const MIN_PEERS: usize = 4;
+const MIN_PEERS: usize = 4;
 /// The first pause before a peer is dialled again; each further one is twice as long.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const MIN_PAUSE: Duration = Duration::from_millis(500);
 /// The longest pause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// A peer that stayed this long starts again with the first pause.
-pub(super) const STEADY: Duration = Duration::from_secs(10);
+const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 /// For this long after a peer has left, it is most likely restarting, and the pauses do not grow.
-const RESTARTING: Duration = Duration::from_secs(60);
+const RESTART_TIME: Duration = Duration::from_secs(60);
 /// If nothing else runs tests and no peer has ever joined, a peer is dialled this many more times: for about seven seconds.
-pub(super) const MAX_DIALS_ALONE: u32 = 4;
+const MAX_DIALS_ALONE: u32 = 4;
 /// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
 /// That is more than it takes to find a test that kills it.
-pub(super) const MAX_FRUITLESS_JOINS: u32 = 16;
+const MAX_FRUITLESS_JOINS: u32 = 16;
 /// A job that dies may have shown which test kills it. So this many in a row count as results, and make no pause longer.
-pub(super) const MAX_DEAD_JOBS: u32 = 200;
+const MAX_JOB_CRASHES: u32 = 200;
 /// A peer is given up if inputs change under more of its transfers in a row than this.
-pub(super) const MAX_RESCANS: u32 = 3;
+const MAX_RESCANS: u32 = 3;
+
+/// The most new dials for one input, so that the first peers run tests before the last have shaken hands.
+const MAX_DIALS_AT_ONCE: usize = 24;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
@@ -59,21 +61,20 @@ pub enum Input {
     Joined {
         /// The peer's number.
         peer: usize,
-        /// Bytes of packs it was sent.
+        /// Bytes of packs that were sent to the peer.
         sent: u64,
         /// Time since the beginning of the dial.
         after: Duration,
     },
     /// This peer has sent its first result since it joined.
     Worked(usize),
-    /// The run has had no test for this peer since it joined, so that join was not fruitless.
-    Unneeded(usize),
-    /// The job on this peer has died.
-    JobDied(usize),
-    /// This peer lacks a file that has changed since the scan. [`Input::Over`] follows.
-    Outdated(usize),
-    /// This peer has sent news of itself, such as that it drains.
-    Answers(usize),
+    /// A connected peer has news of itself, such as that it drains.
+    Notice {
+        /// The peer's number.
+        peer: usize,
+        /// The news, which read well after the peer's name.
+        text: String,
+    },
     /// The peer works for other clients first.
     Waits {
         /// The peer's number.
@@ -85,14 +86,10 @@ pub enum Input {
     Over {
         /// The peer's number.
         peer: usize,
-        /// The key it showed, if a link was up.
+        /// The key that the peer showed, if a link was up.
         key: Option<Fingerprint>,
-        /// Why the proxy ended; `None` if the scheduler dismissed the peer.
-        reason: Option<String>,
-        /// Whether the peer had joined.
-        joined: bool,
-        /// Whether the peer may come back.
-        again: bool,
+        /// How the proxy ended.
+        end: ProxyEnd,
     },
     /// The pause of this peer is over.
     PauseOver(usize),
@@ -176,6 +173,16 @@ enum PeerState {
     Dismissed,
 }
 
+impl PeerState {
+    fn is_here(self) -> bool {
+        matches!(self, Self::Here(_))
+    }
+
+    fn has_proxy(self) -> bool {
+        matches!(self, Self::Dialled | Self::Here(_))
+    }
+}
+
 #[derive(Debug)]
 struct RunPeer {
     target: Target,
@@ -183,30 +190,85 @@ struct RunPeer {
     /// True if the peer has another address than the one that was dialled last.
     moved: bool,
     /// True if the peer has ever joined.
-    known: bool,
+    has_joined: bool,
     /// When and why the peer left after it had joined.
     left: Option<(Instant, String)>,
     /// Why it was last given up, unless it has joined since.
     given_up_for: Option<String>,
-    /// Number of dials since the peer last stayed for [`STEADY`].
+    /// Number of dials since the peer last stayed for [`BACKOFF_RESET_AFTER`].
     dials: u32,
     /// How often the peer has joined since its last result.
     fruitless_joins: u32,
     /// How many of its jobs have died since then.
-    dead_jobs: u32,
-    /// Whether its proxy is ending for a file that has changed.
-    outdated: bool,
-    /// How often that has happened since it last joined.
+    job_crashes: u32,
+    /// How often an input has changed under its transfer since it last joined.
     rescans: u32,
 }
 
-/// How a proxy ended.
-struct ProxyEnd {
-    reason: String,
-    joined: bool,
-    again: bool,
-    /// True if the peer's key was seen, that is, a link was up.
-    answered: bool,
+/// What becomes of a peer whose proxy has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Redial {
+    /// Dial it again after this pause.
+    After(Duration),
+    /// Scan the inputs again, and then dial it.
+    Rescan,
+    /// Do not dial it again unless the daemon has news of it.
+    GiveUp,
+}
+
+/// How much a run depends on its peers coming back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Need {
+    /// This machine runs tests itself.
+    None,
+    /// Only peers run tests, and one is connected.
+    Served,
+    /// Only peers run tests, and none has ever joined.
+    AwaitsFirst,
+    /// Only peers run tests, and all have left. The run waits this much longer.
+    AwaitsReturn(Duration),
+}
+
+impl Need {
+    /// Whether no machine runs tests, and none is connected that will.
+    fn is_urgent(self) -> bool {
+        matches!(self, Self::AwaitsFirst | Self::AwaitsReturn(_))
+    }
+}
+
+impl RunPeer {
+    /// Returns the effect that records this change for the summary.
+    fn part(&self, part: PeerPart) -> Effect {
+        Effect::Part {
+            peer: self.target.name.clone(),
+            part,
+        }
+    }
+
+    /// Returns the effect that records why the peer runs no tests for now.
+    fn idle(&self, reason: String) -> Effect {
+        self.part(PeerPart::Idle { reason })
+    }
+
+    /// Whether there is a sign that the peer is switched on. `answered`: a link to it was up just now.
+    fn seems_alive(&self, answered: bool) -> bool {
+        // A peer that has moved was dialled at the wrong address. One with a key that was dialled more than once has
+        // earned a second dial before.
+        self.has_joined || answered || self.moved || (self.target.key.is_some() && self.dials > 1)
+    }
+
+    /// Takes back the blame for a visit that ended through no fault of the peer.
+    fn excuse(&mut self, excuse: Option<Excuse>) {
+        match excuse {
+            Some(Excuse::Unneeded) => self.fruitless_joins = self.fruitless_joins.saturating_sub(1),
+            Some(Excuse::JobDied) if self.job_crashes < MAX_JOB_CRASHES => {
+                self.fruitless_joins = 0;
+                self.dials = 0;
+                self.job_crashes += 1;
+            }
+            _ => {}
+        }
+    }
 }
 
 /// The peers of one run.
@@ -217,9 +279,7 @@ pub struct PeersCore {
     alone: bool,
     /// How long such a run waits for a peer to come back.
     wait: Duration,
-    /// Number of peers that are `Here`.
-    here: usize,
-    /// Since when none is, if any ever was.
+    /// When the last peer left, unless one has joined since.
     deserted: Option<Instant>,
     /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
     answering: BTreeSet<usize>,
@@ -243,7 +303,6 @@ impl PeersCore {
             peers: Vec::new(),
             alone,
             wait,
-            here: 0,
             deserted: None,
             answering: BTreeSet::new(),
             distrusted: BTreeSet::new(),
@@ -262,16 +321,18 @@ impl PeersCore {
         }
         match input {
             Input::Begin(peers) => {
-                peers.into_iter().for_each(|target| self.add(target));
+                for target in peers {
+                    self.add(target);
+                }
                 self.dial_reserve(0, effects);
-                self.look_whether_any_is_left(effects);
+                self.check_peers_remaining(effects);
             }
             Input::Wanted(peers) => self.wanted(peers, effects),
             // Without any peer left, the run ends.
             Input::Usable(_) if self.none_left => {}
             Input::Usable(target) => {
                 self.usable(target, effects);
-                self.look_whether_any_is_left(effects);
+                self.check_peers_remaining(effects);
             }
             Input::Unusable(why) => {
                 if !self.alone {
@@ -280,78 +341,26 @@ impl PeersCore {
                     )));
                 }
                 self.reasons.push(why);
-                self.look_whether_any_is_left(effects);
+                self.check_peers_remaining(effects);
             }
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
                     peer.fruitless_joins = 0;
-                    peer.dead_jobs = 0;
+                    peer.job_crashes = 0;
                 }
             }
-            Input::Unneeded(peer) => {
-                if let Some(peer) = self.peers.get_mut(peer) {
-                    peer.fruitless_joins = peer.fruitless_joins.saturating_sub(1);
-                }
-            }
-            Input::JobDied(peer) => {
-                if let Some(peer) = self
-                    .peers
-                    .get_mut(peer)
-                    .filter(|peer| peer.dead_jobs < MAX_DEAD_JOBS)
-                {
-                    peer.fruitless_joins = 0;
-                    peer.dials = 0;
-                    peer.dead_jobs = peer.dead_jobs + 1;
-                }
-            }
-            Input::Outdated(peer) => {
-                if let Some(peer) = self.peers.get_mut(peer) {
-                    peer.outdated = true;
-                }
-            }
-            Input::Answers(peer) => drop(self.answering.insert(peer)),
+            Input::Notice { peer, text } => self.notice(peer, &text, effects),
             // Tells the user why most tests run on this machine.
             Input::Waits { peer, ahead } => {
                 self.answering.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
                     let busy = format!("busy with other clients: {ahead} ahead of this run");
                     effects.push(Effect::Notice(format!("{} is {busy}", peer.target.name)));
-                    effects.push(idle(&peer.target.name, format!("it was {busy}")));
+                    effects.push(peer.idle(format!("it was {busy}")));
                 }
             }
-            Input::Over {
-                peer,
-                key,
-                reason,
-                joined,
-                again,
-            } => {
-                // A run that stops dismisses all its peers, and waits for none.
-                let is_loss = self.here > 0 && reason.is_some();
-                if self.left(now, peer, key) {
-                    match reason {
-                        Some(reason) => {
-                            let end = ProxyEnd {
-                                reason,
-                                joined,
-                                again,
-                                answered: key.is_some(),
-                            };
-                            self.proxy_ended(now, peer, end, effects);
-                            self.dial_reserve(0, effects);
-                        }
-                        None => self.dismissed(peer),
-                    }
-                    self.look_whether_any_is_left(effects);
-                    if is_loss && self.has_nobody() && !self.none_left {
-                        let seconds = self.wait.as_secs();
-                        effects.push(Effect::Notice(format!(
-                            "no peer is left: waiting up to {seconds} s for one to answer (--infra-wait)"
-                        )));
-                    }
-                }
-            }
+            Input::Over { peer, key, end } => self.proxy_ended(now, peer, key, end, effects),
             Input::PauseOver(peer) => {
                 if self
                     .peers
@@ -371,13 +380,6 @@ impl PeersCore {
         self.peers.get(peer).map(|peer| peer.target.name.as_str())
     }
 
-    /// Whether the peer has joined, and not left since.
-    pub fn is_here(&self, peer: usize) -> bool {
-        self.peers
-            .get(peer)
-            .is_some_and(|peer| matches!(peer.state, PeerState::Here(_)))
-    }
-
     /// Whether a peer with this key belongs to the run.
     pub fn knows(&self, key: Option<Fingerprint>) -> bool {
         self.peers.iter().any(|peer| peer.target.key == key)
@@ -388,9 +390,37 @@ impl PeersCore {
         self.peers.get(peer)?.target.key
     }
 
-    /// Whether no machine runs tests, and none is connected that will.
-    fn has_nobody(&self) -> bool {
-        self.alone && self.here == 0 && self.answering.is_empty()
+    /// Whether any peer has not been dialled yet.
+    pub fn has_reserve(&self) -> bool {
+        !self.over && self.in_state(PeerState::Reserve).next().is_some()
+    }
+
+    /// Returns the numbers of the peers in this state.
+    fn in_state(&self, state: PeerState) -> impl Iterator<Item = usize> {
+        (0..self.peers.len()).filter(move |&number| self.peers[number].state == state)
+    }
+
+    /// Returns the number of peers that have joined, and not left since.
+    fn count_here(&self) -> usize {
+        self.peers
+            .iter()
+            .filter(|peer| peer.state.is_here())
+            .count()
+    }
+
+    fn need(&self, now: Instant) -> Need {
+        if !self.alone {
+            Need::None
+        } else if self.count_here() > 0 || !self.answering.is_empty() {
+            Need::Served
+        } else if let Some(then) = self.deserted {
+            Need::AwaitsReturn(
+                self.wait
+                    .saturating_sub(now.saturating_duration_since(then)),
+            )
+        } else {
+            Need::AwaitsFirst
+        }
     }
 
     fn add(&mut self, target: Target) {
@@ -398,13 +428,12 @@ impl PeersCore {
             target,
             state: PeerState::Reserve,
             moved: false,
-            known: false,
+            has_joined: false,
             left: None,
             given_up_for: None,
             dials: 0,
             fruitless_joins: 0,
-            dead_jobs: 0,
-            outdated: false,
+            job_crashes: 0,
             rescans: 0,
         });
     }
@@ -415,10 +444,12 @@ impl PeersCore {
             .peers
             .iter()
             .position(|peer| peer.target.key == target.key);
-        let Some((number, peer)) = known.and_then(|at| Some((at, self.peers.get_mut(at)?))) else {
+        let Some(number) = known else {
             self.add(target);
-            return self.dial_reserve(0, effects);
+            self.dial_reserve(0, effects);
+            return;
         };
+        let peer = &mut self.peers[number];
         // Reports and summaries keep the peer's first name.
         peer.moved = peer.target.reach != target.reach;
         peer.target.reach = target.reach;
@@ -428,23 +459,55 @@ impl PeersCore {
         }
     }
 
-    fn dial(&mut self, number: usize, effects: &mut Vec<Effect>) {
-        let Some(peer) = self.peers.get_mut(number) else {
-            return;
+    fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
+        self.dial_reserve(peers, effects);
+        self.check_peers_remaining(effects);
+        if peers == 0 && self.has_reserve() && !self.reserve_told {
+            self.reserve_told = true;
+            let left = self.in_state(PeerState::Reserve).count();
+            let all = self.peers.len();
+            effects.push(Effect::Notice(format!(
+                "leaving out {left} of {all} peers for now: there is too little work for them"
+            )));
+        }
+    }
+
+    /// Dials peers of the reserve until `wanted` are about to join.
+    fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
+        // Pilots and gateways are dialled however little work there is, and count for nothing, since they may take
+        // hours to come. Nor is a peer about to join while it is busy or drains.
+        let is_awaited = |peer: &usize| self.peers[*peer].target.reach.is_awaited();
+        let is_coming = |peer: &usize| !self.answering.contains(peer) && !is_awaited(peer);
+        let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
+        let fewest = match self.count_here() {
+            // A dial to a machine that is off takes seconds to fail, so two others follow each failure.
+            0 => MIN_PEERS + self.in_state(PeerState::GivenUp).count(),
+            here => MIN_PEERS.saturating_sub(here),
         };
-        let first = peer.dials == 0 && !peer.known;
+        let more = wanted
+            .max(fewest)
+            .saturating_sub(coming)
+            .min(MAX_DIALS_AT_ONCE);
+        let (awaited, others): (Vec<_>, Vec<_>) =
+            self.in_state(PeerState::Reserve).partition(is_awaited);
+        for peer in awaited.into_iter().chain(others.into_iter().take(more)) {
+            self.dial(peer, effects);
+        }
+    }
+
+    fn dial(&mut self, number: usize, effects: &mut Vec<Effect>) {
+        let peer = &mut self.peers[number];
+        let first = peer.dials == 0 && !peer.has_joined;
         peer.dials += 1;
         peer.state = PeerState::Dialled;
         peer.moved = false;
+        log::debug!("dialling {} (dial {})", peer.target.name, peer.dials);
         effects.push(Effect::Dial {
             peer: number,
             target: peer.target.clone(),
         });
         if first {
-            effects.push(Effect::Part {
-                peer: peer.target.name.clone(),
-                part: PeerPart::Asked,
-            });
+            effects.push(peer.part(PeerPart::Asked));
         }
     }
 
@@ -460,17 +523,16 @@ impl PeersCore {
         let Some(peer) = self.peers.get_mut(number).filter(dialled) else {
             return;
         };
-        let again = if peer.known { " again" } else { "" };
+        let again = if peer.has_joined { " again" } else { "" };
         peer.state = PeerState::Here(now);
-        peer.known = true;
+        peer.has_joined = true;
         peer.given_up_for = None;
         peer.fruitless_joins += 1;
         peer.rescans = 0;
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
-        self.here = self.here + 1;
         self.deserted = None;
-        let name = peer.target.name.clone();
+        let name = &peer.target.name;
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
             _ => format!(
@@ -479,168 +541,186 @@ impl PeersCore {
                 after.as_secs_f64()
             ),
         };
-        effects.push(Effect::Part {
-            peer: name,
-            part: PeerPart::Joined { sent },
-        });
+        effects.push(peer.part(PeerPart::Joined { sent }));
         effects.push(Effect::Notice(text));
     }
 
-    /// Handles the end of a proxy. Returns true if the peer was in a state that has a proxy.
-    fn left(&mut self, now: Instant, number: usize, key: Option<Fingerprint>) -> bool {
-        let Some(peer) = self.peers.get_mut(number) else {
-            return false;
-        };
-        self.answering.remove(&number);
-        // Another key at that address is another peer.
-        peer.target.key = key.or(peer.target.key);
-        if let PeerState::Here(_) = peer.state {
-            self.here -= 1;
-            self.deserted = (self.here == 0).then_some(now);
-        }
-        matches!(peer.state, PeerState::Dialled | PeerState::Here(_))
-    }
-
-    /// Gives a peer up because the scheduler dismissed it. The scheduler has reported the reason.
-    fn dismissed(&mut self, number: usize) {
-        let Some(peer) = self.peers.get_mut(number) else {
+    fn notice(&mut self, number: usize, text: &str, effects: &mut Vec<Effect>) {
+        let Some(peer) = self.peers.get(number) else {
             return;
         };
-        peer.state = PeerState::Dismissed;
-        self.reasons
-            .push(format!("{} gets no more tests", peer.target.name));
+        self.answering.insert(number);
+        if !peer.state.is_here() {
+            effects.push(peer.idle(format!("it {text}")));
+        }
+        effects.push(Effect::Notice(format!("{} {text}", peer.target.name)));
     }
 
     fn proxy_ended(
         &mut self,
         now: Instant,
         number: usize,
+        key: Option<Fingerprint>,
         end: ProxyEnd,
         effects: &mut Vec<Effect>,
     ) {
-        let ProxyEnd {
-            reason,
-            joined,
-            again,
-            answered,
-        } = end;
-        let since = |then| now.saturating_duration_since(then);
-        let has_nobody = self.has_nobody();
-        let time_left = self
-            .deserted
-            .filter(|_| has_nobody)
-            .map(|then| self.wait.saturating_sub(since(then)));
+        let here = self.count_here();
         let Some(peer) = self.peers.get_mut(number) else {
             return;
         };
-        let name = peer.target.name.clone();
-        let key = peer.target.key;
-        let reason = match &peer.target.reach {
-            Reach::Worker(start) => start.with_way_out(reason),
-            _ => reason,
-        };
-        // The proxy may have ended before it learnt of that.
-        let trusted = !key.is_some_and(|key| self.distrusted.contains(&key));
-        if std::mem::take(&mut peer.outdated) && trusted && !joined && peer.rescans < MAX_RESCANS {
-            peer.state = PeerState::Pausing;
-            peer.rescans = peer.rescans + 1;
-            effects.push(Effect::Notice(format!(
-                "{name} gets the inputs as they are now: {reason}"
-            )));
-            return effects.push(Effect::Rescan(number));
+        self.answering.remove(&number);
+        // Another key at that address is another peer.
+        peer.target.key = key.or(peer.target.key);
+        if !peer.state.has_proxy() {
+            return;
         }
-        let again = again && trusted;
-        if let (true, Some(key)) = (again, key) {
+        peer.excuse(end.excuse);
+        if let PeerState::Here(since) = peer.state {
+            if now.saturating_duration_since(since) >= BACKOFF_RESET_AFTER {
+                peer.dials = 0;
+            }
+            if here == 1 {
+                self.deserted = Some(now);
+            }
+        }
+        let Some(reason) = &end.reason else {
+            // The scheduler has told the user why. A run that stops dismisses all its peers, and waits for none.
+            log::debug!("{} is dismissed", peer.target.name);
+            peer.state = PeerState::Dismissed;
+            self.reasons
+                .push(format!("{} gets no more tests", peer.target.name));
+            self.check_peers_remaining(effects);
+            return;
+        };
+        let mut reason = reason.clone();
+        if let Reach::Worker(start) = &peer.target.reach
+            && let Some(advice) = start.way_out(&reason)
+        {
+            reason = format!("{reason}; {advice}");
+        }
+        peer.state = PeerState::Pausing;
+        self.redial_or_give_up(now, number, &end, key.is_some(), reason, effects);
+        self.dial_reserve(0, effects);
+        self.check_peers_remaining(effects);
+        if here > 0 && self.need(now).is_urgent() && !self.none_left {
+            let seconds = self.wait.as_secs();
+            effects.push(Effect::Notice(format!(
+                "no peer is left: waiting up to {seconds} s for one to answer (--infra-wait)"
+            )));
+        }
+    }
+
+    /// Carries out what [`redial`] decides, and tells the user.
+    fn redial_or_give_up(
+        &mut self,
+        now: Instant,
+        number: usize,
+        end: &ProxyEnd,
+        answered: bool,
+        reason: String,
+        effects: &mut Vec<Effect>,
+    ) {
+        let need = self.need(now);
+        let peer = &mut self.peers[number];
+        let name = &peer.target.name;
+        // The proxy may have ended before it learnt that its peer has lost our trust.
+        let is_trusted = !peer
+            .target
+            .key
+            .is_some_and(|key| self.distrusted.contains(&key));
+        let decision = if is_trusted {
+            redial(peer, end, answered, need, now)
+        } else {
+            Redial::GiveUp
+        };
+        log::debug!(
+            "{name}: {decision:?} after {end:?} (dials: {}, trusted: {is_trusted}, need: {need:?})",
+            peer.dials
+        );
+        if end.again
+            && is_trusted
+            && let Some(key) = peer.target.key
+        {
             effects.push(Effect::Unresponsive {
                 key,
                 reason: reason.clone(),
             });
         }
-        if let PeerState::Here(then) = peer.state
-            && since(then) >= STEADY
-        {
-            peer.dials = 0;
-        }
-        // A peer that never answered is most likely switched off. One that answered may return, and one that has moved
-        // was dialled at the wrong address.
-        let seen = peer.known || answered || peer.moved || (key.is_some() && peer.dials > 1);
-        // The daemon vouches for a peer with a key, but notices an outage only after seconds. Without this, one failed
-        // dial to each peer would end the run.
-        let is_vouched_for = !seen && has_nobody && key.is_some();
-        let is_absent =
-            has_nobody && time_left.map_or(peer.dials > MAX_DIALS_ALONE, |left| left.is_zero());
-        let enough = self.alone && (is_absent || peer.fruitless_joins >= MAX_FRUITLESS_JOINS);
-        if again && (seen || is_vouched_for) && !enough {
-            peer.state = PeerState::Pausing;
-            let restarting = !joined
-                && peer
-                    .left
-                    .as_ref()
-                    .is_some_and(|(then, _)| since(*then) < RESTARTING);
-            let pause = if restarting {
-                FIRST_PAUSE
-            } else {
-                pause(peer.dials)
-            };
-            let pause = time_left.map_or(pause, |left| pause.min(left).max(FIRST_PAUSE));
-            log::info!(
-                "reconnecting to {name} in {:.1} s: {reason}",
-                pause.as_secs_f32()
-            );
-            if joined {
-                peer.left = Some((now, reason.clone()));
-                effects.push(Effect::Part {
-                    peer: name,
-                    part: PeerPart::Out { reason },
-                });
-            } else if is_vouched_for {
+        match decision {
+            Redial::Rescan => {
+                peer.rescans += 1;
                 effects.push(Effect::Notice(format!(
-                    "{name} is not used for now: {reason}"
+                    "{name} gets the inputs as they are now: {reason}"
                 )));
-                effects.push(Effect::Part {
-                    peer: name,
-                    part: PeerPart::Out { reason },
-                });
-            } else if !peer.known {
-                effects.push(idle(&name, reason));
+                effects.push(Effect::Rescan(number));
             }
-            effects.push(Effect::Pause {
-                peer: number,
-                pause,
-            });
-            return;
+            Redial::After(pause) => {
+                log::info!(
+                    "reconnecting to {name} in {:.1} s: {reason}",
+                    pause.as_secs_f32()
+                );
+                if end.joined {
+                    peer.left = Some((now, reason.clone()));
+                    effects.push(peer.part(PeerPart::Out { reason }));
+                } else if !peer.seems_alive(answered) {
+                    effects.push(Effect::Notice(format!(
+                        "{name} is not used for now: {reason}"
+                    )));
+                    effects.push(peer.part(PeerPart::Out { reason }));
+                } else if !peer.has_joined {
+                    effects.push(peer.idle(reason));
+                }
+                effects.push(Effect::Pause {
+                    peer: number,
+                    pause,
+                });
+            }
+            Redial::GiveUp => self.give_up(number, reason, end.joined, effects),
         }
+    }
+
+    /// Gives a peer up, and tells the user whatever is new about that. `joined`: it has just left the run.
+    fn give_up(
+        &mut self,
+        number: usize,
+        mut reason: String,
+        joined: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        let peer = &mut self.peers[number];
         peer.state = PeerState::GivenUp;
-        if peer.given_up_for.replace(reason.clone()).as_ref() == Some(&reason) {
+        if peer.given_up_for.as_ref() == Some(&reason) {
             return;
         }
-        let reason = match peer.left.take() {
-            Some((_, left)) if !joined => format!("{left}; then {reason}"),
-            _ => reason,
-        };
-        let used = if peer.known {
+        peer.given_up_for = Some(reason.clone());
+        if let Some((_, left)) = peer.left.take()
+            && !joined
+        {
+            reason = format!("{left}; then {reason}");
+        }
+        let used = if peer.has_joined {
             "is no longer used"
         } else {
             "is not used"
         };
-        let line = format!("{name} {used}: {reason}");
+        let line = format!("{} {used}: {reason}", peer.target.name);
         // The pilots of one job fail alike.
         let is_told = peer.target.reach.is_awaited()
             && self.reasons.iter().any(|told| told.ends_with(&reason));
-        effects.push(Effect::Part {
-            peer: name,
-            part: PeerPart::Out { reason },
-        });
-        // The scheduler has reported the loss of a peer that had joined. A notice is also due if no tests run on this
-        // machine: the other peers may run them all. If there are none, the run ends with this reason.
+        effects.push(peer.part(PeerPart::Out { reason }));
+        if is_told {
+            return;
+        }
+        // The scheduler has reported the loss of a peer that had joined, and a run that ends now reports all reasons.
         let ends_run = self.alone && self.remaining() == 0;
-        if !joined && !is_told && !ends_run {
+        if !joined && !ends_run {
             effects.push(Effect::Notice(line.clone()));
         }
-        self.reasons.extend((!is_told).then_some(line));
+        self.reasons.push(line);
     }
 
     fn distrusted(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
+        log::debug!("{key} has lost our trust: {reason}");
         self.distrusted.insert(key);
         for (number, peer) in self.peers.iter_mut().enumerate() {
             match peer.state {
@@ -654,15 +734,12 @@ impl PeersCore {
                 }
                 PeerState::Reserve | PeerState::Pausing if peer.target.key == Some(key) => {
                     peer.state = PeerState::GivenUp;
-                    effects.push(idle(&peer.target.name, reason.to_owned()));
+                    effects.push(peer.idle(reason.to_owned()));
                 }
-                PeerState::Reserve
-                | PeerState::Pausing
-                | PeerState::GivenUp
-                | PeerState::Dismissed => {}
+                _ => {}
             }
         }
-        self.look_whether_any_is_left(effects);
+        self.check_peers_remaining(effects);
     }
 
     /// Returns the number of peers that run tests, or may yet.
@@ -672,7 +749,8 @@ impl PeersCore {
         self.peers.iter().filter(|peer| !is_out(peer)).count()
     }
 
-    fn look_whether_any_is_left(&mut self, effects: &mut Vec<Effect>) {
+    /// Tells the scheduler of a run without local slots how many peers may yet run tests, or that none will.
+    fn check_peers_remaining(&mut self, effects: &mut Vec<Effect>) {
         if !self.alone {
             return;
         }
@@ -682,10 +760,12 @@ impl PeersCore {
             reserve: self.has_reserve(),
             wait: self.wait,
         };
-        if peers > 0 && std::mem::replace(&mut self.candidates, candidates) != candidates {
+        if peers > 0 && self.candidates != candidates {
+            self.candidates = candidates;
             effects.push(Effect::Candidates(candidates));
         }
-        if peers == 0 && !std::mem::replace(&mut self.none_left, true) {
+        if peers == 0 && !self.none_left {
+            self.none_left = true;
             let reasons = match self.reasons.as_slice() {
                 [] => "there are no peers".to_owned(),
                 reasons => reasons.join("; "),
@@ -697,16 +777,52 @@ impl PeersCore {
     }
 }
 
-fn idle(peer: &str, reason: String) -> Effect {
-    Effect::Part {
-        peer: peer.to_owned(),
-        part: PeerPart::Idle { reason },
+/// Decides what becomes of a trusted peer whose proxy has ended. `answered`: a link to it was up.
+fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Instant) -> Redial {
+    if end.excuse == Some(Excuse::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
+        return Redial::Rescan;
+    }
+    // A peer that never answered is most likely switched off. But if the run has nobody else, it relies on the daemon,
+    // which has reported each peer with a key as usable. Otherwise one failed dial to each peer would end the run.
+    let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
+    if !end.again || !(peer.seems_alive(answered) || is_vouched_for) {
+        return Redial::GiveUp;
+    }
+    // A run with local slots ends by itself, so it can dial for as long as it lasts. One without them ends only when
+    // its last peer is given up, so its patience needs limits.
+    let has_waited_enough = match need {
+        Need::None | Need::Served => false,
+        Need::AwaitsFirst => peer.dials > MAX_DIALS_ALONE,
+        Need::AwaitsReturn(time_left) => time_left.is_zero(),
+    };
+    let is_fruitless = need != Need::None && peer.fruitless_joins >= MAX_FRUITLESS_JOINS;
+    if has_waited_enough || is_fruitless {
+        return Redial::GiveUp;
+    }
+    // Failed dials to a peer that left a moment ago do not make the pause longer: it should be back in the run as soon
+    // as it has restarted.
+    let has_just_left = peer
+        .left
+        .as_ref()
+        .is_some_and(|(then, _)| now.saturating_duration_since(*then) < RESTART_TIME);
+    let pause = if has_just_left && !end.joined {
+        MIN_PAUSE
+    } else {
+        backoff(peer.dials)
+    };
+    match need {
+        // The last dial comes when the run's patience ends, not long after that.
+        Need::AwaitsReturn(time_left) => Redial::After(pause.min(time_left).max(MIN_PAUSE)),
+        _ => Redial::After(pause),
     }
 }
 
 /// Returns the pause after this many dials.
-fn pause(dials: u32) -> Duration {
-    FIRST_PAUSE
+fn backoff(dials: u32) -> Duration {
+    MIN_PAUSE
         .saturating_mul(1 << dials.saturating_sub(1).min(16))
-        .min(LONGEST_PAUSE)
+        .min(MAX_PAUSE)
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,16 +1,10 @@
-//! Starts and ends the proxies of peers.
+//! The peers of one run: when they are worth asking, which are dialled, and what becomes of one that is lost.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `core` | when each peer is dialled, and what is reported of it: a state machine without a clock or an actor |
-//! | `actor` | `Peers`, the actor around the core: finds the inputs, starts proxies, keeps timers |
-//! | `worth` | whether a run is long enough to ask peers |
-//! | `nobody` | `Nobody`, the executor of a machine that runs no tests |
+//! [`PeersCore`] decides, without a clock or an actor. [`Peers`] is the actor around it: it scans the inputs, starts a
+//! [proxy](crate::proxy) for each dial, and keeps the timers.
 
 mod actor;
 mod core;
-#[cfg(test)]
-mod core_tests;
 mod nobody;
 mod options;
 mod worth;

@@ -9,21 +9,21 @@ use flotilla_os::sealed::{self, Magic};
 /// The time between two estimates. By the first one, tests without a history have shown whether they are short.
 pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
 /// The time to join that is assumed for a tree which has never been sent.
-const ASSUMED: Duration = Duration::from_millis(500);
+const DEFAULT_JOIN_TIME: Duration = Duration::from_millis(500);
 /// Less work than this is never worth the risk that a slow peer has the last test.
 const MIN_RUN_LENGTH: Duration = Duration::from_secs(1);
 /// A run that lasts this long asks in any case: the estimate may be wrong, and the last join may have sent much more.
-const LATEST: Duration = Duration::from_secs(3);
+const MAX_DELAY: Duration = Duration::from_secs(3);
 
 const MAGIC: Magic = *b"FLJOIN\0\x01";
 /// The size of a record: 8 bytes of the digest of a root's path, and 4 of milliseconds.
-const RECORD: usize = 12;
+const RECORD_SIZE: usize = 12;
 /// The number of trees that are remembered.
 const MAX_TREES: usize = 64;
 
 /// Whether to ask peers that take `join` to get ready, in a run of this `age` whose waiting tests would take `left`.
 pub(super) fn is_worthwhile(age: Duration, left: Duration, join: Duration) -> bool {
-    age >= LATEST || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
+    age >= MAX_DELAY || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
 }
 
 /// How long the first peer took to join the last run of a tree, from the start of the scan.
@@ -47,7 +47,7 @@ impl JoinTime {
             .into_iter()
             .find(|record| self.is_own(record));
         own.and_then(|record| record.last_chunk().copied())
-            .map_or(ASSUMED, |millis| {
+            .map_or(DEFAULT_JOIN_TIME, |millis| {
                 Duration::from_millis(u32::from_be_bytes(millis).into())
             })
     }
@@ -72,11 +72,11 @@ impl JoinTime {
         }
     }
 
-    fn is_own(&self, record: &[u8; RECORD]) -> bool {
+    fn is_own(&self, record: &[u8; RECORD_SIZE]) -> bool {
         record[..8] == self.tree.0[..8]
     }
 
-    fn records(&self) -> Vec<[u8; RECORD]> {
+    fn records(&self) -> Vec<[u8; RECORD_SIZE]> {
         sealed::read(&self.file, &MAGIC)
             .unwrap_or_default()
             .as_chunks()

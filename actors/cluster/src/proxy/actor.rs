@@ -1,59 +1,59 @@
 //! The actor of a proxy, around its core.
 
-mod large_blobs;
-mod opening;
-mod sending;
-
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix::{
-    Actor, ActorContext, Addr, AsyncContext, Context, Handler, Message, Recipient, SpawnHandle,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
+    SpawnHandle, WrapFuture,
 };
-use flotilla_execution::executor::{
-    Death, ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order,
-};
-use flotilla_messages::inputs::Digest;
+use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
+use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::{LARGE_BLOB, WorkMessage};
+use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, WorkMessage};
+use flotilla_messages::ticket::Ticket;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::{ChangedInputs, Fingerprint, Place};
-use flotilla_net::link::{Close, Link, LinkEvent, LinkNews, SendMessage};
+use flotilla_net::link::{
+    Close, IsOverdue, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity,
+};
 use flotilla_net::trust::identity::Identity;
 use flotilla_runtime::reactor_now;
 use flotilla_runtime::shell::{CoreActor, run_later};
 use flotilla_scheduler::changes::SentChanges;
 use flotilla_scheduler::scheduler::Join;
-use flotilla_store::inputs::Tree;
+use flotilla_store::inputs::{SendError, Tree};
 use tokio::sync::mpsc;
 
-use super::cases::{CaseMaker, MadeCases, Make};
-use super::core::{Effect, Input, PeerLimits, ProxyCore};
-use super::dialling::PortDialler;
-use super::event::ProxyEvent;
-use super::exchange::{Exchange, Grant, Holder};
-use super::gateway::Gateway;
+use super::cases::{CaseMaker, MadeCases, Make, relocate, relocate_programs};
+use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
+use super::dial::PortDialler;
+use super::exchange::{Exchange, Grant, Grants, Holder};
+use super::gateway::{Gateway, GatewayEvent, GatewayJob};
 use super::packing::Packing;
 use super::stall::TICK;
 use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
-use super::wire_case::{relocate, relocate_programs};
-use crate::launch::Launchers;
+use crate::launch::{Launchers, WorkerStart};
 
 /// Time for the link to send its last messages after the proxy has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// While this many bytes wait to be sent, the next pack is not made.
+const MAX_QUEUED_BYTES: usize = 1 << 20;
+/// Maximum time that a peer waits for other peers to have a large blob before this machine sends it.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The interval at which a peer that receives large blobs is checked for silence.
+const LISTEN_EVERY: Duration = Duration::from_millis(100);
 
 /// The terms of the job, for all peers of a run.
 pub struct JobTerms {
     /// The identity of this client, and the settings of its links.
     pub dialler: PortDialler,
-    /// The tree of inputs.
-    pub tree: Arc<Tree>,
-    /// The files in which it differs from what the run began with.
-    pub changed: SentChanges,
-    /// The work packet. Recipient, exporter and time are filled in for each peer.
+    /// The work packet. Root, recipient, exporter and time are filled in for each peer.
     pub packet: WorkPacket,
     /// What the run accepts from each peer.
     pub limits: PeerLimits,
@@ -69,16 +69,91 @@ pub struct JobTerms {
     pub news: Recipient<ExecutorEvent>,
     /// The recipient of the proxies' own events.
     pub owner: Recipient<ProxyEvent>,
+}
+
+/// One scan of the inputs, and what the proxies share that send it.
+pub struct JobInputs {
+    /// The tree of inputs.
+    pub tree: Arc<Tree>,
+    /// The files in which the tree differs from what the run began with.
+    changed: SentChanges,
     /// Where each peer gets large blobs from.
-    pub exchange: RefCell<Exchange>,
+    exchange: RefCell<Exchange>,
     /// All proxies that have requested large blobs.
-    pub askers: RefCell<BTreeMap<ExecutorId, Recipient<Granted>>>,
+    askers: RefCell<BTreeMap<ExecutorId, Recipient<Granted>>>,
+}
+
+impl JobInputs {
+    pub fn new(tree: Tree, changed: SentChanges) -> Self {
+        Self {
+            tree: Arc::new(tree),
+            changed,
+            exchange: RefCell::default(),
+            askers: RefCell::default(),
+        }
+    }
+
+    /// Returns the total size of these blobs in bytes.
+    fn size(&self, digests: &[Digest]) -> u64 {
+        digests.iter().map(|digest| self.tree.size(digest)).sum()
+    }
+
+    /// Changes the exchange, and passes the grants that follow to their proxies.
+    fn exchange(&self, change: impl FnOnce(&mut Exchange) -> Grants) {
+        let askers = self.askers.borrow();
+        for (executor, grant) in change(&mut self.exchange.borrow_mut()) {
+            if let Some(asker) = askers.get(&executor) {
+                asker.do_send(Granted(grant));
+            }
+        }
+    }
+}
+
+/// What a proxy reports to the actor that started it.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub struct ProxyEvent {
+    /// The executor number of the proxy.
+    pub executor: ExecutorId,
+    pub kind: ProxyEventKind,
+}
+
+/// What has happened to a proxy. A `key` is the one that the peer showed, if a link was up.
+#[derive(Debug)]
+pub enum ProxyEventKind {
+    /// Of the `total` bytes of files that the peer has requested, `sent` were handed to the link. Comes at most once a
+    /// second. If it came at all, it comes a last time with equal numbers when the peer has joined or is over.
+    Sending { sent: u64, total: u64 },
+    /// The peer has joined the run, this long after the dial began, and was sent this many bytes of packs.
+    Joined {
+        key: Option<Fingerprint>,
+        sent: u64,
+        after: Duration,
+    },
+    /// The peer does not confine tests fully; the text says what that means for them.
+    Caveat(&'static str),
+    /// The peer has refused the run with these words, or else has run a test of it.
+    Service {
+        key: Fingerprint,
+        refusal: Option<String>,
+    },
+    /// News for the user, which read well after the peer's name.
+    Notice(String),
+    /// The peer has sent its first result since it joined.
+    Worked,
+    /// The peer works for this many other clients first.
+    Waits { ahead: u16 },
+    /// The proxy has ended: the peer did not join the run, or has left it.
+    Over {
+        key: Option<Fingerprint>,
+        end: ProxyEnd,
+    },
 }
 
 /// The source of blobs for a peer.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct Granted(Grant);
+struct Granted(Grant);
 
 /// A key is no longer trusted: end the proxy if its peer has this key.
 #[derive(Clone, Debug, Message)]
@@ -100,6 +175,7 @@ pub struct PeerProxy {
     executor: ExecutorId,
     target: Target,
     job: Rc<JobTerms>,
+    inputs: Rc<JobInputs>,
     core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
     /// In place of a link, for a gateway.
@@ -120,14 +196,20 @@ pub struct PeerProxy {
 
 impl PeerProxy {
     /// Creates a proxy for this peer. It dials or starts the peer when it is started.
-    pub fn new(executor: ExecutorId, target: Target, job: Rc<JobTerms>) -> Self {
-        let blobs = job.tree.files.len() + job.tree.directories.len();
+    pub(crate) fn new(
+        executor: ExecutorId,
+        target: Target,
+        job: Rc<JobTerms>,
+        inputs: Rc<JobInputs>,
+    ) -> Self {
+        let blobs = inputs.tree.files.len() + inputs.tree.directories.len();
         let port = target.reach.address().map_or(0, |address| address.port());
         let core = ProxyCore::new(blobs, job.packet.exec.keep_passing_output, port, job.limits);
         Self {
             executor,
             target,
             job,
+            inputs,
             core,
             link: None,
             orders: None,
@@ -157,13 +239,23 @@ impl PeerProxy {
         self.peer.map(|(key, _)| key)
     }
 
+    fn report(&self, kind: ProxyEventKind) {
+        self.job.owner.do_send(ProxyEvent {
+            executor: self.executor,
+            kind,
+        });
+    }
+
+    fn tell_scheduler(&self, kind: ExecutorEventKind) {
+        self.job.news.do_send(ExecutorEvent {
+            executor: self.executor,
+            kind,
+        });
+    }
+
     fn report_service(&self, refusal: Option<String>) {
         if let Some(key) = self.key() {
-            self.job.owner.do_send(ProxyEvent::Service {
-                executor: self.executor,
-                key,
-                refusal,
-            });
+            self.report(ProxyEventKind::Service { key, refusal });
         }
     }
 
@@ -173,6 +265,7 @@ impl PeerProxy {
             recipient,
             exporter,
             issued,
+            root: self.inputs.tree.root,
             ..self.job.packet.clone()
         };
         if let Engine::Native(native) = &packet.engine {
@@ -218,24 +311,64 @@ impl PeerProxy {
                 transfer::Effect::Send(digests) => self.send_blobs(digests, context),
                 transfer::Effect::Exchange(digests) => self.exchange_large(&digests, context),
                 transfer::Effect::Report { sent, total } => {
-                    self.job.owner.do_send(ProxyEvent::Sending {
-                        executor: self.executor,
-                        sent,
-                        total,
-                    });
+                    self.report(ProxyEventKind::Sending { sent, total });
                 }
             }
         }
     }
 
+    /// Offers the peer to the scheduler, and its blobs to other peers.
+    fn join(&mut self, credit: usize, context: &mut Context<Self>) {
+        if let Some((key, job)) = self.peer {
+            self.inputs
+                .exchange(|exchange| exchange.ready(self.executor, Holder { key, job }));
+        }
+        self.transfer(transfer::Input::Complete, context);
+        self.job.joins.do_send(Join {
+            executor: self.executor,
+            place: Place::Peer(self.target.name.clone()),
+            credit,
+            max_heavy: self.job.packet.exec.max_heavy.into(),
+            orders: context.address().recipient(),
+        });
+        self.tell_scheduler(ExecutorEventKind::Slots(self.slots));
+        self.report(ProxyEventKind::Joined {
+            key: self.key(),
+            sent: self.transfer.packed(),
+            after: self.begun.elapsed(),
+        });
+    }
+
+    /// Ends the link, and all that was begun for the peer.
+    fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
+        if let Some(link) = &self.link {
+            let reason = end
+                .reason
+                .as_deref()
+                .unwrap_or("the run is over")
+                .to_owned();
+            link.do_send(Close { reason });
+        }
+        self.orders = None;
+        if let Some(launch) = self.launch.take() {
+            context.cancel_future(launch);
+        }
+        self.transfer(transfer::Input::Stop, context);
+        self.inputs.askers.borrow_mut().remove(&self.executor);
+        self.inputs
+            .exchange(|exchange| exchange.left(self.executor));
+        self.report(ProxyEventKind::Over {
+            key: self.key(),
+            end,
+        });
+    }
+
+    /// Queues blobs that the peer gets from this machine.
     fn send_own(&mut self, digests: Vec<Digest>, context: &mut Context<Self>) {
         if digests.is_empty() {
             return;
         }
-        let bytes = digests
-            .iter()
-            .map(|digest| self.job.tree.size(digest))
-            .sum();
+        let bytes = self.inputs.size(&digests);
         self.transfer(transfer::Input::Queue { digests, bytes }, context);
     }
 }
@@ -264,7 +397,7 @@ impl CoreActor for PeerProxy {
                 self.transfer(transfer::Input::Asked, context);
                 // Workers cannot reach one another.
                 let large = |digest: &Digest| {
-                    self.peer.is_some() && self.job.tree.size(digest) >= LARGE_BLOB
+                    self.peer.is_some() && self.inputs.tree.size(digest) >= LARGE_BLOB
                 };
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
                 self.send_own(small, context);
@@ -272,12 +405,12 @@ impl CoreActor for PeerProxy {
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
-                for batch in self.job.tree.all_small() {
+                for batch in self.inputs.tree.all_small() {
                     self.send_own(batch, context);
                 }
             }
             Effect::Make(leases) => {
-                let sent = self.job.changed.clone();
+                let sent = self.inputs.changed.clone();
                 self.job.cases.do_send(Make {
                     leases,
                     sent,
@@ -289,108 +422,28 @@ impl CoreActor for PeerProxy {
                 if let (WorkMessage::Assign(leases), Engine::Native(native)) =
                     (&mut message, &self.job.packet.engine)
                 {
-                    leases
-                        .iter_mut()
-                        .for_each(|lease| relocate(&mut lease.case, &native.elsewhere));
+                    for lease in leases {
+                        relocate(&mut lease.case, &native.elsewhere);
+                    }
                 }
                 self.send(message);
             }
-            Effect::Join { credit } => {
-                if let Some((key, job)) = self.peer {
-                    let holder = Holder { key, job };
-                    let grants = self.job.exchange.borrow_mut().ready(self.executor, holder);
-                    self.grant(grants);
-                }
-                self.transfer(transfer::Input::Complete, context);
-                self.job.joins.do_send(Join {
-                    executor: self.executor,
-                    place: Place::Peer(self.target.name.clone()),
-                    credit,
-                    max_heavy: self.job.packet.exec.max_heavy.into(),
-                    orders: context.address().recipient(),
-                });
-                self.perform(Effect::News(ExecutorEventKind::Slots(self.slots)), context);
-                let executor = self.executor;
-                let sent = self.transfer.packed();
-                let after = self.begun.elapsed();
-                self.job.owner.do_send(ProxyEvent::Joined {
-                    executor,
-                    key: self.key(),
-                    sent,
-                    after,
-                });
-            }
-            Effect::Waits { ahead } => {
-                self.job.owner.do_send(ProxyEvent::Waits {
-                    executor: self.executor,
-                    ahead,
-                });
-            }
+            Effect::Join { credit } => self.join(credit, context),
+            Effect::Waits { ahead } => self.report(ProxyEventKind::Waits { ahead }),
             Effect::Worked => {
                 self.report_service(None);
-                self.job.owner.do_send(ProxyEvent::Worked {
-                    executor: self.executor,
-                });
+                self.report(ProxyEventKind::Worked);
             }
-            Effect::Unneeded => self.job.owner.do_send(ProxyEvent::Unneeded {
-                executor: self.executor,
-            }),
-            Effect::Notice(text) => {
-                self.job.owner.do_send(ProxyEvent::Notice {
-                    executor: self.executor,
-                    text,
-                });
-            }
-            Effect::News(mut what) => {
-                if let ExecutorEventKind::Finished { lease, ending } = &mut what
+            Effect::Notice(text) => self.report(ProxyEventKind::Notice(text)),
+            Effect::News(mut kind) => {
+                if let ExecutorEventKind::Finished { lease, ending } = &mut kind
                     && let Some(changed) = self.changed.remove(lease)
                 {
                     ending.set_changed(changed);
                 }
-                if matches!(
-                    what,
-                    ExecutorEventKind::Died {
-                        death: Death::JobProcess,
-                        ..
-                    }
-                ) {
-                    self.job.owner.do_send(ProxyEvent::JobDied {
-                        executor: self.executor,
-                    });
-                }
-                self.job.news.do_send(ExecutorEvent {
-                    executor: self.executor,
-                    kind: what,
-                });
+                self.tell_scheduler(kind);
             }
-            Effect::Over {
-                reason,
-                joined,
-                again,
-            } => {
-                let bye = reason.clone().unwrap_or_else(|| "the run is over".into());
-                if let Some(link) = &self.link {
-                    link.do_send(Close { reason: bye });
-                }
-                self.orders = None;
-                if let Some(launch) = self.launch.take() {
-                    context.cancel_future(launch);
-                }
-                self.transfer(transfer::Input::Stop, context);
-                self.job.askers.borrow_mut().remove(&self.executor);
-                // A peer whose tests are over still has the blobs.
-                let grants = self.job.exchange.borrow_mut().left(self.executor);
-                self.grant(grants);
-                let executor = self.executor;
-                let key = self.key();
-                self.job.owner.do_send(ProxyEvent::Over {
-                    executor,
-                    key,
-                    reason,
-                    joined,
-                    again,
-                });
-            }
+            Effect::Over(end) => self.close(end, context),
         }
     }
 }
@@ -419,10 +472,7 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                     .confinement
                     .and_then(flotilla_messages::Extent::caveat)
                 {
-                    self.job.owner.do_send(ProxyEvent::Caveat {
-                        executor: self.executor,
-                        caveat,
-                    });
+                    self.report(ProxyEventKind::Caveat(caveat));
                 }
                 Input::Up
             }
@@ -468,7 +518,7 @@ impl Handler<MadeCases> for PeerProxy {
             if let Some(reason) = case
                 .as_ref()
                 .ok()
-                .and_then(|case| self.job.tree.unsent.bars(case))
+                .and_then(|case| self.inputs.tree.unsent.bars(case))
             {
                 self.input(Input::Unsent(*lease, reason.to_owned()), context);
             }
@@ -502,5 +552,282 @@ impl Handler<StopProxy> for PeerProxy {
         self.input(Input::Stop, context);
         // The actor lives until the link has sent its last messages.
         context.run_later(CLOSE_TIMEOUT, |_, context| context.stop());
+    }
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct FromGateway(GatewayEvent);
+
+// The three ways to reach a peer.
+impl PeerProxy {
+    fn open(&mut self, context: &mut Context<Self>) {
+        match self.target.reach.clone() {
+            Reach::Port(address) => self.dial(address, context),
+            Reach::Worker(start) => self.start_worker(start, context),
+            Reach::Gateway => self.start_gateway(context),
+        }
+    }
+
+    /// Tells the user where Slurm has put a pilot.
+    fn name_node(&self, name: &str) {
+        if matches!(self.target.reach, Reach::Worker(WorkerStart::Pilot(_))) {
+            let text = format!("runs on {}", untrusted_text(name, NAME));
+            self.report(ProxyEventKind::Notice(text));
+        }
+    }
+
+    fn dial(&mut self, address: SocketAddr, context: &mut Context<Self>) {
+        let owner = context.address().recipient();
+        match self
+            .job
+            .dialler
+            .dial(self.executor.0.into(), address, self.target.key, owner)
+        {
+            Ok(link) => self.link = Some(link),
+            Err(error) => context.notify(Troubled(error.to_string())),
+        }
+    }
+
+    fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {
+        // The job of a pilot is not submitted again.
+        let again = !matches!(start, WorkerStart::Pilot(_));
+        let job = Rc::clone(&self.job);
+        let executor = self.executor;
+        let opened = async move {
+            job.launchers
+                .open(&start, &|text| {
+                    let kind = ProxyEventKind::Notice(text);
+                    job.owner.do_send(ProxyEvent { executor, kind });
+                })
+                .await
+        };
+        self.launch = Some(context.spawn(opened.into_actor(self).map(
+            move |opened, this, context| {
+                this.launch = None;
+                match opened {
+                    Ok(stream) => {
+                        // The time in a queue is not that of a transfer.
+                        this.begun = tokio::time::Instant::now();
+                        let settings = Rc::clone(&this.job.dialler.settings);
+                        let owner = context.address().recipient();
+                        this.link =
+                            Some(Link::over(this.executor.0.into(), stream, settings, owner));
+                    }
+                    Err(error) => {
+                        let reason = error.to_string();
+                        this.input(Input::Unreachable { reason, again }, context);
+                    }
+                }
+            },
+        )));
+    }
+
+    fn start_gateway(&mut self, context: &mut Context<Self>) {
+        let Some(gateway) = &self.job.gateway else {
+            context.notify(Troubled("there is no gateway".into()));
+            return;
+        };
+        let (to_gateway, orders) = mpsc::unbounded_channel();
+        let (events, mut incoming) = mpsc::unbounded_channel();
+        let tree = Arc::clone(&self.inputs.tree);
+        let packet = self.packet((Fingerprint([0; 32]), [0; 32]));
+        Arc::clone(gateway).serve(GatewayJob {
+            tree,
+            packet,
+            orders,
+            events,
+        });
+        self.orders = Some(to_gateway);
+        // The end of the run waits for it, as for a link.
+        let proxy = context.address();
+        let open = self.job.dialler.settings.open.enter();
+        actix_rt::spawn(async move {
+            while let Some(event) = incoming.recv().await {
+                proxy.do_send(FromGateway(event));
+            }
+            proxy.do_send(Troubled("internal error: the gateway has stopped".into()));
+            drop(open);
+        });
+    }
+}
+
+impl Handler<FromGateway> for PeerProxy {
+    type Result = ();
+
+    fn handle(&mut self, FromGateway(event): FromGateway, context: &mut Self::Context) {
+        match event {
+            _ if self.core.is_over() => {}
+            GatewayEvent::Up { slots } => {
+                self.slots = slots;
+                self.input(Input::Up, context);
+            }
+            GatewayEvent::Said(message) => self.input(Input::Said(message), context),
+            GatewayEvent::Lacks(bytes) => {
+                self.transfer(transfer::Input::Asked, context);
+                self.transfer(
+                    transfer::Input::Queue {
+                        digests: Vec::new(),
+                        bytes,
+                    },
+                    context,
+                );
+            }
+            GatewayEvent::Sent { packed, unpacked } => {
+                self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
+                self.input(Input::Took(unpacked), context);
+            }
+            GatewayEvent::Notice(text) => self.report(ProxyEventKind::Notice(text)),
+            GatewayEvent::Outdated(reason) => self.input(Input::Outdated(reason), context),
+            GatewayEvent::Failed { reason, again } => {
+                self.input(Input::Unreachable { reason, again }, context);
+            }
+        }
+    }
+}
+
+/// A pack that is ready to be sent.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct Packed(Pack);
+
+/// Why blobs were not all sent.
+#[derive(Debug, thiserror::Error)]
+enum TransferError {
+    #[error(transparent)]
+    Packing(#[from] SendError),
+    #[error("its link was closed")]
+    Closed(#[from] actix::MailboxError),
+}
+
+// Blobs that this machine sends.
+impl PeerProxy {
+    /// Sends the requested blobs, one pack after the other, as fast as the peer takes them.
+    fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
+        let Some(link) = self.link.clone() else {
+            return;
+        };
+        // Reading and compressing block, so they have a thread. The channel holds one pack, so that thread is never far ahead
+        // of the link, and can choose the effort for each pack by how busy the link is.
+        let (packed, mut packs) = mpsc::channel(1);
+        let tree = Arc::clone(&self.inputs.tree);
+        let packing = self.packing.clone();
+        // The thread ends, at the latest, when the receiver of the packs is dropped.
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) =
+                packing.pack(&tree, asked, |pack| packed.blocking_send(Ok(pack)).is_ok())
+            {
+                let _ = packed.blocking_send(Err(error));
+            }
+        });
+        let proxy = context.address();
+        let packing = self.packing.clone();
+        let sending = async move {
+            while let Some(pack) = packs.recv().await {
+                let pack = pack?;
+                let queued = link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await?;
+                packing.found_queue(&pack, queued);
+                // The answer comes once the pack was handed to the link, so that packs do not pile up in the mailbox.
+                proxy.send(Packed(pack)).await?;
+            }
+            Ok(())
+        };
+        context.spawn(
+            sending
+                .into_actor(self)
+                .map(|sent, this, context| match sent {
+                    Ok(()) => this.transfer(transfer::Input::BatchSent, context),
+                    Err(TransferError::Packing(
+                        error @ (SendError::Changed(_) | SendError::Io { .. }),
+                    )) => {
+                        this.input(Input::Outdated(error.to_string()), context);
+                    }
+                    Err(error) => this.input(Input::Trouble(error.to_string()), context),
+                }),
+        );
+    }
+}
+
+impl Handler<Packed> for PeerProxy {
+    type Result = ();
+
+    fn handle(&mut self, Packed(pack): Packed, context: &mut Self::Context) {
+        if !self.core.is_over() {
+            let packed = pack.data.len() as u64;
+            let unpacked = u64::from(pack.unpacked);
+            self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
+            self.send(WorkMessage::Pack(pack));
+            self.input(Input::Took(unpacked), context);
+        }
+    }
+}
+
+// Blobs that may come from other peers.
+impl PeerProxy {
+    /// Requests the sources of large blobs from the exchange.
+    fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
+        let Some((key, job)) = self.peer else { return };
+        let own = context.address().recipient();
+        let earlier = self.inputs.askers.borrow_mut().insert(self.executor, own);
+        if earlier.is_none() {
+            run_later(context, LISTEN_EVERY, Self::listen);
+        }
+        self.inputs
+            .exchange(|exchange| exchange.asks(self.executor, Holder { key, job }, digests));
+        context.run_later(EXCHANGE_TIMEOUT, |this, context| {
+            let overdue = this.inputs.exchange.borrow_mut().impatient(this.executor);
+            this.send_own(overdue, context);
+        });
+    }
+
+    /// Watches the peer's heartbeat while others may wait for it. A false alarm costs only one more transfer, so this
+    /// does not wait until the link suspects the peer.
+    fn listen(&mut self, context: &mut Context<Self>) {
+        let Some(link) = &self.link else { return };
+        context.spawn(
+            link.send(IsOverdue)
+                .into_actor(self)
+                .map(|overdue, this, context| {
+                    if this.inputs.exchange.borrow().is_receiving(this.executor) {
+                        this.set_silent(overdue.unwrap_or(true));
+                        run_later(context, LISTEN_EVERY, Self::listen);
+                    }
+                }),
+        );
+    }
+
+    fn set_silent(&self, silent: bool) {
+        self.inputs
+            .exchange(|exchange| exchange.silent(self.executor, silent));
+    }
+}
+
+impl Handler<Granted> for PeerProxy {
+    type Result = ();
+
+    fn handle(&mut self, Granted(grant): Granted, context: &mut Self::Context) {
+        match grant {
+            _ if self.core.is_over() => {}
+            Grant::Own(digests) => self.send_own(digests, context),
+            Grant::Elsewhere(digests, Holder { key, job }) => {
+                let Some(fetcher) = self.key() else { return };
+                log::debug!(
+                    "{} fetches {} blobs from {key}",
+                    self.target.name,
+                    digests.len()
+                );
+                let ticket = Ticket::issue(self.job.dialler.identity.signing_key(), &job, fetcher);
+                let bytes = self.inputs.size(&digests);
+                self.input(Input::Fetches(bytes), context);
+                for blobs in digests.chunks(MAX_FETCHED) {
+                    let blobs = blobs.to_vec();
+                    self.send(WorkMessage::Elsewhere {
+                        blobs,
+                        holder: key,
+                        ticket: ticket.clone(),
+                    });
+                }
+            }
+        }
     }
 }

@@ -1,25 +1,29 @@
-//! Makes test cases. That reads files, which no actor on an arbiter may wait for.
+//! Test cases for peers: how they are made, and the form in which they are sent.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
 use flotilla_execution::executor::{Failed, Lease, LeaseId};
 use flotilla_execution::pool::panic_text;
-use flotilla_messages::{Cases, ChangedInputs};
+use flotilla_messages::packet::Elsewhere;
+use flotilla_messages::{
+    Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, TestCase, TestName,
+};
 use flotilla_os::starting_threads;
 use flotilla_scheduler::changes::{InputWatch, SentChanges};
 
 use super::core::Made;
-use super::wire_case::size;
 
 /// Maximum number of cases sent together, so that the first ones do not wait for the last.
 const MAX_BATCH_CASES: usize = 32;
 /// Maximum size of cases sent together, in bytes.
 const MAX_BATCH_BYTES: usize = 512 << 10;
 
-/// Makes the cases of leases, for all proxies of a run, on one thread.
+/// Makes the cases of leases, for all proxies of a run, on one thread. That reads files, which no actor on an arbiter
+/// may wait for.
 pub struct CaseMaker {
     cases: Arc<dyn Cases>,
     watch: Option<Arc<InputWatch>>,
@@ -81,16 +85,13 @@ impl Handler<Make> for CaseMaker {
         let mut bytes = 0;
         for lease in leases {
             let case = self.make(lease);
-            bytes += case.as_ref().map_or(0, |case| size(case));
-            let files = self
-                .watch
-                .as_ref()
-                .map(|watch| watch.on_peer(lease.test, case.as_deref().ok(), &sent));
-            changed.extend(
-                files
-                    .filter(|files| !files.is_empty())
-                    .map(|files| (lease.id, files)),
-            );
+            bytes += case.as_ref().map_or(0, |case| wire_size(case));
+            if let Some(watch) = &self.watch {
+                let files = watch.on_peer(lease.test, case.as_deref().ok(), &sent);
+                if !files.is_empty() {
+                    changed.push((lease.id, files));
+                }
+            }
             made.push((lease.id, case));
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {
                 to.do_send(MadeCases(
@@ -104,4 +105,135 @@ impl Handler<Make> for CaseMaker {
             to.do_send(MadeCases(made, changed));
         }
     }
+}
+
+/// Converts a case to the form that is sent: the path of an engine outside the root becomes its place in the tree.
+pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
+    let of_setup = case.setup.as_deref_mut().map(|setup| &mut setup.program);
+    relocate_programs([&mut case.program].into_iter().chain(of_setup), elsewhere);
+}
+
+/// Replaces the paths of programs outside the root by their places in the tree.
+pub(super) fn relocate_programs<'a>(
+    programs: impl Iterator<Item = &'a mut Program>,
+    elsewhere: &[Elsewhere],
+) {
+    for program in programs {
+        let Program::Shell(Arg::Text(path)) = program else {
+            continue;
+        };
+        let placed = elsewhere.iter().find_map(|Elsewhere { place, path: dir }| {
+            let below = Path::new(path).strip_prefix(dir).ok()?;
+            Some(Path::new(place).join(below).to_string_lossy().into_owned())
+        });
+        if let Some(placed) = placed {
+            *program = Program::Shell(Arg::Path(placed));
+        }
+    }
+}
+
+/// Returns the approximate size of a case on the wire, in bytes: its texts and what encodes them.
+pub(super) fn wire_size(case: &TestCase) -> usize {
+    /// The names of a case's fields, and all fields of fixed size.
+    const FIXED: usize = 500;
+    /// The overhead of one text.
+    const AROUND: usize = 24;
+    let arg = |arg: &Arg| match arg {
+        Arg::Text(text) | Arg::Path(text) => text.len(),
+        Arg::Embedded {
+            before,
+            path,
+            after,
+        } => before.len() + path.len() + after.len(),
+        Arg::Compiled | Arg::Harness => 0,
+    };
+    let program = |program: &Program| match program {
+        Program::Shell(shell) => arg(shell),
+        Program::Builtin => 0,
+    };
+    let setup = case.setup.as_deref().map_or(0, |setup| {
+        let env = setup
+            .env
+            .iter()
+            .map(|(name, value)| name.len() + value.len());
+        let texts = setup
+            .args
+            .iter()
+            .map(arg)
+            .chain(env)
+            .chain(setup.unset_env.iter().map(String::len));
+        FIXED + program(&setup.program) + texts.map(|text| text + AROUND).sum::<usize>()
+    });
+    let TestName {
+        suite,
+        name,
+        variant,
+        detail,
+    } = &case.name;
+    let names = [suite, name, variant, &case.id]
+        .into_iter()
+        .chain(detail)
+        .chain(&case.group)
+        .chain(&case.expectation.reason);
+    let texts = names
+        .chain(&case.variant_flags)
+        .chain(&case.prefix)
+        .chain(&case.unset_env)
+        .map(String::len);
+    let patterns = match &case.judge {
+        Judge::Checks(Checks {
+            stdout,
+            stderr,
+            skip,
+            ..
+        }) => vec![
+            &stdout.required,
+            &stdout.forbidden,
+            &stderr.required,
+            &stderr.forbidden,
+            &skip.stdout,
+            &skip.stderr,
+        ],
+        _ => Vec::new(),
+    };
+    let patterns = patterns.into_iter().flatten().map(String::len);
+    let env = case
+        .env
+        .iter()
+        .map(|(name, value)| name.len() + value.len());
+    let process = case.process.as_deref();
+    let supplied = process
+        .iter()
+        .flat_map(|process| &process.supplied)
+        .map(|(name, _)| name.len());
+    let input = process.and_then(|process| process.input());
+    let args = case
+        .all_args()
+        .chain(&case.expected_file)
+        .chain(input)
+        .map(arg)
+        .chain(supplied);
+    let part = |part: &Part| match part {
+        Part::Text(text) | Part::File(text) | Part::QuotedFile(text) | Part::QuotedPath(text) => {
+            text.len()
+        }
+    };
+    let recipe = case.all_recipes().flat_map(|recipe| {
+        recipe
+            .all_parts()
+            .map(part)
+            .chain(recipe.beside.iter().map(String::len))
+    });
+    FIXED
+        + program(&case.program)
+        + setup
+        + process.map_or(0, |_| FIXED)
+        + case.warm.as_ref().map_or(0, |_| FIXED)
+        + args
+            .chain(texts)
+            .chain(patterns)
+            .chain(recipe)
+            .chain(env)
+            .map(|text| text + AROUND)
+            .sum::<usize>()
 }

@@ -19,15 +19,14 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::outcome::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
-    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
 };
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
 use flotilla_net::link::{End, words_of_peer};
 
-use super::share::KnownShare;
+use super::cases::wire_size;
 use super::stall::{Awaited, StallWatch};
-use super::wire_case::size;
 
 /// Maximum number of answers from a peer about leases that it does not have. Some are honest: a withdrawal may cross a
 /// result.
@@ -43,6 +42,9 @@ const MAX_CASE: usize = 3 << 20;
 
 /// A peer that has offered credit for this many ticks, and has never got a lease, was not needed.
 const UNNEEDED_TICKS: u32 = 5;
+
+/// The number of ticks from one notice about a share to the next: clients come and go all the time.
+const QUIET_TICKS: u32 = 10;
 
 /// What a run accepts from a peer.
 #[derive(Clone, Copy, Debug)]
@@ -73,8 +75,10 @@ pub enum Input {
     },
     /// The peer is no longer trusted here, for this reason.
     Distrusted(String),
-    /// A problem on this machine: for example, a file that was to be sent has changed.
+    /// Something has failed on this machine, for this reason.
     Trouble(String),
+    /// A file that the peer lacks no longer has its scanned content; the reason names it.
+    Outdated(String),
     /// A second has passed.
     Tick,
     /// The link has taken this many bytes of inputs.
@@ -123,19 +127,34 @@ pub enum Effect {
     Notice(String),
     /// The peer has sent its first result.
     Worked,
-    /// The run had no test for the peer, which is not the peer's fault. [`Effect::Over`] follows.
-    Unneeded,
     /// Report to the scheduler. Only after [`Effect::Join`].
     News(ExecutorEventKind),
     /// The proxy is over; no effect follows.
-    Over {
-        /// Why it ended; `None` if the scheduler stopped it.
-        reason: Option<String>,
-        /// Whether the peer had joined the run.
-        joined: bool,
-        /// Whether it is worth dialling the peer again.
-        again: bool,
-    },
+    Over(ProxyEnd),
+}
+
+/// How a proxy ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProxyEnd {
+    /// Why it ended; `None` if the scheduler stopped it.
+    pub reason: Option<String>,
+    /// Whether the peer had joined the run.
+    pub joined: bool,
+    /// Whether the peer may return: its link was cut, or it is restarting.
+    pub again: bool,
+    /// Why this end must not be held against the peer, if it must not.
+    pub excuse: Option<Excuse>,
+}
+
+/// Why a peer is not to blame that its proxy has ended without a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Excuse {
+    /// The job has died, perhaps through one of its tests.
+    JobDied,
+    /// The run had no test for the peer.
+    Unneeded,
+    /// The peer lacks a file that has changed since the scan.
+    Outdated,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -186,6 +205,8 @@ pub struct ProxyCore {
     has_credit: bool,
     /// Whether the peer has sent a result.
     worked: bool,
+    /// Whether a file that the peer lacks has changed since the scan.
+    is_outdated: bool,
     /// For how many ticks it has offered credit; `None` once it has got a lease.
     unused_ticks: Option<u32>,
 }
@@ -211,6 +232,7 @@ impl ProxyCore {
             stall: StallWatch::new(limits.timeout),
             has_credit: false,
             worked: false,
+            is_outdated: false,
             unused_ticks: Some(0),
         }
     }
@@ -239,6 +261,10 @@ impl ProxyCore {
             }
             Input::Unreachable { reason, again } => self.end(None, reason, again, effects),
             Input::Trouble(reason) => self.give_up(reason, effects),
+            Input::Outdated(reason) => {
+                self.is_outdated = true;
+                self.give_up(reason, effects);
+            }
             Input::Distrusted(reason) => {
                 effects.push(Effect::Send(WorkMessage::Done));
                 self.give_up(reason, effects);
@@ -257,8 +283,8 @@ impl ProxyCore {
             Input::Made(made) => self.made(made, effects),
             Input::Unsent(lease, reason) => {
                 if self.leases.remove(&lease).is_some() {
-                    let ending = LeaseResult::Unsent { reason };
-                    effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
+                    log::debug!("{lease:?} is not sent: {reason}");
+                    effects.push(answer(lease, LeaseResult::Unsent { reason }));
                 }
             }
             Input::Withdraw(leases) => self.withdraw(leases, effects),
@@ -273,10 +299,12 @@ impl ProxyCore {
 
     /// Gives the peer up if it has kept the run waiting for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
-        effects.extend(self.share.tick().map(Effect::Notice));
-        self.unused_ticks = self
-            .unused_ticks
-            .map(|ticks| ticks + u32::from(self.has_credit));
+        self.share.tick(effects);
+        if self.has_credit
+            && let Some(ticks) = &mut self.unused_ticks
+        {
+            *ticks += 1;
+        }
         let mut has_tests = false;
         for out in self.leases.values() {
             if let Out::There { case, .. } = out {
@@ -303,7 +331,8 @@ impl ProxyCore {
 
     fn on_message(&mut self, message: WorkMessage, effects: &mut Vec<Effect>) {
         if !message.is_within_limits() {
-            return self.violated("too many entries in a message", effects);
+            self.violated("too many entries in a message", effects);
+            return;
         }
         match (message, self.state) {
             (WorkMessage::Queue { ahead: 0 }, ProxyState::Queued) => {
@@ -317,11 +346,10 @@ impl ProxyCore {
             }
             // The number changes as other clients come and go.
             (WorkMessage::Queue { .. }, _) => {}
-            (WorkMessage::Share(share), ProxyState::Serving) => {
-                effects.extend(self.share.set(share).map(Effect::Notice));
-            }
+            (WorkMessage::Share(share), ProxyState::Serving) => self.share.set(share, effects),
             (WorkMessage::Draining, _) => {
-                if !mem::replace(&mut self.drains, true) {
+                if !self.drains {
+                    self.drains = true;
                     effects.push(Effect::Notice(
                         "is draining: it starts no more tests for now".into(),
                     ));
@@ -405,31 +433,44 @@ impl ProxyCore {
                 ending,
                 queued,
             } => {
-                let lease = LeaseId(lease);
-                match self.leases.remove(&lease) {
-                    Some(Out::There { case, withdrawn }) => {
-                        effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
-                        // A peer without credit does not get the test again, so it may return it.
-                        let withdrawn =
-                            withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
-                        let ending = ended(case, ending, withdrawn, self.output_cap);
-                        // Tests that were withdrawn or returned are leased again, so they are no progress.
-                        if !withdrawn && ending.as_expected().is_some() {
-                            self.stall.progressed();
-                            if !mem::replace(&mut self.worked, true) {
-                                effects.push(Effect::Worked);
-                            }
-                        }
-                        effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
-                    }
-                    Some(Out::Making) => {
-                        self.leases.insert(lease, Out::Making);
-                        self.strayed(effects);
-                    }
-                    None => self.strayed(effects),
-                }
+                self.finished(LeaseId(lease), ending, queued, effects);
             }
         }
+    }
+
+    fn finished(
+        &mut self,
+        lease: LeaseId,
+        ending: RemoteEnding,
+        queued: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
+        let (case, was_withdrawn) = match self.leases.remove(&lease) {
+            Some(Out::There { case, withdrawn }) => (case, withdrawn),
+            // The peer was never given this lease, or has answered it already. If it has guessed the number of one whose
+            // case is being made, that lease must stay open.
+            other => {
+                if let Some(making) = other {
+                    self.leases.insert(lease, making);
+                }
+                self.strayed(effects);
+                return;
+            }
+        };
+        effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
+        // A peer without credit does not get the test again, so it may return it.
+        let is_withdrawn = was_withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
+        let ending = lease_result(case, ending, is_withdrawn, self.output_cap);
+        // Tests that were withdrawn or returned are leased again, so they are no progress. Otherwise a peer could keep the
+        // run waiting for ever by returning them.
+        if !is_withdrawn && ending.as_expected().is_some() {
+            self.stall.progressed();
+            if !self.worked {
+                self.worked = true;
+                effects.push(Effect::Worked);
+            }
+        }
+        effects.push(answer(lease, ending));
     }
 
     fn assign(&mut self, leases: Vec<Lease>, effects: &mut Vec<Effect>) {
@@ -446,53 +487,45 @@ impl ProxyCore {
         }
     }
 
+    /// Sends the cases that were made, in as few messages as their limits allow.
     fn made(&mut self, made: Vec<(LeaseId, Made)>, effects: &mut Vec<Effect>) {
-        let mut ready = Vec::new();
-        let mut bytes = 0;
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
         for (lease, made) in made {
             // A missing lease was withdrawn meanwhile.
-            let Some(out @ Out::Making) = self.leases.get_mut(&lease) else {
+            if !matches!(self.leases.get(&lease), Some(Out::Making)) {
                 continue;
-            };
-            match made {
-                Ok(case) => {
-                    let size = size(&case);
-                    if size > MAX_CASE {
-                        self.leases.remove(&lease);
-                        let reason = format!("its command of {size} bytes is too long to be sent");
-                        let ending = LeaseResult::Unable { reason };
-                        effects.push(Effect::News(ExecutorEventKind::Finished { lease, ending }));
-                        continue;
-                    }
-                    if ready.len() >= MAX_LEASES
-                        || (bytes + size > ASSIGN_BYTES && !ready.is_empty())
-                    {
-                        effects.push(Effect::Send(WorkMessage::Assign(mem::take(&mut ready))));
-                        bytes = 0;
-                    }
-                    bytes += size;
-                    let keep_output = self.keep_output;
-                    ready.push(RemoteLease {
-                        lease: lease.0,
-                        case: (*case).clone(),
-                        keep_output,
-                    });
-                    *out = Out::There {
-                        case,
-                        withdrawn: false,
-                    };
-                }
-                Err(failed) => {
-                    self.leases.remove(&lease);
-                    effects.push(Effect::News(ExecutorEventKind::Finished {
-                        lease,
-                        ending: LeaseResult::Failed(failed),
-                    }));
-                }
             }
+            let (case, size) = match sendable(made) {
+                Ok(sendable) => sendable,
+                Err(ending) => {
+                    self.leases.remove(&lease);
+                    effects.push(answer(lease, ending));
+                    continue;
+                }
+            };
+            if batch.len() >= MAX_LEASES || (batch_bytes + size > ASSIGN_BYTES && !batch.is_empty())
+            {
+                effects.push(Effect::Send(WorkMessage::Assign(mem::take(&mut batch))));
+                batch_bytes = 0;
+            }
+            batch_bytes += size;
+            batch.push(RemoteLease {
+                lease: lease.0,
+                case: (*case).clone(),
+                keep_output: self.keep_output,
+            });
+            // The result will be joined with this copy: names and expectations never come from the peer.
+            self.leases.insert(
+                lease,
+                Out::There {
+                    case,
+                    withdrawn: false,
+                },
+            );
         }
-        if !ready.is_empty() {
-            effects.push(Effect::Send(WorkMessage::Assign(ready)));
+        if !batch.is_empty() {
+            effects.push(Effect::Send(WorkMessage::Assign(batch)));
         }
     }
 
@@ -512,10 +545,9 @@ impl ProxyCore {
                 _ => {}
             }
         }
-        let messages = there
-            .chunks(MAX_LEASES)
-            .map(|leases| WorkMessage::Withdraw(leases.to_vec()));
-        effects.extend(messages.map(Effect::Send));
+        for leases in there.chunks(MAX_LEASES) {
+            effects.push(Effect::Send(WorkMessage::Withdraw(leases.to_vec())));
+        }
     }
 
     fn stop(&mut self, effects: &mut Vec<Effect>) {
@@ -525,11 +557,12 @@ impl ProxyCore {
         }
         self.state = ProxyState::Stopped;
         effects.extend(mem::take(&mut self.leases).into_keys().map(withdrawn));
-        effects.push(Effect::Over {
+        effects.push(Effect::Over(ProxyEnd {
             reason: None,
             joined,
             again: false,
-        });
+            excuse: None,
+        }));
     }
 
     fn give_up(&mut self, reason: String, effects: &mut Vec<Effect>) {
@@ -543,23 +576,36 @@ impl ProxyCore {
         again: bool,
         effects: &mut Vec<Effect>,
     ) {
+        log::debug!(
+            "a proxy ends in the state {:?} with {} leases: {reason}",
+            self.state,
+            self.leases.len()
+        );
+        let excuse = if death == Some(Death::JobProcess) {
+            Some(Excuse::JobDied)
+        } else if self.unused_ticks >= Some(UNNEEDED_TICKS) {
+            Some(Excuse::Unneeded)
+        } else if self.is_outdated {
+            Some(Excuse::Outdated)
+        } else {
+            None
+        };
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Over;
         self.leases.clear();
         if joined {
             effects.push(Effect::News(ExecutorEventKind::end(death, reason.clone())));
         }
-        if self.unused_ticks >= Some(UNNEEDED_TICKS) {
-            effects.push(Effect::Unneeded);
-        }
-        effects.push(Effect::Over {
+        effects.push(Effect::Over(ProxyEnd {
             reason: Some(reason),
             joined,
             again,
-        });
+            excuse,
+        }));
     }
 
     fn strayed(&mut self, effects: &mut Vec<Effect>) {
+        log::debug!("a peer reports on a lease that it does not have");
         self.stray += 1;
         if self.stray > MAX_STRAY {
             self.violated("it reports results of tests that it was not given", effects);
@@ -571,15 +617,27 @@ impl ProxyCore {
     }
 }
 
+fn answer(lease: LeaseId, ending: LeaseResult) -> Effect {
+    Effect::News(ExecutorEventKind::Finished { lease, ending })
+}
+
 fn withdrawn(lease: LeaseId) -> Effect {
-    Effect::News(ExecutorEventKind::Finished {
-        lease,
-        ending: LeaseResult::Withdrawn,
-    })
+    answer(lease, LeaseResult::Withdrawn)
+}
+
+/// Returns a case with its size on the wire, or the result of its lease if it cannot be sent.
+fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
+    let case = made.map_err(LeaseResult::Failed)?;
+    let size = wire_size(&case);
+    if size > MAX_CASE {
+        let reason = format!("its command of {size} bytes is too long to be sent");
+        return Err(LeaseResult::Unable { reason });
+    }
+    Ok((case, size))
 }
 
 /// Converts a peer's answer about a test to a lease result.
-fn ended(
+fn lease_result(
     case: Box<TestCase>,
     ending: RemoteEnding,
     withdrawn: bool,
@@ -595,10 +653,9 @@ fn ended(
                 .difference
                 .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
             run.output.left_behind.truncate(MAX_LEFT_BEHIND);
-            run.output
-                .left_behind
-                .iter_mut()
-                .for_each(|left| left.name = untrusted_text(&left.name, NAME));
+            for left in &mut run.output.left_behind {
+                left.name = untrusted_text(&left.name, NAME);
+            }
             LeaseResult::Judged(Box::new(Judged::new(*case, run)))
         }
         RemoteEnding::Failed { outcome, reason } => {
@@ -667,3 +724,63 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Refused { .. } => "Refused",
     }
 }
+
+/// This run's share of a peer. `None` stands for all of it.
+#[derive(Debug, Default)]
+struct KnownShare {
+    current: Option<Share>,
+    told: Option<Share>,
+    quiet: u32,
+}
+
+impl KnownShare {
+    /// Whether tests of this run may have to wait for those of others.
+    fn is_partial(&self) -> bool {
+        self.current.is_some()
+    }
+
+    /// Records what the peer says.
+    fn set(&mut self, share: Share, effects: &mut Vec<Effect>) {
+        self.current = (share.clients > 1 || share.local_run).then_some(share);
+        self.tell_if_due(effects);
+    }
+
+    fn tick(&mut self, effects: &mut Vec<Effect>) {
+        self.quiet = self.quiet.saturating_sub(1);
+        self.tell_if_due(effects);
+    }
+
+    fn tell_if_due(&mut self, effects: &mut Vec<Effect>) {
+        if self.quiet == 0 && self.told != self.current {
+            self.told = self.current;
+            self.quiet = QUIET_TICKS;
+            effects.push(Effect::Notice(self.text()));
+        }
+    }
+
+    fn text(&self) -> String {
+        let Some(Share {
+            clients,
+            slots,
+            local_run,
+        }) = self.current
+        else {
+            return "is no longer shared".into();
+        };
+        let with = if local_run {
+            " with a run of its own"
+        } else {
+            ""
+        };
+        let part = if clients > 1 {
+            format!("1/{clients} of ")
+        } else {
+            String::new()
+        };
+        let plural = if slots == 1 { "" } else { "s" };
+        format!("is shared{with}: this run has {part}{slots} job slot{plural}")
+    }
+}
+
+#[cfg(test)]
+mod tests;

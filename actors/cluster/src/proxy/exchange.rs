@@ -15,7 +15,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
 
 /// Maximum number of peers that one peer serves at a time.
-const MAX_AT_ONE: usize = 3;
+const MAX_SERVED: usize = 3;
 
 /// A peer that has blobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,10 +116,13 @@ impl Exchange {
         for digest in digests {
             match asker.blobs.get_mut(digest) {
                 Some(state) => {
-                    failed.extend(std::mem::replace(state, SourceState::Own).holder());
+                    failed.extend(state.holder());
+                    *state = SourceState::Own;
                     again.push(*digest);
                 }
-                None => drop(asker.blobs.insert(*digest, SourceState::Waits)),
+                None => {
+                    asker.blobs.insert(*digest, SourceState::Waits);
+                }
             }
         }
         for holder in failed {
@@ -152,10 +155,12 @@ impl Exchange {
         self.grant_waiting()
     }
 
-    /// Grants a peer that has waited long enough all blobs that it still waits for, from this machine.
-    pub fn impatient(&mut self, peer: ExecutorId) -> Option<Grant> {
-        let blobs = self.peers.get_mut(&peer)?.grant(SourceState::Own, |_| true);
-        (!blobs.is_empty()).then_some(Grant::Own(blobs))
+    /// Returns the blobs for which a peer has waited long enough. This machine is their source from now on.
+    pub fn impatient(&mut self, peer: ExecutorId) -> Vec<Digest> {
+        match self.peers.get_mut(&peer) {
+            Some(peer) => peer.grant(SourceState::Own, |_| true),
+            None => Vec::new(),
+        }
     }
 
     /// Whether the peer has requested large blobs, and is neither ready nor gone.
@@ -181,6 +186,7 @@ impl Exchange {
     /// Grants waiting peers the blobs that have a source now.
     fn grant_waiting(&mut self) -> Grants {
         let mut holders = self.holders();
+        // The blobs that some peer is receiving. Once that peer is ready, the others can fetch them from it.
         let blobs = self
             .peers
             .values()
@@ -193,12 +199,16 @@ impl Exchange {
         let mut grants = Vec::new();
         for (&number, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.silent) {
             let Some((&(served, from), &holder)) = holders.first_key_value() else {
+                // No peer can serve yet. The first that waits for a blob gets it from here, and the others wait for that one.
                 let blobs = peer.grant(SourceState::Own, |digest| underway.insert(digest));
-                grants.extend((!blobs.is_empty()).then_some((number, Grant::Own(blobs))));
+                if !blobs.is_empty() {
+                    grants.push((number, Grant::Own(blobs)));
+                }
                 continue;
             };
-            // All from one holder: a peer runs only two fetches at a time.
-            let blobs = peer.grant(SourceState::From(from), |_| served < MAX_AT_ONE);
+            // The first holder is the least busy, so if it is full, all are, and the peer waits. A peer fetches all its
+            // blobs from one holder, because it runs only two fetches at a time.
+            let blobs = peer.grant(SourceState::From(from), |_| served < MAX_SERVED);
             if !blobs.is_empty() {
                 holders.pop_first();
                 holders.insert((served + 1, from), holder);
@@ -351,9 +361,9 @@ mod tests {
         let mut exchange = Exchange::default();
         asks(&mut exchange, 1, 1);
         asks(&mut exchange, 2, 1);
-        assert_eq!(exchange.impatient(ExecutorId(2)), Some(own(2).1));
-        assert_eq!(exchange.impatient(ExecutorId(2)), None);
-        assert_eq!(exchange.impatient(ExecutorId(9)), None);
+        assert_eq!(exchange.impatient(ExecutorId(2)), [digest(1)]);
+        assert_eq!(exchange.impatient(ExecutorId(2)), []);
+        assert_eq!(exchange.impatient(ExecutorId(9)), []);
     }
 
     proptest! {
@@ -391,12 +401,14 @@ mod tests {
                         note(exchange.left(peer), &mut granted);
                     }
                 }
-                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MAX_AT_ONE));
+                prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MAX_SERVED));
             }
             let numbers: Vec<_> = exchange.peers.keys().copied().collect();
             for number in numbers {
-                let grants = exchange.impatient(number).map(|grant| (number, grant));
-                note(grants.into_iter().collect(), &mut granted);
+                let blobs = exchange.impatient(number);
+                if !blobs.is_empty() {
+                    note(vec![(number, Grant::Own(blobs))], &mut granted);
+                }
                 prop_assert_eq!(granted.get(&number), asked.get(&number));
             }
         }

@@ -25,50 +25,28 @@
 //! machine, which is what happens in practice, does not pass everything, or is caught by the expected failures. Users
 //! who must not depend on other machines run with `--no-network`. Each report names the place where its test ran.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `core` | the conversation with a peer: a state machine without a clock, a socket or an actor |
-//! | `actor` | [`PeerProxy`], the actor around the core |
-//! | `check` | [`check_port`]: whether a peer answers, for `runner peers` |
-//! | `dialling` | [`PortDialler`]: dials daemons |
-//! | `event` | [`ProxyEvent`]: what a proxy reports |
-//! | `gateway` | [`Gateway`]: a peer within this process, in front of a service such as Remote Execution |
-//! | `exchange` | [`Exchange`]: where each peer gets a large blob from |
-//! | `cases` | [`CaseMaker`]: makes the cases of leases, away from the arbiter |
-//! | `peer_names` | [`PeerNames`]: what a run calls its peers |
-//! | `share` | this run's share of the peer |
-//! | `stall` | how long a peer may keep the run waiting |
-//! | `target` | [`Target`]: which peer a proxy dials |
-//! | `packing` | makes packs, compressed as hard as the link leaves time for |
-//! | `transfer` | the progress of the inputs that a peer has requested: another state machine |
-//! | `wire_case` | a case as it is sent, and its approximate size in bytes |
+//! # The parts
+//!
+//! [`ProxyCore`] holds the conversation with the peer, without a clock, a socket or an actor. The actor around it reaches
+//! the peer at a port, as a worker or through a [`Gateway`], and sends it the inputs that it lacks. All proxies of a run
+//! share one [`CaseMaker`], and one exchange that decides which peers get large blobs from other peers.
 
 mod actor;
 mod cases;
-mod check;
 mod core;
-#[cfg(test)]
-mod core_tests;
-mod dialling;
-mod event;
+mod dial;
 mod exchange;
 mod gateway;
 mod packing;
-mod peer_names;
-mod share;
 mod stall;
 mod target;
 mod transfer;
-mod wire_case;
 
-pub use actor::{Distrust, JobTerms, PeerProxy, StopProxy};
-pub use cases::CaseMaker;
-pub use cases::{MadeCases, Make};
-pub use check::check_port;
-pub use core::{Effect, Input, Made, PeerLimits, ProxyCore};
-pub use dialling::PortDialler;
-pub use event::ProxyEvent;
-pub use exchange::Exchange;
+pub use actor::PeerProxy;
+pub(crate) use actor::{Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, StopProxy};
+pub use cases::{CaseMaker, MadeCases, Make};
+pub use core::{Effect, Excuse, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
+pub(crate) use dial::PortDialler;
+pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayEvent, GatewayJob};
-pub use peer_names::{PeerNames, shown_address};
-pub use target::{Reach, Target};
+pub use target::{PeerNames, Reach, Target, shown_address};

@@ -65,8 +65,11 @@ impl Packing {
     ) -> Result<(), SendError> {
         let mut packs = Packs::new(tree, asked)?;
         loop {
-            packs.packer().set_effort(self.effort());
-            if !packs.next().transpose()?.is_some_and(&mut take) {
+            packs.set_effort(self.effort());
+            let Some(pack) = packs.next() else {
+                return Ok(());
+            };
+            if !take(pack?) {
                 return Ok(());
             }
         }

@@ -13,7 +13,7 @@ pub const TICK: Duration = Duration::from_secs(1);
 const QUEUE_FACTOR: u32 = 30;
 /// The slowest transfer of inputs that is waited for, in bytes per second.
 const SLOWEST_TRANSFER: u64 = 10_000;
-/// The same between two peers. Its progress cannot be seen from here, so the time is granted in advance.
+/// The slowest transfer between two peers. Its progress cannot be seen from here, so the time is granted in advance.
 const SLOWEST_FETCH: u64 = 1_000_000;
 
 /// What a run waits for from a peer.
@@ -27,7 +27,7 @@ pub(super) enum Awaited {
     Ready,
     /// The result of any test that it has.
     Result,
-    /// The same, while tests of others may take all of its job slots.
+    /// The result of any test, while tests of others may take all of its job slots.
     Slot,
 }
 

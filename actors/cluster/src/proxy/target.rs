@@ -1,11 +1,14 @@
-//! Which peer a proxy dials.
+//! Which peer a proxy dials, and what a run calls it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::PeerView;
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_net::host_text;
+use flotilla_os::host_name;
 
-use super::peer_names::PeerNames;
 use crate::launch::WorkerStart;
 
 /// A peer that may be used.
@@ -47,7 +50,7 @@ impl Reach {
 }
 
 impl Target {
-    /// Returns the peer that this host's daemon reports, if it can be used.
+    /// Returns the peer that this machine's daemon reports, if it can be used.
     pub fn reported(peer: &PeerView, names: &PeerNames<'_>) -> Option<Self> {
         let address = peer
             .address
@@ -60,5 +63,136 @@ impl Target {
             reach: Reach::Port(address),
             key: Some(peer.fingerprint),
         })
+    }
+}
+
+/// Names peers as `peerd status` does: by host name. If several trusted peers have the same one, the address is added. A
+/// peer with this machine's host name, such as a clone of the same image, is named by its address alone.
+#[derive(Debug)]
+pub struct PeerNames<'a> {
+    /// How many trusted peers have each name.
+    trusted: BTreeMap<&'a str, usize>,
+    own: String,
+}
+
+impl<'a> PeerNames<'a> {
+    /// Prepares for naming some of these peers, which are all that the daemon knows.
+    pub fn new(peers: &'a [PeerView]) -> Self {
+        let mut trusted = BTreeMap::new();
+        // Strangers can call themselves anything, and run no tests.
+        for name in peers
+            .iter()
+            .filter(|peer| !peer.chain.is_empty())
+            .filter_map(|peer| peer.name.as_deref())
+        {
+            *trusted.entry(name).or_default() += 1;
+        }
+        Self {
+            trusted,
+            own: host_name(),
+        }
+    }
+
+    /// Returns the name of a peer; its address if it has no name, or else the first digits of its fingerprint.
+    pub fn name(&self, peer: &PeerView) -> String {
+        let address = peer
+            .address
+            .as_deref()
+            .and_then(|address| address.parse().ok());
+        let place = address.map_or_else(
+            || peer.fingerprint.short(),
+            |address| shown_address(&address),
+        );
+        match peer.name.as_deref().filter(|name| *name != self.own) {
+            None => place,
+            Some(name) if self.trusted.get(name).is_some_and(|peers| *peers > 1) => {
+                format!("{name} ({place})")
+            }
+            Some(name) => name.to_owned(),
+        }
+    }
+}
+
+/// Returns the address of a Work port as users know it: without the port if that is the default.
+pub fn shown_address(address: &SocketAddr) -> String {
+    if address.port() == WORK_PORT {
+        host_text(address)
+    } else {
+        address.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::Fingerprint;
+    use flotilla_messages::port::local::LinkView;
+
+    use super::*;
+
+    fn peer(number: u8, name: Option<&str>, address: Option<&str>, trusted: bool) -> PeerView {
+        let fingerprint = Fingerprint([number; 32]);
+        PeerView {
+            fingerprint,
+            address: address.map(str::to_owned),
+            jobs: None,
+            platform: None,
+            software: None,
+            load: None,
+            chain: if trusted {
+                vec![fingerprint]
+            } else {
+                Vec::new()
+            },
+            trusts_me: Vec::new(),
+            barred: false,
+            heard: None,
+            present: true,
+            link: LinkView::None,
+            obstacle: None,
+            performance: None,
+            name: name.map(str::to_owned),
+            remedy: None,
+            replaced: false,
+            inherits: None,
+            revocation: None,
+            refusal: None,
+        }
+    }
+
+    /// Regression: runs named machines by address or key, while `peerd status` and `peerd pair` use host names.
+    #[test]
+    fn peers_are_named_by_host_name_with_the_address_where_two_share_one() {
+        let peers = [
+            peer(1, Some("beta"), Some("10.0.0.1:9992"), true),
+            peer(2, Some("ci"), Some("10.0.0.2:9992"), true),
+            peer(3, Some("ci"), Some("10.0.0.3:4000"), true),
+            peer(4, Some("ci"), None, true),
+            peer(5, None, Some("10.0.0.5:9992"), true),
+            peer(6, None, None, true),
+            peer(7, Some("beta"), Some("10.0.0.7:9992"), false),
+        ];
+        let names = PeerNames {
+            own: "vm".into(),
+            ..PeerNames::new(&peers)
+        };
+        assert_eq!(
+            names.name(&peer(8, Some("vm"), Some("10.0.0.8:9992"), true)),
+            "10.0.0.8"
+        );
+        let named: Vec<String> = peers[..6].iter().map(|peer| names.name(peer)).collect();
+        let digits = "0404040404040404";
+        let shared = format!("ci ({digits})");
+        let last = "0606060606060606";
+        assert_eq!(
+            named,
+            [
+                "beta",
+                "ci (10.0.0.2)",
+                "ci (10.0.0.3:4000)",
+                &shared,
+                "10.0.0.5",
+                last
+            ]
+        );
     }
 }

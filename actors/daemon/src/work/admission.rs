@@ -7,7 +7,7 @@ use flotilla_execution::environment::is_passed_on;
 use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
-use flotilla_store::engine::{Host, runs_here};
+use flotilla_store::engine::{Machine, runs_here};
 
 /// The values that a packet is checked against.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub struct AdmissionPolicy {
     /// The link's exporter value.
     pub exporter: [u8; 32],
     /// The libraries and the processor that engines find on this machine.
-    pub host: Arc<Host>,
+    pub host: Arc<Machine>,
 }
 
 /// Opens a packet. Accepts it if it comes from this client, is for this machine and this link, and the machine can run
@@ -51,7 +51,7 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Strin
 }
 
 /// Checks whether programs can run here, as far as that is known before they have arrived.
-fn fits(native: &Native, host: &Host) -> Result<(), String> {
+fn fits(native: &Native, host: &Machine) -> Result<(), String> {
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;
     if native.os != os || !runs_here(&native.arch) {
@@ -292,7 +292,7 @@ pub(super) mod tests {
                 names.iter().map(|&name| name.into()).collect(),
             )
         };
-        let host = Arc::new(Host::with(
+        let host = Arc::new(Machine::new(
             [has(&["GLIBC_2.2.5", "GLIBC_2.31", "GLIBC_PRIVATE"])],
             2,
         ));

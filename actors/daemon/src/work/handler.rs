@@ -24,7 +24,7 @@ use flotilla_net::trust::{Decision, TrustedKeys};
 use flotilla_runtime::shell::CoreActor;
 use flotilla_runtime::{DeathWatch, reactor_now};
 use flotilla_sandbox::confine::Confinement;
-use flotilla_store::engine::Host;
+use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;
 
 use super::actor::{
@@ -84,7 +84,7 @@ pub(crate) struct DaemonParts {
 /// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
 pub struct WorkHandler {
     own: Fingerprint,
-    host: Arc<Host>,
+    host: Arc<Machine>,
     deps: SessionDeps,
     /// Its reference count, minus one, is the number of peers that fetch blobs from here.
     served: Rc<()>,
@@ -168,7 +168,7 @@ impl WorkHandler {
                 confinement.as_ref().is_ok_and(Confinement::has_own_network),
             ),
             queue: ClientQueue::new(settings.clients),
-            host: Arc::new(Host::detect()),
+            host: Arc::new(Machine::detect()),
             deps: SessionDeps {
                 trusted,
                 inputs,

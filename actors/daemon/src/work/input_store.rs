@@ -15,9 +15,10 @@ use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_net::link::LinkId;
 use flotilla_os::files::create_private_dirs;
+use flotilla_os::linux::trash::remove_tree;
 use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use flotilla_store::cleaning::Retention;
-use flotilla_store::workspace::{Laying, Workspace, WorkspaceError, remove_tree};
+use flotilla_store::workspace::{Laying, Workspace, WorkspaceError};
 use walkdir::WalkDir;
 
 use super::store_requests::{

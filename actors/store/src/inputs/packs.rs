@@ -6,9 +6,9 @@ use std::path::Path;
 use std::vec;
 
 use flotilla_messages::inputs::{Digest, Effort, Hasher, Pack, PackPart, Packer};
+use flotilla_os::files::open_unfollowed;
 
 use super::error::SendError;
-use super::file;
 use super::tree::{Source, Tree};
 
 /// An iterator over packs that contain all requested blobs, each once. Each step reads files and compresses up to 1
@@ -56,7 +56,7 @@ impl<'a> PackContent<'a> {
             return Ok(Self::Bytes(bytes));
         }
         let path = &source.path;
-        let file = file::open(path).map_err(|error| SendError::reading(path, error))?;
+        let file = open_unfollowed(path).map_err(|error| SendError::reading(path, error))?;
         Ok(Self::File {
             file,
             path,

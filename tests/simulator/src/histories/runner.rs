@@ -8,7 +8,7 @@ use flotilla_cluster::daemon_client::{KnownPeers, PeerChange};
 use flotilla_cluster::peers;
 use flotilla_cluster::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_daemon::status;
-use flotilla_execution::executor::{Death, ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
+use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease};
 use flotilla_execution::pool::LocalPool;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
@@ -106,7 +106,7 @@ impl Runner {
                 .map(named)
                 .collect()
         } else {
-            let names = PeerNames::of(&views);
+            let names = PeerNames::new(&views);
             views
                 .iter()
                 .filter_map(|view| Target::reported(view, &names))
@@ -453,27 +453,14 @@ impl Proxy {
                     );
                 }
                 Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
-                Effect::Notice(_) => tell(room, peers::Input::Answers(peer)),
-                Effect::Unneeded => tell(room, peers::Input::Unneeded(peer)),
+                Effect::Notice(text) => tell(room, peers::Input::Notice { peer, text }),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
-                Effect::News(kind) => {
-                    if matches!(
-                        kind,
-                        ExecutorEventKind::Died {
-                            death: Death::JobProcess,
-                            ..
-                        }
-                    ) {
-                        tell(room, peers::Input::JobDied(peer));
-                    }
-                    report(room, executor, kind);
-                }
-                Effect::Over {
-                    reason,
-                    joined,
-                    again,
-                } => {
-                    let bye = reason.clone().unwrap_or_else(|| "the run is over".into());
+                Effect::News(kind) => report(room, executor, kind),
+                Effect::Over(end) => {
+                    let bye = end
+                        .reason
+                        .clone()
+                        .unwrap_or_else(|| "the run is over".into());
                     let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();
                     assert!(is_fair, "protocol: the honest m{machine} is blamed: {bye}");
                     room.close(socket, bye);
@@ -482,9 +469,7 @@ impl Proxy {
                         peers::Input::Over {
                             peer,
                             key: self.key,
-                            reason,
-                            joined,
-                            again,
+                            end,
                         },
                     );
                 }

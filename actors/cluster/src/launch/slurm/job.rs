@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -12,11 +12,12 @@ use flotilla_net::pilot::PilotFile;
 use flotilla_os::WriteRoot;
 use flotilla_os::files::other_owner;
 use flotilla_os::process::RunId;
+use flotilla_sandbox::confine::guest_user;
 use flotilla_store::digest_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use super::private::make_private;
+use crate::launch::LaunchError;
 use crate::launch::binaries::{Binaries, WorkerBinary};
 use crate::launch::options::SlurmOptions;
 use crate::launch::process::{self, CommandStream};
@@ -27,6 +28,11 @@ pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Copies of the program that were not used for this long are removed.
 const BINARY_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// The bits of a mode that let the group or everybody write.
+const OTHERS_WRITE: u32 = 0o022;
+/// The bit of a mode with which only its owner can remove or rename an entry, as in `/tmp`.
+const STICKY: u32 = 0o1000;
 
 /// The reaper of the job, with the directory and the arguments of `sbatch`. It submits the job itself, so there is no
 /// moment in which the death of the runner would leave it behind. It cancels the job when its input ends.
@@ -77,29 +83,25 @@ impl SlurmJob {
         program: &Path,
         binaries: &Binaries,
         file: &PilotFile,
-    ) -> Result<Self, String> {
-        which::which("sbatch").map_err(|_| "cannot start `sbatch`: no such program")?;
+    ) -> Result<Self, LaunchError> {
+        which::which("sbatch").map_err(|_| LaunchError::NoProgram("sbatch".into()))?;
         for name in ["bin", "slurm"] {
             let dir = options.directory.join(name);
             make_private(&dir).map_err(|error| {
-                format!(
-                    "cannot use {}: {error}; or set launch.slurm.directory",
-                    dir.display()
-                )
+                LaunchError::file("use", &dir)(error)
+                    .with_advice(Some("or set launch.slurm.directory".into()))
             })?;
         }
         let mut copies = Vec::new();
         for platform in binaries.platforms() {
-            let binary = binaries.of(&platform).await?;
+            let binary = binaries.get(&platform).await?;
             let dir = options.directory.join("bin");
-            let shown = dir.display().to_string();
-            let copy = tokio::task::spawn_blocking(move || copy(&binary, &dir))
-                .await
-                .map_err(io::Error::from);
+            let target = dir.clone();
+            let copied = tokio::task::spawn_blocking(move || copy(&binary, &target)).await;
+            let copied = copied.map_err(io::Error::from).flatten();
             copies.push((
                 platform,
-                copy.flatten()
-                    .map_err(|error| format!("cannot copy runner to {shown}: {error}"))?,
+                copied.map_err(LaunchError::file("copy runner to", &dir))?,
             ));
         }
         let dir = options
@@ -108,7 +110,7 @@ impl SlurmJob {
             .join(RunId::random().to_string());
         if let Err(error) = lay_out(&dir, &copies, file) {
             let _ = fs::remove_dir_all(&dir);
-            return Err(format!("cannot write to {}: {error}", dir.display()));
+            return Err(LaunchError::file("write to", &dir)(error));
         }
         let mut argv = with_plain_environment(&["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"]);
         argv.extend([dir.clone().into()].into_iter().chain(arguments(options)));
@@ -128,19 +130,18 @@ impl SlurmJob {
                 .iter()
                 .map(|store| format!("--store={store}").into()),
         );
-        let (mut reaper, mut watch) = process::start(program, argv)
-            .await
-            .map_err(|error| error.to_string())?;
+        let (mut reaper, mut watch) = process::start(program, argv).await?;
         match find_line(&mut reaper, &["flotilla-job"]).await {
             Ok((_, id)) => Ok(Self { id, dir, reaper }),
-            Err(stdout) => Err(watch.failure(&stdout).await),
+            Err(stdout) => Err(LaunchError::Failed(watch.failure(&stdout).await)),
         }
     }
 
     /// Cancels the job, and removes its directory.
     pub(super) async fn cancel(mut self) {
         let _ = self.reaper.shutdown().await;
-        let _ = timeout(CANCEL_TIMEOUT, self.reaper.read_to_end(&mut Vec::new())).await;
+        let ended = timeout(CANCEL_TIMEOUT, self.reaper.read_to_end(&mut Vec::new())).await;
+        log::debug!("the cancellation of Slurm job {}: {ended:?}", self.id);
     }
 }
 
@@ -148,7 +149,7 @@ impl SlurmJob {
 pub(in crate::launch) async fn check(
     options: &SlurmOptions,
     program: &Path,
-) -> Result<String, String> {
+) -> Result<String, LaunchError> {
     let argv = ["sbatch".into()]
         .into_iter()
         .chain(arguments(options))
@@ -235,4 +236,34 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
         .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     draft.replace()?;
     Ok(path)
+}
+
+/// Creates a directory unless it exists, and checks that only this user and root can replace the user's files in it.
+fn make_private(dir: &Path) -> io::Result<()> {
+    // The tests of root run as another user, who must reach the program and the store.
+    let mode = if guest_user().is_some() { 0o711 } else { 0o700 };
+    DirBuilder::new().recursive(true).mode(mode).create(dir)?;
+    check_path(dir)
+}
+
+/// Links are checked rather than resolved, because the nodes may know the directory only by the path that was given.
+fn check_path(path: &Path) -> io::Result<()> {
+    for part in path.ancestors() {
+        let found = part.symlink_metadata()?;
+        if other_owner(&found).is_some() {
+            return Err(io::Error::other(format!(
+                "{} belongs to another user",
+                part.display()
+            )));
+        }
+        if found.is_symlink() {
+            check_path(&part.with_file_name(fs::read_link(part)?))?;
+        } else if found.mode() & OTHERS_WRITE != 0 && found.mode() & STICKY == 0 {
+            return Err(io::Error::other(format!(
+                "other users can write to {} (chmod go-w)",
+                part.display()
+            )));
+        }
+    }
+    Ok(())
 }

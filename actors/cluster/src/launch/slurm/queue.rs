@@ -6,12 +6,12 @@ use std::path::Path;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 
 use super::job::{COMMAND_TIMEOUT, with_plain_environment};
-use crate::launch::process;
+use crate::launch::{LaunchError, process};
 
 /// A task has left the queue if this many answers in a row lack it. One is not enough: a busy controller or a site's cache
 /// gives empty answers, and Slurm lists a task for minutes after its end.
 const MAX_ABSENCES: u32 = 4;
-/// The same for a task that no answer has had yet. The pauses between questions grow, so these take more than a minute,
+/// The limit for a task that no answer has had yet. The pauses between questions grow, so these take more than a minute,
 /// which outlasts a cache that was filled before the job was submitted.
 const MAX_FIRST_ABSENCES: u32 = 8;
 
@@ -28,7 +28,7 @@ pub(super) struct TaskStates {
 
 impl TaskStates {
     /// Asks about a job, given as `ID` or `ID;CLUSTER`. `program` is this program.
-    pub(super) async fn ask(&mut self, program: &Path, job: &str) -> Result<(), String> {
+    pub(super) async fn ask(&mut self, program: &Path, job: &str) -> Result<(), LaunchError> {
         let (id, cluster) = job
             .split_once(';')
             .map_or((job, None), |(id, cluster)| (id, Some(cluster)));
@@ -47,15 +47,15 @@ impl TaskStates {
     }
 
     /// Takes in what [`process::output`] has returned. An error is no answer, and changes nothing.
-    fn note(&mut self, answer: Result<[String; 2], String>) -> Result<(), String> {
+    fn note(&mut self, answer: Result<[String; 2], LaunchError>) -> Result<(), LaunchError> {
         let has_failed = answer.is_err();
-        let [lines, words] = answer.unwrap_or_else(|words| [String::new(), words]);
+        let [lines, words] = answer.unwrap_or_else(|error| [String::new(), error.to_string()]);
         let listed: BTreeMap<_, _> = lines.lines().filter_map(task).collect();
         // With --clusters, and behind wrappers, squeue exits with 0 after an error.
         let is_error = has_failed || (listed.is_empty() && words.contains("error"));
         // Slurm forgets a job some minutes after its end.
         if is_error && !words.contains("Invalid job id") {
-            return Err(words);
+            return Err(LaunchError::Failed(words));
         }
         self.answers += 1;
         self.last_seen
@@ -112,7 +112,7 @@ fn task(line: &str) -> Option<(u32, (String, String))> {
 mod tests {
     use super::*;
 
-    fn said(stdout: &str, stderr: &str) -> Result<[String; 2], String> {
+    fn said(stdout: &str, stderr: &str) -> Result<[String; 2], LaunchError> {
         Ok([stdout.into(), stderr.into()])
     }
 
@@ -131,20 +131,21 @@ mod tests {
 
     #[test]
     fn a_task_has_left_the_queue_only_if_several_answers_in_a_row_lack_it() {
-        for lacking in [
-            said("", ""),
-            said("2 RUNNING None", ""),
-            Err("error: Invalid job id".into()),
-        ] {
+        let answers: [fn() -> _; 3] = [
+            || said("", ""),
+            || said("2 RUNNING None", ""),
+            || Err(LaunchError::Failed("error: Invalid job id".into())),
+        ];
+        for lacking in answers {
             let mut states = TaskStates::default();
             for _ in 1..MAX_FIRST_ABSENCES {
-                states.note(lacking.clone()).unwrap();
+                states.note(lacking()).unwrap();
                 assert_eq!(states.end_of(1), None);
             }
             states.note(said("1 PENDING Priority", "")).unwrap();
             for _ in 0..MAX_ABSENCES {
                 assert_eq!(states.end_of(1), None);
-                states.note(lacking.clone()).unwrap();
+                states.note(lacking()).unwrap();
             }
             assert_eq!(states.end_of(1), Some("has left the queue"));
         }
@@ -159,7 +160,11 @@ mod tests {
                     .note(said("CLUSTER: a", "slurm_load_jobs error: timed out"))
                     .is_err()
             );
-            assert!(states.note(Err("no answer in 60 s".into())).is_err());
+            assert!(
+                states
+                    .note(Err(LaunchError::CommandTimeout(COMMAND_TIMEOUT)))
+                    .is_err()
+            );
         }
         assert_eq!(states.end_of(1), None);
     }

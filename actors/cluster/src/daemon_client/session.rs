@@ -1,22 +1,23 @@
-//! The messages between a run and this host's own daemon while tests run.
+//! The messages between a run and this machine's own daemon while tests run.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
 use flotilla_execution::pool::Permits;
-use flotilla_messages::Fingerprint;
-use flotilla_messages::port::activity::RunProgress;
+use flotilla_messages::port::activity::{RunProgress, Subject};
 use flotilla_messages::port::local::{
     Answer, Exclusion, LONGEST_TEXT, MAX_DURATIONS, PeerView, Question, TestDuration,
 };
 use flotilla_messages::untrusted::untrusted_text;
+use flotilla_messages::{Event, EventKind, Fingerprint, Place, Reporter, RunStats, RunStatus};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::client::{AskError, Client};
+use super::{AskError, Client};
 use crate::proxy::{PeerNames, Target};
 
 /// The time between two looks at the daemon's list of peers.
@@ -39,7 +40,7 @@ pub enum PeerChange {
     Usable(Target),
 }
 
-/// A run's session with this host's own daemon. Dropping all clones of it ends the link and releases the slots that
+/// A run's session with this machine's own daemon. Dropping all clones of it ends the link and releases the slots that
 /// were claimed over it.
 #[derive(Clone, Debug)]
 pub struct DaemonSession {
@@ -49,7 +50,7 @@ pub struct DaemonSession {
 
 #[derive(Debug)]
 enum Request {
-    SendMessage(Question),
+    Inform(Question),
     Durations {
         configuration: String,
         answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>>,
@@ -76,7 +77,8 @@ impl PermitSource {
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
             return Err(AskError::Other);
         };
-        if granted.len() < claimed && !std::mem::replace(&mut self.told, true) {
+        if granted.len() < claimed && !self.told {
+            self.told = true;
             log::warn!(
                 "HEAVY tests and groups take turns with those of another run on this machine"
             );
@@ -113,41 +115,32 @@ impl DaemonSession {
 
     /// Reports the speed of this peer, see [`Question::UpdatePerformance`].
     pub fn update_performance(&self, peer: Fingerprint, permille: u32) {
-        self.request(Request::SendMessage(Question::UpdatePerformance {
-            peer,
-            permille,
-        }));
+        self.inform(Question::UpdatePerformance { peer, permille });
     }
 
     /// Reports that this peer has refused the run for this reason, or else that it has run a test.
     pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
         let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
-        self.request(Request::SendMessage(Question::InformService {
-            peer,
-            refusal,
-        }));
+        self.inform(Question::InformService { peer, refusal });
     }
 
     /// Reports how far the run is.
     pub fn inform_progress(&self, progress: RunProgress) {
-        self.request(Request::SendMessage(Question::InformProgress(progress)));
+        self.inform(Question::InformProgress(progress));
     }
 
     /// Reports that this peer did not answer.
     pub fn unresponsive(&self, peer: Fingerprint, reason: &str) {
         // The daemon rejects longer reasons.
         let reason = reason.chars().take(200).collect();
-        self.request(Request::SendMessage(Question::Unresponsive {
-            peer,
-            reason,
-        }));
+        self.inform(Question::Unresponsive { peer, reason });
     }
 
     /// Returns the durations of tests under `configuration`, as far as runners have reported them. The answer is
     /// dropped if nobody is waiting for it anymore.
     ///
     /// # Errors
-    /// The same as [`Client::durations`].
+    /// [`AskError`].
     pub async fn durations(&self, configuration: &str) -> Result<Vec<TestDuration>, AskError> {
         let (answer, answered) = oneshot::channel();
         self.request(Request::Durations {
@@ -164,10 +157,10 @@ impl DaemonSession {
         for tests in tests.chunks(MAX_DURATIONS) {
             let configuration = configuration.to_owned();
             let tests = tests.to_vec();
-            self.request(Request::SendMessage(Question::InformDurations {
+            self.inform(Question::InformDurations {
                 configuration,
                 tests,
-            }));
+            });
         }
     }
 
@@ -184,6 +177,11 @@ impl DaemonSession {
             told: false,
         }));
         permits
+    }
+
+    /// Sends a question whose answer is of no interest.
+    fn inform(&self, question: Question) {
+        self.request(Request::Inform(question));
     }
 
     fn request(&self, request: Request) {
@@ -205,7 +203,7 @@ impl KnownPeers {
     /// Starts with this list.
     pub fn new(peers: &[PeerView]) -> Self {
         let is_trusted = |peer: &&PeerView| !peer.chain.is_empty() && !peer.barred;
-        let names = PeerNames::of(peers);
+        let names = PeerNames::new(peers);
         let usable = |peer: &PeerView| Some((peer.fingerprint, Target::reported(peer, &names)?));
         let trusted = |peer: &PeerView| {
             let through = peer
@@ -245,9 +243,7 @@ impl KnownPeers {
         lost.chain(new.map(|(_, target)| PeerChange::Usable(target.clone())))
             .collect()
     }
-}
 
-impl KnownPeers {
     /// Returns why a key of this list is no longer trusted. `now` is how the daemon lists it now.
     fn reason(&self, key: &Fingerprint, now: Option<&PeerView>) -> String {
         if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
@@ -303,7 +299,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                     let _ = answer.send(durations);
                     asked
                 }
-                Some(Request::SendMessage(question)) => client.ask(question).await.map(drop),
+                Some(Request::Inform(question)) => client.ask(question).await.map(drop),
             },
             _ = looks.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
                 for change in known.changes(&peers) {
@@ -318,10 +314,81 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
             Ok(()) => {}
             Err(AskError::Refused(reason)) => log::info!("the local peerd refused: {reason}"),
             // Trust stays as it was when the daemon was last asked, as in a run without a daemon.
-            Err(error) => return log::info!("lost the local peerd: {error}"),
+            Err(error) => {
+                log::info!("lost the local peerd: {error}");
+                return;
+            }
         }
     }
     client.close().await;
+}
+
+/// Tells the daemon how far a run is, for its page: once a second, and at the end.
+pub struct ProgressReporter {
+    /// `None` after the run, because the session lasts as long as any of its clones.
+    daemon: Option<DaemonSession>,
+    progress: RunProgress,
+}
+
+impl ProgressReporter {
+    /// Creates the reporter of a run in the tree at `root`.
+    pub fn new(daemon: DaemonSession, root: &Path) -> Self {
+        let subject = Subject::new(&root.to_string_lossy(), "");
+        Self {
+            daemon: Some(daemon),
+            progress: RunProgress {
+                subject,
+                ..RunProgress::default()
+            },
+        }
+    }
+
+    fn send(&mut self, stats: &RunStats, running: usize) {
+        self.progress.total = stats.listing_complete.then_some(stats.listed);
+        self.progress.finished = stats.counts.finished();
+        self.progress.unexpected = stats.counts.unexpected;
+        self.progress.here.running = running.try_into().unwrap_or(u32::MAX);
+        if let Some(daemon) = &self.daemon {
+            daemon.inform_progress(self.progress.clone());
+        }
+    }
+}
+
+impl Reporter for ProgressReporter {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Started { name, .. } => self.progress.subject.suite.clone_from(&name.suite),
+            EventKind::Finished(test) | EventKind::Rerun(test)
+                if test.place == Place::Local && test.output.is_some() =>
+            {
+                self.progress.here.ran += 1;
+                self.progress.here.unexpected += u64::from(!test.as_expected);
+            }
+            EventKind::RunFinished(_) => {
+                self.send(&event.stats, 0);
+                self.daemon = None;
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        if status.elapsed.as_secs() > self.progress.seconds {
+            self.progress.seconds = status.elapsed.as_secs();
+            self.send(
+                &status.stats,
+                status
+                    .running
+                    .iter()
+                    .filter(|test| test.place == Place::Local)
+                    .count(),
+            );
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,10 @@
 //! Single and random histories of peers that come and go.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
-use flotilla_messages::{Fingerprint, PeerPart};
-use flotilla_scheduler::scheduler::Candidates;
 use proptest::prelude::*;
 
-use super::core::*;
-use crate::proxy::{Reach, Target};
+use super::*;
 
 const KEY: Fingerprint = Fingerprint([7; 32]);
 const WAIT: Duration = Duration::from_secs(100);
@@ -80,10 +76,30 @@ impl World {
         self.handle(Input::Over {
             peer: 0,
             key,
-            reason: Some("reset".into()),
-            joined,
-            again,
+            end: reset(joined, again),
         })
+    }
+
+    /// Ends the proxy of the first peer, which has shown its key, with this excuse.
+    fn excused(&mut self, excuse: Option<Excuse>, joined: bool) -> Vec<Effect> {
+        let end = ProxyEnd {
+            excuse,
+            ..reset(joined, joined)
+        };
+        self.handle(Input::Over {
+            peer: 0,
+            key: Some(KEY),
+            end,
+        })
+    }
+}
+
+fn reset(joined: bool, again: bool) -> ProxyEnd {
+    ProxyEnd {
+        reason: Some("reset".into()),
+        joined,
+        again,
+        excuse: None,
     }
 }
 
@@ -145,17 +161,15 @@ fn without_local_jobs_a_peer_that_the_daemon_reported_is_dialled_again() {
 fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     let mut world = World::new(true, Some(KEY));
     for _ in 0..MAX_RESCANS {
-        world.handle(Input::Outdated(0));
         assert!(
             world
-                .over(Some(KEY), false, false)
+                .excused(Some(Excuse::Outdated), false)
                 .contains(&Effect::Rescan(0))
         );
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
-    world.handle(Input::Outdated(0));
     assert!(matches!(
-        world.over(Some(KEY), false, false).last(),
+        world.excused(Some(Excuse::Outdated), false).last(),
         Some(Effect::NoneLeft { .. })
     ));
 }
@@ -244,8 +258,13 @@ fn pauses_grow_until_a_peer_has_stayed() {
         );
     }
     assert_eq!(seen, [500, 1000, 2000, 4000, 8000, 15_000, 15_000]);
-    let brief = STEADY - Duration::from_secs(1);
-    for (stays, pause) in [(brief, 500), (brief, 1000), (brief, 2000), (STEADY, 500)] {
+    let brief = BACKOFF_RESET_AFTER - Duration::from_secs(1);
+    for (stays, pause) in [
+        (brief, 500),
+        (brief, 1000),
+        (brief, 2000),
+        (BACKOFF_RESET_AFTER, 500),
+    ] {
         world.join();
         world.now += stays;
         assert_eq!(pauses(&world.over(Some(KEY), true, true)), [pause]);
@@ -255,21 +274,25 @@ fn pauses_grow_until_a_peer_has_stayed() {
 
 #[test]
 fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
-    for excuse in [None, Some(Input::Worked(0)), Some(Input::Unneeded(0))] {
+    for (works, excuse, expected) in [
+        (false, None, Some(MAX_FRUITLESS_JOINS)),
+        (true, None, None),
+        (false, Some(Excuse::Unneeded), None),
+    ] {
         let mut world = World::new(true, Some(KEY));
         let last = (1..100).find(|_| {
             world.handle(Input::PauseOver(0));
             world.join();
-            if let Some(excuse) = &excuse {
-                world.handle(excuse.clone());
+            if works {
+                world.handle(Input::Worked(0));
             }
-            world.now += STEADY;
+            world.now += BACKOFF_RESET_AFTER;
             matches!(
-                world.over(Some(KEY), true, true)[..],
+                world.excused(excuse, true)[..],
                 [.., Effect::NoneLeft { .. }]
             )
         });
-        assert_eq!(last, excuse.is_none().then_some(MAX_FRUITLESS_JOINS));
+        assert_eq!(last, expected);
     }
 }
 
@@ -337,7 +360,10 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
 fn no_peer_is_given_up_while_the_run_waits_for_another() {
     let mut world = World::new(true, Some(KEY));
     world.handle(Input::Usable(target("eve", 4, Some(key(8)))));
-    world.handle(Input::Answers(1));
+    world.handle(Input::Notice {
+        peer: 1,
+        text: "is draining".into(),
+    });
     world.join();
     assert_eq!(notices(&world.over(Some(KEY), true, true)), [""; 0]);
     world.now += 2 * WAIT;
@@ -352,11 +378,10 @@ fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
     let next_pause = |_| {
         world.handle(Input::PauseOver(0));
         world.join();
-        world.handle(Input::JobDied(0));
-        pauses(&world.over(Some(KEY), true, true)).pop()
+        pauses(&world.excused(Some(Excuse::JobDied), true)).pop()
     };
     let all: Vec<u64> = (0..1000).map_while(next_pause).collect();
-    assert!(all.len() < 1000 && all.starts_with(&[500; MAX_DEAD_JOBS as usize]));
+    assert!(all.len() < 1000 && all.starts_with(&[500; MAX_JOB_CRASHES as usize]));
 }
 
 #[test]
@@ -477,9 +502,10 @@ fn a_peer_that_comes_back_or_later_joins_and_one_that_moves_is_found_again() {
     world.handle(Input::Over {
         peer: 0,
         key: Some(KEY),
-        reason: None,
-        joined: true,
-        again: false,
+        end: ProxyEnd {
+            reason: None,
+            ..reset(true, false)
+        },
     });
     assert_eq!(world.handle(Input::Usable(bob(5))), []);
 }
@@ -678,9 +704,10 @@ impl Model {
                 self.handle(Input::Over {
                     peer,
                     key,
-                    reason,
-                    joined,
-                    again,
+                    end: ProxyEnd {
+                        reason,
+                        ..reset(joined, again)
+                    },
                 });
                 assert!(
                     comes_back || !has_proxy || self.peers[&peer] == Is::Gone,

@@ -12,7 +12,7 @@ use flotilla_net::link::End;
 use flotilla_scheduler::fake;
 use proptest::prelude::*;
 
-use super::core::{Effect, Input, PeerLimits, ProxyCore};
+use super::{Effect, Excuse, Input, PeerLimits, ProxyCore, ProxyEnd};
 
 const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits {
@@ -90,7 +90,7 @@ impl Bench {
             each(self, second);
             matches!(
                 self.take(Input::Tick),
-                [.., Effect::Over { again: false, .. }]
+                [.., Effect::Over(ProxyEnd { again: false, .. })]
             )
         })
     }
@@ -116,7 +116,7 @@ impl Bench {
 
     fn reason(&self) -> Option<&str> {
         self.done.iter().find_map(|effect| match effect {
-            Effect::Over { reason, .. } => reason.as_deref(),
+            Effect::Over(ProxyEnd { reason, .. }) => reason.as_deref(),
             _ => None,
         })
     }
@@ -132,10 +132,36 @@ fn only_a_peer_that_waited_in_vain_for_its_first_lease_was_unneeded() {
         }
         let last = bench.take(Input::Ended(End::ByeByPeer("idle".into())));
         assert_eq!(
-            matches!(last, [.., Effect::Unneeded, Effect::Over { .. }]),
+            matches!(
+                last,
+                [
+                    ..,
+                    Effect::Over(ProxyEnd {
+                        excuse: Some(Excuse::Unneeded),
+                        ..
+                    })
+                ]
+            ),
             expected
         );
     }
+}
+
+#[test]
+fn a_dead_job_and_a_changed_file_are_not_held_against_the_peer() {
+    let excuse = |input| match Bench::serving().take(input) {
+        [.., Effect::Over(end)] => end.excuse,
+        other => panic!("{other:?}"),
+    };
+    let died = WorkMessage::JobDied {
+        reason: "killed".into(),
+    };
+    assert_eq!(excuse(Input::Said(died)), Some(Excuse::JobDied));
+    assert_eq!(
+        excuse(Input::Outdated("a.js".into())),
+        Some(Excuse::Outdated)
+    );
+    assert_eq!(excuse(Input::Trouble("no memory".into())), None);
 }
 
 #[test]
@@ -392,11 +418,11 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
         match bench.take(input) {
             [
                 ..,
-                Effect::Over {
+                Effect::Over(ProxyEnd {
                     joined: true,
                     again,
                     ..
-                },
+                }),
             ] => *again,
             other => panic!("{other:?}"),
         }
@@ -422,11 +448,11 @@ fn neither_bye_nor_silence_is_a_death() {
     let death = |input| match Bench::serving().take(input) {
         [
             Effect::News(ExecutorEventKind::Died { death, .. }),
-            Effect::Over { again: true, .. },
+            Effect::Over(ProxyEnd { again: true, .. }),
         ] => Some(*death),
         [
             Effect::News(ExecutorEventKind::Lost { .. }),
-            Effect::Over { again: true, .. },
+            Effect::Over(ProxyEnd { again: true, .. }),
         ] => None,
         other => panic!("{other:?}"),
     };
@@ -610,7 +636,7 @@ proptest! {
         if !lost {
             prop_assert_eq!(once, leased);
         }
-        let overs = bench.done.iter().filter(|effect| matches!(effect, Effect::Over { .. })).count();
+        let overs = bench.done.iter().filter(|effect| matches!(effect, Effect::Over(ProxyEnd { .. }))).count();
         prop_assert_eq!(overs, 1);
     }
 }

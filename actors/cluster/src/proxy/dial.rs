@@ -1,0 +1,124 @@
+//! Dials the Work ports of peers: for a run, or only to see whether they answer.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use actix::{Actor, Addr, Context, Handler, Recipient};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
+use flotilla_messages::wire::Hello;
+use flotilla_net::link::{
+    Admission, Close, End, Link, LinkEvent, LinkNews, Settings, Tls, TlsError,
+};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_net::trust::identity::Identity;
+use tokio::sync::oneshot;
+
+/// What all links of a run share. So do its clones.
+#[derive(Clone)]
+pub struct PortDialler {
+    /// The identity of this client.
+    pub identity: Arc<Identity>,
+    /// The keys that are accepted from a peer whose key is not known in advance.
+    pub trusted: TrustedKeys,
+    /// The settings of the links.
+    pub settings: Rc<Settings>,
+}
+
+impl PortDialler {
+    /// Starts a link with this number. With `key`, only a peer with that key is accepted.
+    pub(super) fn dial(
+        &self,
+        number: u64,
+        address: SocketAddr,
+        key: Option<Fingerprint>,
+        owner: Recipient<LinkNews<WorkMessage>>,
+    ) -> Result<Addr<Link<WorkMessage>>, TlsError> {
+        let keys = key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
+        let tls = Tls::new(self.identity.signing_key(), Admission::TrustedKeys(keys))?;
+        Ok(Link::dial(
+            number,
+            address,
+            key,
+            &tls,
+            Rc::clone(&self.settings),
+            owner,
+        ))
+    }
+}
+
+/// Why a Work port does not answer a check.
+#[derive(Debug, thiserror::Error)]
+pub enum CheckError {
+    /// This machine's key cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The link did not come up.
+    #[error(transparent)]
+    Link(#[from] End),
+    /// The link's actor has died.
+    #[error(transparent)]
+    Stopped(#[from] oneshot::error::RecvError),
+}
+
+/// Dials a port at which one of `keys` must answer. Returns what the peer says of itself.
+///
+/// # Errors
+/// [`CheckError`]
+pub async fn check_port(
+    address: SocketAddr,
+    identity: &Identity,
+    keys: Vec<Fingerprint>,
+) -> Result<String, CheckError> {
+    let admission = Admission::TrustedKeys(keys.into_iter().collect());
+    let tls = Tls::new(identity.signing_key(), admission)?;
+    let settings = Rc::new(Settings {
+        level: log::Level::Debug,
+        ..Settings::new(Hello::of_this_build(0))
+    });
+    let (answer, answered) = oneshot::channel();
+    Link::dial(
+        0,
+        address,
+        None,
+        &tls,
+        Rc::clone(&settings),
+        PortCheck(Some(answer)).start().recipient(),
+    );
+    let result = answered.await?;
+    settings.open.drained().await;
+    Ok(result?)
+}
+
+struct PortCheck(Option<oneshot::Sender<Result<String, End>>>);
+
+impl Actor for PortCheck {
+    type Context = Context<Self>;
+}
+
+impl Handler<LinkNews<WorkMessage>> for PortCheck {
+    type Result = ();
+
+    fn handle(&mut self, news: LinkNews<WorkMessage>, _: &mut Self::Context) {
+        let result = match news.what {
+            LinkEvent::Up(up) => {
+                up.link.do_send(Close {
+                    reason: "it was only a check".into(),
+                });
+                let Hello { os, arch, jobs, .. } = up.hello;
+                let plural = if jobs == 1 { "" } else { "s" };
+                Ok(format!(
+                    "{}; {jobs} job{plural}",
+                    untrusted_text(format!("{arch}-{os}"), NAME)
+                ))
+            }
+            LinkEvent::Ended(end) => Err(end),
+            _ => return,
+        };
+        if let Some(answer) = self.0.take() {
+            let _ = answer.send(result);
+        }
+    }
+}
