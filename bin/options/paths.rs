@@ -103,7 +103,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_path_comes_back(bytes: Vec<u8>) {
-            let all = vec![PathBuf::from(OsString::from_vec(bytes))];
+            let all = vec![PathBuf::from(flotilla_os::os_string(bytes))];
             proptest::prop_assert_eq!(Vec::from_texts(all.texts()), Some(all));
         }
 

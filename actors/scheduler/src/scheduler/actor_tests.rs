@@ -8,7 +8,7 @@ use std::rc::Rc;
 use flotilla_execution::executor::{ExecutorEventKind, Judged, Lease, LeaseResult};
 use flotilla_execution::pool::{LocalPool, Setup};
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, Summary, TestReport};
-use flotilla_os::process::{Launcher, RunId};
+use flotilla_os::process::Launcher;
 use flotilla_runtime::DeathWatch;
 use tokio::sync::mpsc;
 
