@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::is_damage;
 use rayon::prelude::*;
 
 use super::ledger::Unit;
 use super::packed::{self, BlobList};
-use crate::damage::{digest_of, is_damage};
+use crate::digest_of;
 use crate::disk::{DiskError, create_directory, remove_file};
 
 /// The directory of packs.

@@ -37,6 +37,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::{Digest, Hasher, Pack, PackError, PackPart, Packer, Unpacked};
+use flotilla_os::is_damage;
 use flotilla_os::unix_nanos;
 use rayon::prelude::*;
 
@@ -44,7 +45,7 @@ use self::files::{Incoming, Indexed, PACKS, index, is_intact, pack_names, packs,
 pub use self::ledger::PinId;
 use self::ledger::{BlobLedger, BlobPlace, Pinned, Unit, day, plan_compaction};
 pub use self::packed::Body;
-use crate::damage::{Findings, is_damage};
+use crate::Findings;
 use crate::disk::{DirectoryLock, DiskError, create_directory, remove_file};
 
 /// Why a blob cannot be stored or read. The store stays as it was, and never holds a blob that does not match its

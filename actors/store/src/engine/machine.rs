@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flotilla_messages::packet::{Native, Version};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 
-use super::elf;
-use super::search::Search;
+use super::loader::{Search, read_elf};
 
 /// The libraries whose versions engines from other machines may require.
 const LIBRARIES: [&str; 4] = ["libc.so.6", "libm.so.6", "libstdc++.so.6", "libgcc_s.so.1"];
@@ -25,7 +24,7 @@ impl Machine {
     pub fn detect() -> Self {
         let own = std::env::current_exe()
             .ok()
-            .and_then(|path| elf::read(&path).ok().flatten());
+            .and_then(|path| read_elf(&path).ok().flatten());
         let search = Search::new(Vec::new());
         let defined = |name: &str| {
             Some((

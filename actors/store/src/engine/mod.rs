@@ -6,9 +6,8 @@
 //! versions that are required. The peer compares these with what its libraries define. The probe run finds what this
 //! misses, such as a library that the peer lacks, or another loader.
 
-mod elf;
+mod loader;
 mod machine;
-mod search;
 #[cfg(test)]
 mod tests;
 
@@ -17,11 +16,10 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::Version;
 
-pub use self::elf::ElfError;
-use self::elf::Object;
+pub use self::loader::ElfError;
+use self::loader::{Library, Object, Search, read_elf};
 pub use self::machine::Machine;
 use self::machine::numbered;
-use self::search::{Library, Search};
 
 /// Name prefixes of the parts of the C library. They belong to its loader and cannot be sent without it.
 const C_LIBRARY: [&str; 9] = [
@@ -82,7 +80,7 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
     let mut sent = BTreeSet::new();
     let mut open = Vec::new();
     for engine in engines {
-        match elf::read(engine)? {
+        match read_elf(engine)? {
             // A program that is started through a link finds libraries next to itself, not next to the link.
             Some(object) => {
                 found.foreign_arch = found
@@ -111,7 +109,7 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
             let Some(library) = search.find(name, &path, &object, &inherited) else {
                 continue;
             };
-            if search::is_in_system_dir(&library.path) {
+            if loader::is_in_system_dir(&library.path) {
                 continue;
             }
             if C_LIBRARY.iter().any(|part| name.starts_with(part)) {
@@ -153,7 +151,7 @@ fn is_in(library: &Path, dirs: &BTreeSet<PathBuf>) -> bool {
 }
 
 fn passed_on(inherited: &[PathBuf], path: &Path, object: &Object) -> Vec<PathBuf> {
-    let mut given = search::passed_on_dirs(path, object);
+    let mut given = loader::passed_on_dirs(path, object);
     given.extend_from_slice(inherited);
     given
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use flotilla_messages::for_tests::skipped;
 use flotilla_messages::packet::{Native, Version};
 
-use super::elf;
+use super::loader::read_elf;
 use super::machine::numbered;
 use super::{Machine, Survey, survey};
 
@@ -250,7 +250,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
 #[test]
 fn only_the_highest_version_of_a_family_is_required() {
     let own = std::env::current_exe().unwrap();
-    let all = elf::read(&own).unwrap().unwrap().versions;
+    let all = read_elf(&own).unwrap().unwrap().versions;
     let found = survey(&[own], &[]).unwrap().versions;
     let of_libc = |versions: &[Version]| {
         versions

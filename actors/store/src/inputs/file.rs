@@ -7,7 +7,7 @@ use std::path::Path;
 use flotilla_messages::inputs::{Digest, Hasher};
 use flotilla_os::files::{Directory, FileStamp, open_unfollowed};
 
-use super::error::ScanError;
+use super::ScanError;
 
 /// The number of attempts to read a file that changes while it is read.
 const ATTEMPTS: usize = 3;

@@ -1,38 +1,311 @@
 //! The client's side of inputs: from files on disk to a Merkle tree, and from the blobs that a peer lacks to packs.
 //!
-//! Everything here blocks, on the disk and on all cores, and must not be called on the thread of an arbiter.
+//! [`scan`] reads a [`Selection`] into a [`Tree`], on all cores, and skips the large files that a [`StatCache`] knows.
+//! [`Packs`] then yields the blobs that a peer requests. A [`WatchedFile`] tells whether a file still has the content that
+//! the run began with.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `scan` | [`scan()`]: the files of a [`Selection`] as a [`Tree`] |
-//! | `walk` | lists directories and reads their files, on all cores |
-//! | `file` | the digest of one file, and whether the file changed meanwhile |
-//! | `link` | the target that a symbolic link has in the tree |
-//! | `tree` | [`Tree`], and how its directories are made from places |
-//! | `unsent` | [`UnsentInputs`]: what was left out, and the tests that need it |
-//! | `stat_cache` | [`StatCache`]: digests of files that have not changed since they were read |
-//! | `packs` | [`Packs`]: the blobs that a peer lacks, pack by pack |
-//! | `watched` | [`WatchedFile`]: whether a file still has the content that a run began with |
-//! | `error` | [`ScanError`], [`SendError`] |
+//! Everything here blocks, on the disk and on all cores, and must not be called on the thread of an arbiter.
 
-mod error;
 mod file;
-mod link;
 mod packs;
-mod scan;
 mod stat_cache;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod unsent;
 mod walk;
 mod watched;
 
-pub use error::{ScanError, SendError};
-pub use packs::Packs;
-pub use scan::{Placed, Selection, scan};
-pub use stat_cache::{SaveError, StatCache};
-pub use tree::{Counts, Source, Tree};
-pub use unsent::UnsentInputs;
-pub use walk::LEFT_OUT;
-pub use watched::{ScannedFile, WatchedFile};
+use std::collections::{BTreeMap, HashMap};
+use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
+
+use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
+use flotilla_os::ReadRoot;
+use flotilla_os::files::FileStamp;
+
+pub use self::packs::Packs;
+pub use self::stat_cache::{SaveError, StatCache};
+use self::stat_cache::{StatRecord, today};
+use self::tree::Builder;
+pub use self::tree::{Counts, Source, Tree, UnsentInputs};
+pub use self::walk::LEFT_OUT;
+use self::walk::{Base, FoundFile, Start, walk};
+pub use self::watched::{ScannedFile, WatchedFile};
+
+/// The files and directories to send.
+#[derive(Clone, Debug, Default)]
+pub struct Selection {
+    /// The root of the tests. Places in the tree are relative to it. If it is confined, nothing is sent that it does not
+    /// allow, whichever links a test makes meanwhile.
+    pub root: ReadRoot,
+    /// Files and directories below the root, relative to it. An empty path selects everything. A file may be selected
+    /// several times.
+    pub chosen: Vec<PathBuf>,
+    /// Further files and directories, from anywhere.
+    pub placed: Vec<Placed>,
+    /// Files with credentials, and the files and directories that the run writes. They are left out under any of their names.
+    pub withheld: Vec<PathBuf>,
+}
+
+/// A file or directory that gets a place in the tree, such as the engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Placed {
+    /// The path on disk. A link is followed.
+    pub source: PathBuf,
+    /// The place in the tree, relative to the root.
+    pub place: PathBuf,
+}
+
+/// Makes the tree of a selection. Large files that the cache knows to be unchanged are not read. Other large ones are
+/// added to the cache, which the caller has to [save](StatCache::save).
+///
+/// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode. Symbolic links
+/// are not followed, and [`LEFT_OUT`] is skipped. Blocks, and uses all cores.
+///
+/// # Errors
+/// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
+pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
+    let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&*selection.root))?;
+    let base = Base {
+        root: root.clone(),
+        place: PathBuf::new(),
+        is_placed: false,
+    };
+    let mut starts = Vec::new();
+    for place in outermost(&selection.chosen)? {
+        starts.push(Start {
+            path: root.join(&place),
+            place,
+            base: base.clone(),
+        });
+    }
+    let mut unsent = UnsentInputs::default();
+    for Placed { source, place } in &selection.placed {
+        let place = confined(place)?;
+        let path = fs::canonicalize(source).map_err(ScanError::io(source))?;
+        let base = Base {
+            root: path.clone(),
+            place: place.clone(),
+            is_placed: true,
+        };
+        unsent.placed.push(place.clone());
+        starts.push(Start { path, place, base });
+    }
+    let withheld = selection
+        .withheld
+        .iter()
+        .flat_map(fs::metadata)
+        .map(|meta| FileStamp::from(&meta))
+        .collect();
+
+    let mut leaves = Vec::new();
+    let mut found = Vec::new();
+    let mut links = Vec::new();
+    for directory in walk(&selection.root, &starts, cache, withheld)? {
+        leaves.push((directory.place, directory.leaves));
+        found.push(directory.files);
+        links.extend(directory.links);
+        unsent.reasons.extend(directory.unsent);
+    }
+    let all = || found.iter().flatten();
+    let day = today();
+    let cacheable = all()
+        .filter(|found| found.is_cacheable)
+        .map(|FoundFile { file, .. }| StatRecord {
+            stat: file.stat,
+            digest: file.digest,
+            day,
+        });
+    cache.absorb(cacheable.collect());
+
+    let directories = || {
+        let mut builder = Builder::default();
+        for (place, leaves) in leaves {
+            builder.insert(&place, leaves)?;
+        }
+        builder.finish()
+    };
+    // Both halves sort all files, and the first peer waits for them.
+    let ((files, counts), directories) = rayon::join(|| sources(all()), directories);
+    let (root, directories) = directories?;
+    let mut scanned: Vec<_> = found
+        .into_iter()
+        .flatten()
+        .map(|found| found.file)
+        .collect();
+    scanned.extend(linked(links, &scanned));
+    Ok(Tree {
+        on_disk: selection.root.clone(),
+        root,
+        directories,
+        files,
+        counts,
+        unsent,
+        scanned,
+    })
+}
+
+/// Returns the first file of each blob, and the counts of all files.
+fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, Source>, Counts) {
+    let mut numbered = Vec::new();
+    let mut counts = Counts::default();
+    for found in found {
+        counts.files += 1;
+        counts.bytes += found.file.stat.size;
+        counts.read += u64::from(found.read);
+        // A tree may not have more files than fit into a u32.
+        numbered.push((
+            found.file.digest,
+            u32::try_from(counts.files).unwrap_or(u32::MAX),
+            found,
+        ));
+    }
+    // Far quicker than to insert them into the map one by one.
+    numbered.sort_unstable_by_key(|(digest, order, _)| (*digest, *order));
+    numbered.dedup_by_key(|(digest, ..)| *digest);
+    let source = |(digest, order, FoundFile { file, content, .. }): (_, _, &FoundFile)| {
+        (
+            digest,
+            Source {
+                path: file.path.clone(),
+                size: file.stat.size,
+                order,
+                content: content.clone(),
+            },
+        )
+    };
+    (numbered.into_iter().map(source).collect(), counts)
+}
+
+/// Returns the links that lead to one of these files, each with the content of that file.
+fn linked(links: Vec<PathBuf>, files: &[ScannedFile]) -> Vec<ScannedFile> {
+    if links.is_empty() {
+        return Vec::new();
+    }
+    let by_inode: HashMap<_, _> = files
+        .iter()
+        .map(|file| ((file.stat.device, file.stat.inode), file))
+        .collect();
+    let follow = |path: PathBuf| {
+        let FileStamp { device, inode, .. } = FileStamp::from(&fs::metadata(&path).ok()?);
+        Some(ScannedFile {
+            path,
+            ..**by_inode.get(&(device, inode))?
+        })
+    };
+    links.into_iter().filter_map(follow).collect()
+}
+
+/// Returns the paths that are not inside any of the others.
+fn outermost(chosen: &[PathBuf]) -> Result<Vec<PathBuf>, ScanError> {
+    let mut chosen = chosen
+        .iter()
+        .map(|path| confined(path))
+        .collect::<Result<Vec<_>, _>>()?;
+    // Paths are sorted by components, so everything in a directory comes right after it.
+    chosen.sort();
+    chosen.dedup_by(|path, before| path.starts_with(&*before));
+    Ok(chosen)
+}
+
+/// Returns the path without `.`; an error if it contains `..` or is absolute.
+fn confined(path: &Path) -> Result<PathBuf, ScanError> {
+    let part = |component| match component {
+        Component::Normal(name) => Some(Ok(name)),
+        Component::CurDir => None,
+        _ => Some(Err(ScanError::Outside(path.to_owned()))),
+    };
+    path.components().filter_map(part).collect()
+}
+
+/// Why a selection cannot be made into a tree.
+#[derive(Debug, thiserror::Error)]
+pub enum ScanError {
+    /// A file or directory cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// A path of the selection is absolute, contains `..`, or is empty where a name is needed.
+    #[error("cannot send {}: not a path below the root", .0.display())]
+    Outside(PathBuf),
+    /// A link that another machine cannot follow.
+    #[error("cannot send {}: it links to {}, which is outside {}", path.display(), target.display(), root.display())]
+    Leaves {
+        /// The link.
+        path: PathBuf,
+        /// The link's target.
+        target: PathBuf,
+        /// The directory that must contain the target.
+        root: PathBuf,
+    },
+    /// A pipe, a socket or a device.
+    #[error("cannot send {}: not a file, a directory or a link", .0.display())]
+    Special(PathBuf),
+    /// The file is being written, for example by a build that is still in progress.
+    #[error("cannot send {}: it changed while it was being read", .0.display())]
+    Changes(PathBuf),
+    /// Two different entries have the same place.
+    #[error("cannot send {}: another input has the same path", .0.display())]
+    Conflict(PathBuf),
+    /// A name that a tree cannot contain.
+    #[error("cannot send {}: {source}", path.display())]
+    Name {
+        /// The path with the name.
+        path: PathBuf,
+        /// What is wrong with the name.
+        source: NameError,
+    },
+    /// A directory that a tree cannot contain.
+    #[error("cannot send {}: {source}", path.display())]
+    Directory {
+        /// The directory's place in the tree.
+        path: PathBuf,
+        /// What is wrong with the directory.
+        source: DirectoryError,
+    },
+}
+
+impl ScanError {
+    /// Converts an error of the system; for `map_err`.
+    fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |source| Self::Io { path, source }
+    }
+}
+
+/// Why a blob cannot be sent. The tree no longer matches the disk and must be scanned again.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    /// The file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The file's content is not what was scanned.
+    #[error("cannot send {}: it has changed since the run began", .0.display())]
+    Changed(PathBuf),
+    /// The peer requests a blob that it was not offered.
+    #[error("cannot send blob {0}: it is not in the tree")]
+    NotInTree(Digest),
+    /// A pack cannot be made.
+    #[error("cannot send: {0}")]
+    Pack(#[from] PackError),
+}
+
+impl SendError {
+    /// Converts an error of reading a file. If the file ends too early, it has changed.
+    fn reading(path: &Path, source: io::Error) -> Self {
+        let path = path.to_owned();
+        match source.kind() {
+            io::ErrorKind::UnexpectedEof => Self::Changed(path),
+            _ => Self::Io { path, source },
+        }
+    }
+}

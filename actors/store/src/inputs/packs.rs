@@ -8,7 +8,7 @@ use std::vec;
 use flotilla_messages::inputs::{Digest, Effort, Hasher, Pack, PackPart, Packer};
 use flotilla_os::files::open_unfollowed;
 
-use super::error::SendError;
+use super::SendError;
 use super::tree::{Source, Tree};
 
 /// An iterator over packs that contain all requested blobs, each once. Each step reads files and compresses up to 1

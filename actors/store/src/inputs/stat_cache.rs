@@ -13,10 +13,10 @@ use flotilla_os::unix_nanos;
 
 const MAGIC: Magic = *b"FLSTAT\0\x01";
 /// The size in bytes from which a file gets an entry. Ten thousand tests are read in a tenth of a second.
-const LARGE: u64 = 1 << 20;
+const MIN_FILE_SIZE: u64 = 1 << 20;
 /// The number of days after which unused entries are dropped.
 const KEPT_DAYS: u32 = 30;
-const RECORD: usize = 5 * 8 + 4 + 4 + Digest::SIZE;
+const RECORD_SIZE: usize = 5 * 8 + 4 + 4 + Digest::SIZE;
 
 /// A cache of the digests of files.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl StatCache {
         let path = path.into();
         let records = match sealed::read(&path, &MAGIC) {
             Some(body) => body
-                .as_chunks::<RECORD>()
+                .as_chunks::<RECORD_SIZE>()
                 .0
                 .iter()
                 .filter_map(|bytes| read(bytes))
@@ -72,8 +72,8 @@ impl StatCache {
         if !self.changed {
             return Ok(());
         }
-        let body: Vec<_> = self.records.iter().map(write).collect();
-        sealed::write(&self.path, &MAGIC, body.as_flattened()).map_err(|source| SaveError {
+        let body: Vec<_> = self.records.iter().flat_map(write).collect();
+        sealed::write(&self.path, &MAGIC, &body).map_err(|source| SaveError {
             path: self.path.clone(),
             source,
         })?;
@@ -129,7 +129,7 @@ impl StatRecord {
 /// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
 /// reading it began.
 pub(super) fn may_keep(path: &Path, stat: &FileStamp, began: i64) -> bool {
-    stat.size >= LARGE
+    stat.size >= MIN_FILE_SIZE
         && FileSystem::at(path).is_some_and(|system| system.shows_changes(stat, began))
 }
 
@@ -138,7 +138,7 @@ pub(super) fn today() -> u32 {
     (unix_nanos() / 86_400_000_000_000) as u32
 }
 
-fn write(record: &StatRecord) -> [u8; RECORD] {
+fn write(record: &StatRecord) -> Vec<u8> {
     let FileStamp {
         device,
         inode,
@@ -147,7 +147,6 @@ fn write(record: &StatRecord) -> [u8; RECORD] {
         changed,
         mode,
     } = record.stat;
-    let mut bytes = [0; RECORD];
     let numbers = [
         device,
         inode,
@@ -156,18 +155,13 @@ fn write(record: &StatRecord) -> [u8; RECORD] {
         changed.cast_unsigned(),
     ];
     let numbers = numbers.map(u64::to_be_bytes);
-    let mut rest = &mut bytes[..];
-    for part in [
+    [
         numbers.as_flattened(),
         &mode.to_be_bytes(),
         &record.day.to_be_bytes(),
         &record.digest.0,
-    ] {
-        let (start, after) = rest.split_at_mut(part.len());
-        start.copy_from_slice(part);
-        rest = after;
-    }
-    bytes
+    ]
+    .concat()
 }
 
 fn read(mut bytes: &[u8]) -> Option<StatRecord> {

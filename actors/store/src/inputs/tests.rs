@@ -300,11 +300,11 @@ fn a_small_file_is_read_whatever_the_cache_says() {
     assert_eq!((first.counts.read, cache.len()), (1, 0));
 
     let stat =
-        flotilla_os::files::FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
-    cache.absorb(vec![stat_cache::StatRecord {
+        FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
+    cache.absorb(vec![StatRecord {
         stat,
         digest: Digest::of(b"stale"),
-        day: stat_cache::today(),
+        day: today(),
     }]);
     assert_eq!(scan(&selection, &mut cache).unwrap().root, first.root);
 }
@@ -312,7 +312,7 @@ fn a_small_file_is_read_whatever_the_cache_says() {
 #[test]
 fn a_large_old_file_is_read_once_where_times_are_reliable() {
     let source = which::which("bash").unwrap_or_default();
-    let stat = fs::metadata(&source).map(|meta| flotilla_os::files::FileStamp::from(&meta));
+    let stat = fs::metadata(&source).map(|meta| FileStamp::from(&meta));
     if !stat.is_ok_and(|stat| stat_cache::may_keep(&source, &stat, flotilla_os::unix_nanos())) {
         return flotilla_messages::for_tests::skipped(
             "a large bash on a file system with reliable times",

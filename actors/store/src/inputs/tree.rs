@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use bytes::Bytes;
+use flotilla_messages::TestCase;
+use flotilla_messages::case::named_files;
 use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Name};
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_os::{ReadRoot, os_string};
 
-use super::error::ScanError;
-use super::unsent::UnsentInputs;
+use super::ScanError;
 use super::watched::ScannedFile;
 
 /// The files of a run as a Merkle tree.
@@ -39,23 +40,20 @@ impl Tree {
         let mut seen = BTreeSet::from([self.root]);
         while !level.is_empty() {
             let mut below = Vec::new();
-            for directory in level
+            let directories = level
                 .iter()
-                .filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok())
-            {
-                below.extend(
-                    directory
-                        .entries()
-                        .iter()
-                        .filter_map(|entry| match entry.node {
-                            EntryKind::Directory { digest } => {
-                                seen.insert(digest).then_some(digest)
-                            }
-                            _ => None,
-                        }),
-                );
+                .filter_map(|digest| Directory::decode(self.directories.get(digest)?).ok());
+            for directory in directories {
+                for entry in directory.entries() {
+                    if let EntryKind::Directory { digest } = entry.node
+                        && seen.insert(digest)
+                    {
+                        below.push(digest);
+                    }
+                }
             }
-            batches.push(std::mem::replace(&mut level, below));
+            batches.push(level);
+            level = below;
         }
         let small = self
             .files
@@ -127,6 +125,7 @@ impl Builder {
                 Growing::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
             }
         }
+        // The usual case, and far quicker than one insertion after the other.
         if at.0.is_empty() {
             at.0 = leaves
                 .into_iter()
@@ -200,4 +199,43 @@ fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
         _ => Some(Err(ScanError::Outside(place.to_owned()))),
     };
     place.components().filter_map(name).collect()
+}
+
+/// What was left out of a tree. The tests that name it are not sent either.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnsentInputs {
+    /// The reason for each place.
+    pub(super) reasons: BTreeMap<PathBuf, String>,
+    /// The places of inputs from elsewhere. They are in the tree even if the way to them is a link here.
+    pub(super) placed: Vec<PathBuf>,
+}
+
+impl UnsentInputs {
+    /// Returns why this test cannot run on a peer. Only the files that its case names are known.
+    pub fn bars(&self, case: &TestCase) -> Option<&str> {
+        if self.reasons.is_empty() {
+            return None;
+        }
+        named_files(case).find_map(|file| self.reason(Path::new(file)))
+    }
+
+    /// Returns why this place, or a link on the way to it, was left out.
+    pub(super) fn reason(&self, place: &Path) -> Option<&str> {
+        let reason = place
+            .ancestors()
+            .find_map(|above| self.reasons.get(above))?;
+        (!self.placed.iter().any(|placed| place.starts_with(placed))).then_some(reason)
+    }
+
+    /// Returns one line for the user, if anything was left out.
+    pub fn notice(&self) -> Option<String> {
+        let mut reasons = self.reasons.keys().filter_map(|place| self.reason(place));
+        let first = reasons.next()?;
+        Some(match reasons.count() {
+            0 => format!("{first}; peers get no test that names it"),
+            more => format!(
+                "{first}; peers get no test that names it, and the same holds for {more} more of the inputs"
+            ),
+        })
+    }
 }

@@ -3,21 +3,20 @@
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, FileType};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
-use flotilla_messages::inputs::{EntryKind, FileMode, Name};
+use flotilla_messages::inputs::{EntryKind, FileMode, Name, Target};
 use flotilla_os::files::{Directory, FileStamp};
 use flotilla_os::{ReadRoot, unix_nanos};
 use rayon::Scope;
 
-use super::error::ScanError;
+use super::ScanError;
 use super::file::{self, BUFFER, Content, Location};
-use super::link;
 use super::stat_cache::{StatCache, may_keep};
 use super::watched::ScannedFile;
 
@@ -28,7 +27,7 @@ pub const LEFT_OUT: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotill
 /// a suite that a peer sees for the first time.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
 /// The number of entries of one directory that a thread reads at a time.
-const AT_A_TIME: usize = 256;
+const ENTRIES_PER_TASK: usize = 256;
 /// The size in bytes of the blocks of memory that files are read into, and that kept ones stay in.
 const BLOCK: usize = 4 << 20;
 
@@ -128,7 +127,10 @@ impl Walk<'_> {
             fs::symlink_metadata(path),
             place.parent().zip(place.file_name()),
         ) {
-            (Ok(meta), _) if meta.is_dir() => return self.directory(path, place, base, scope),
+            (Ok(meta), _) if meta.is_dir() => {
+                self.directory(path, place, base, scope);
+                return;
+            }
             (Ok(meta), Some((parent, name))) => {
                 let mut found = FoundDirectory {
                     place: parent.into(),
@@ -155,17 +157,18 @@ impl Walk<'_> {
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(self.root, path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => {
-                return self.keep(
+                self.keep(
                     (place.into(), PathBuf::new()),
                     Err(ScanError::io(path)(error)),
                 );
+                return;
             }
         };
         if others.is_empty() {
             self.keep((place.into(), PathBuf::new()), Ok(empty()));
         }
         while !others.is_empty() {
-            let some = others.split_off(others.len().saturating_sub(AT_A_TIME));
+            let some = others.split_off(others.len().saturating_sub(ENTRIES_PER_TASK));
             let position = (
                 place.to_owned(),
                 some.first()
@@ -285,7 +288,7 @@ impl Walk<'_> {
             })
         } else if kind.is_symlink() {
             let place = place();
-            let target = link::target(
+            let target = link_target(
                 &base.root,
                 place.strip_prefix(&base.place).unwrap_or(&place),
                 path,
@@ -317,6 +320,8 @@ impl Walk<'_> {
     fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
         let began = unix_nanos();
         let path = location.path.to_owned();
+        // A small file is read straight into a large block, and if its content is kept, it stays there: the block is split, and
+        // the next file is read into the rest. That saves an allocation and a copy for each of many thousands of files.
         let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
         let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
@@ -352,7 +357,7 @@ impl Walk<'_> {
         })
     }
 
-    /// Returns what the cache knows of a file.
+    /// Returns what the cache knows of a file. An error is left for the attempt to read the file, which meets it again.
     fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
         let stat = location
             .stat()
@@ -378,4 +383,64 @@ fn list(root: &ReadRoot, path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     }
     entries.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
     Ok(entries)
+}
+
+/// Returns the target of the link at `path`, which has the place `place` below `root`. `root` must not contain links.
+///
+/// A target that stays inside the root by its text is kept unchanged, even if nothing exists there. Any other target,
+/// such as an absolute one, is accepted if it leads to something inside, and becomes the shortest relative path.
+fn link_target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanError> {
+    let text = fs::read_link(path).map_err(ScanError::io(path))?;
+    let depth = place.components().count().saturating_sub(1);
+    if let Ok(target) = Target::new(text.as_os_str().as_encoded_bytes())
+        && target.climbs() <= depth
+    {
+        return Ok(target);
+    }
+    let inside = fs::canonicalize(path).ok().and_then(|real| {
+        let inside = relative(
+            place.parent().unwrap_or(Path::new("")),
+            real.strip_prefix(root).ok()?,
+        );
+        Target::new(&inside).ok()
+    });
+    inside.ok_or_else(|| ScanError::Leaves {
+        path: path.to_owned(),
+        target: text,
+        root: root.to_owned(),
+    })
+}
+
+/// Returns the path from the directory `from` to `to`. Both are below the same root.
+fn relative(from: &Path, to: &Path) -> Vec<u8> {
+    let shared = from
+        .components()
+        .zip(to.components())
+        .take_while(|(a, b)| a == b)
+        .count();
+    let up = from.components().skip(shared).map(|_| OsStr::new(".."));
+    let down = to.components().skip(shared).map(Component::as_os_str);
+    let path = up.chain(down).collect::<Vec<_>>().join(OsStr::new("/"));
+    if path.is_empty() {
+        b".".to_vec()
+    } else {
+        path.into_encoded_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shortest_way_is_found() {
+        let way = |from: &str, to: &str| {
+            String::from_utf8(relative(Path::new(from), Path::new(to))).unwrap()
+        };
+        assert_eq!(way("a/b", "a/c/d"), "../c/d");
+        assert_eq!(way("", "a"), "a");
+        assert_eq!(way("a", ""), "..");
+        assert_eq!(way("a", "a"), ".");
+        assert_eq!(way("ab", "a"), "../a");
+    }
 }

@@ -14,10 +14,10 @@ use flotilla_messages::inputs::Digest;
 use flotilla_os::files::FileStamp;
 use flotilla_os::unix_nanos;
 
-use super::error::ScanError;
+use super::ScanError;
 use super::file::{self, BUFFER, Content, Location, SMALL};
 use super::stat_cache::{StatCache, StatRecord, may_keep, today};
-use crate::damage::digest_of;
+use crate::digest_of;
 
 /// Twice the longest step of the kernel's clock for files, in nanoseconds. Within one step, a file can change again and
 /// keep its metadata.
@@ -139,8 +139,11 @@ impl WatchedFile {
         match &found {
             Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}
             Ok(meta) => self.compare(FileStamp::from(meta), &mut last),
-            Err(error) if is_gone(error) => (last.stat, last.differs) = (None, true),
-            Err(_) => {}
+            Err(error) if is_gone(error) => {
+                last.stat = None;
+                last.differs = true;
+            }
+            Err(error) => log::debug!("cannot look at {}: {error}", self.path.display()),
         }
         if last.differs && !was_told {
             tell(if found.is_ok() {
@@ -160,7 +163,7 @@ impl WatchedFile {
     /// Returns at most `most` bytes of what the file has now.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The file cannot be read.
     pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
         let file = flotilla_os::files::open_unfollowed(&self.path)
@@ -174,7 +177,10 @@ impl WatchedFile {
         let differs = match (stat.size == self.first.size).then(|| self.read()) {
             Some(Ok(content)) => Some(content.digest) != self.original(),
             // A lack of descriptors, for example, says nothing about the content.
-            Some(Err(ScanError::Io { source, .. })) if !is_gone(&source) => return,
+            Some(Err(ScanError::Io { source, .. })) if !is_gone(&source) => {
+                log::debug!("cannot read {}: {source}", self.path.display());
+                return;
+            }
             Some(Err(_)) | None => true,
         };
         let restored = if last.differs && !differs {
@@ -215,7 +221,8 @@ impl WatchedFile {
         if let Some(program) = self.own_program() {
             return digest_of(program).ok();
         }
-        let Content { digest, stat, .. } = self.read().ok()?;
+        let read = self.read().inspect_err(|error| log::debug!("{error}"));
+        let Content { digest, stat, .. } = read.ok()?;
         self.is_unwritten(stat).then_some(digest)
     }
 }

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flotilla_messages::inputs::{
     Digest, DirectoryEntry, EntryKind, PackPart, Survey, SurveyedDirectory, Unpacked,
 };
+use flotilla_os::is_damage;
 use rayon::prelude::*;
 use rustix::io::Errno;
 
@@ -19,8 +20,8 @@ use super::confined::{self, Trash, enter};
 use super::state::{FileTable, Files, KeptFile};
 use super::{SLACK, WorkspaceError};
 use crate::blobs::{BlobStore, Located, PackName};
-use crate::damage::{copy_and_digest, digest_of, is_damage};
 use crate::disk::DiskError;
+use crate::{copy_and_digest, digest_of};
 
 /// The number of files of one directory that a thread writes at a time.
 const FILES_PER_TASK: usize = 64;

@@ -54,8 +54,8 @@ use rustix::io::Errno;
 use self::confined::Trash;
 pub use self::laying::{Laying, Updated};
 use self::state::{FileTable, Files, boot_id, drop_damaged};
+use crate::Findings;
 use crate::blobs::{BlobError, BlobStore};
-use crate::damage::Findings;
 use crate::disk::{DirectoryLock, DiskError, LOCK, remove_file};
 
 /// Why a workspace cannot be laid out or updated. The next update repairs whatever was left incomplete.

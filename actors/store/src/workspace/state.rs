@@ -15,11 +15,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::is_damage;
 use flotilla_os::sealed::{self, Magic, array, take};
 use rayon::prelude::*;
 
 use super::confined;
-use crate::damage::{digest_of, is_damage};
+use crate::digest_of;
 
 const MAGIC: Magic = *b"FLLAID\0\x01";
 
