@@ -1,5 +1,5 @@
-//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job process, and
-//! the preparation of a test.
+//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job process, the
+//! preparation of a test, and the wrapper of an action.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -44,6 +44,8 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
         )),
         JOB_PROCESS => Some(job_process::main(rest)),
         preparation::OPTION => Some(preparation::main(rest)),
+        #[cfg(feature = "remote")]
+        flotilla_remote::wrapper::OPTION => Some(flotilla_remote::wrapper::main(rest)),
         _ => None,
     }
 }

@@ -1,10 +1,17 @@
 //! One run: listing, scheduling, executors and verdicts, wired together and watched.
+//!
+//! [`drive`] is the place to begin. It starts the aggregator, the scheduler and this machine's executor, waits for the end
+//! of the run while it attends to signals and keys, and leaves no process behind.
+//!
+//! A local run needs nothing that is only for Linux. So this crate knows peers only as a
+//! [`PeerSource`](flotilla_scheduler::peers::PeerSource), and the sandbox only as a
+//! [`Sandbox`](flotilla_execution::sandbox::Sandbox). The caller puts either into the [`RunOptions`].
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod drive;
+mod local;
 mod options;
-mod sandbox;
 mod stop;
 mod terminal;
 #[cfg(test)]
@@ -13,5 +20,4 @@ mod tests;
 pub use drive::{drive, run};
 pub use flotilla_os::terminal::TypedKeys;
 pub use options::{RunError, RunOptions};
-pub use sandbox::SandboxOptions;
 pub use stop::StopSource;

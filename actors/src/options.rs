@@ -7,19 +7,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::peers::PeersOptions;
 use flotilla_execution::pool::Permits;
+use flotilla_execution::sandbox::Sandbox;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::history::DurationEstimates;
+use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
 
-use crate::sandbox::SandboxOptions;
-
 /// The options of a run on this machine.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct RunOptions {
     /// The tree's root, an absolute path. Commands run in it.
     pub root: ReadRoot,
@@ -31,7 +30,7 @@ pub struct RunOptions {
     pub env: Vec<(OsString, OsString)>,
     /// How tests are executed, here and on peers.
     pub exec: ExecSettings,
-    /// Keeps HEAVY tests and groups apart from those of other runs, see [`DaemonSession::permits`].
+    /// Keeps HEAVY tests and groups apart from those of other runs, through this machine's daemon.
     pub permits: Option<Arc<Permits>>,
     /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
     /// [`check_isolation`](flotilla_os::process::preparation::check_isolation).
@@ -64,11 +63,11 @@ pub struct RunOptions {
     /// Shows what tests on this machine print at once.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// How the tests on this machine are confined, if they are.
-    pub sandbox: Option<SandboxOptions>,
+    pub sandbox: Option<Box<dyn Sandbox>>,
     /// The engines that must not change under the run.
     pub watch: WatchOptions,
     /// The peers that may run tests as well.
-    pub peers: Option<PeersOptions>,
+    pub peers: Option<Box<dyn PeerSource>>,
     /// Known peers that cannot be used, with the reasons. Only for the reports.
     pub unusable_peers: Vec<PeerNews>,
     /// The header of the reports.

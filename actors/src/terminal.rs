@@ -3,14 +3,13 @@
 use std::time::{Duration, Instant};
 
 use actix::Addr;
-use flotilla_execution::pool::Control;
 use flotilla_messages::{Asked, EventKind};
 use flotilla_os::interrupts::CtrlZ;
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_scheduler::aggregator::{AggregatorMsg, Pause, ResultAggregator};
 use tokio::sync::oneshot;
 
-use super::sandbox::Sandbox;
+use crate::local::LocalExecutor;
 
 /// The time between two looks at the terminal.
 pub(super) const LOOK: Duration = Duration::from_millis(100);
@@ -53,8 +52,7 @@ pub(super) struct Looked {
 /// The terminal of a run, and the parts of the run that it needs.
 pub(super) struct RunTerminal<'a> {
     pub(super) ctrl_z: CtrlZ,
-    pub(super) control: Option<&'a Control>,
-    pub(super) sandbox: Option<&'a Sandbox>,
+    pub(super) executor: &'a LocalExecutor,
     pub(super) reaper: Option<&'a mut ReaperGuard>,
     pub(super) aggregator: Addr<ResultAggregator>,
 }
@@ -73,13 +71,7 @@ impl RunTerminal<'_> {
             .unwrap_or_default();
         for key in keys(&typed) {
             let asked = match key {
-                Key::Tests => {
-                    let outputs = match self.sandbox {
-                        Some(sandbox) => sandbox.outputs().await,
-                        None => self.control.map(Control::outputs).unwrap_or_default(),
-                    };
-                    AggregatorMsg::ShowRunning(outputs)
-                }
+                Key::Tests => AggregatorMsg::ShowRunning(self.executor.outputs().await),
                 Key::Counts => AggregatorMsg::Event(EventKind::Asked(Asked::Counts)),
                 Key::Help => AggregatorMsg::Event(EventKind::Asked(Asked::Keys)),
                 Key::Quit => {
@@ -98,18 +90,13 @@ impl RunTerminal<'_> {
         let (resume, resumed) = oneshot::channel();
         let _ = self.aggregator.send(Pause { resumed }).await;
         let begun = Instant::now();
-        if let Some(sandbox) = self.sandbox {
-            sandbox.host.pause().await;
-        }
-        let tests = self.control.map(Control::pause);
-        if let Some(guard) = &mut self.reaper {
-            guard.restore_terminal();
-        }
-        self.ctrl_z.suspend();
-        drop(tests);
-        if let Some(sandbox) = self.sandbox {
-            sandbox.host.resume();
-        }
+        let suspend = || {
+            if let Some(guard) = &mut self.reaper {
+                guard.restore_terminal();
+            }
+            self.ctrl_z.suspend();
+        };
+        self.executor.while_paused(suspend).await;
         let paused = begun.elapsed();
         let _ = resume.send(paused);
         paused

@@ -64,7 +64,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
             ..ExecSettings::default()
         },
         confirm_failures: ConfirmFailures::Off,
-        peers,
+        peers: peers.map(|peers| Box::new(peers) as _),
         ..RunOptions::new(root.into(), jobs)
     }
 }

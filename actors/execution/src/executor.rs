@@ -4,6 +4,7 @@
 //! [`ExecutorEvent`]s. Every lease that it was assigned is answered by exactly one [`ExecutorEventKind::Finished`],
 //! unless the executor is lost.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use actix::Message;
@@ -11,9 +12,11 @@ pub use flotilla_messages::LeaseId;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
-    Captured, CaseId, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName,
+    Captured, CaseId, Cases, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName,
     Unrunnable,
 };
+
+use crate::pool::panic_text;
 
 /// An executor's number within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -32,6 +35,23 @@ pub struct Lease {
     pub urgent: bool,
     /// True if a serial test runs again with nothing beside it: it then gets no network namespace of its own.
     pub alone: bool,
+}
+
+impl Lease {
+    /// Makes the case of the lease, for a process other than this one. Reads files.
+    ///
+    /// # Errors
+    /// The test cannot run, or making its case has panicked.
+    pub fn make_case(&self, cases: &dyn Cases) -> Result<Box<TestCase>, Box<Failed>> {
+        match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
+            Ok(Ok(case)) => Ok(Box::new(case)),
+            Ok(Err(unrunnable)) => Err(Box::new(Failed::unrunnable(*unrunnable))),
+            Err(panic) => {
+                let reason = format!("internal error: {}", panic_text(&*panic));
+                Err(Box::new(Failed::nameless(self.test, reason)))
+            }
+        }
+    }
 }
 
 /// An order from the scheduler to an executor.

@@ -16,3 +16,4 @@ pub mod environment;
 pub mod executor;
 pub mod listing;
 pub mod pool;
+pub mod sandbox;

@@ -1,58 +1,50 @@
 //! From a plan of the wrapper to its report.
 //!
-//! The input root of an action has the tree, the wrapper, and where needed the built-in shell and made files.
-
-#![allow(
-    clippy::disallowed_methods,
-    reason = "it reads this program, which may exceed the limit for files of tests"
-)]
+//! The input root of an action has the tree, `runner`, and the files that were made for the test.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
     Action, ActionResult, Command, Digest, Directory, DirectoryNode, ExecuteRequest,
-    ExecutionPolicy, Platform, platform,
+    ExecutionPolicy, FileNode, Platform, SymlinkNode, platform,
 };
 use bazel_remote_apis::google::protobuf;
 use flotilla_cluster::proxy::GatewayEvent;
 use flotilla_messages::Captured;
-use flotilla_messages::inputs::Digest as OwnDigest;
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_store::inputs::{Source, Tree};
-use flotilla_wrapper::{MADE, OUTPUTS, Plan, Report, STREAM_LIMIT};
+use flotilla_messages::inputs::{Digest as OwnDigest, Directory as OwnDirectory, EntryKind};
+use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
+use flotilla_store::inputs::Tree;
 use prost::Message;
+use tokio::sync::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::sync::{Mutex, OnceCell};
 use tokio::task::spawn_blocking;
 
 use crate::blobs::{BlobSet, Content};
 use crate::error::{RemoteError, check};
-use crate::inputs::{convert, file};
-use crate::operation::Watch;
-use crate::server::Server;
-use crate::settings::{CacheUse, RemoteSettings};
+use crate::hashing::HashFunction;
+use crate::server::{Server, Watch, read};
+use crate::wrapper::{self, MADE, OUTPUTS, Plan, Report, STREAM_LIMIT};
+use crate::{CacheUse, RemoteSettings};
 
-/// The static program; see `build.rs`.
-pub const WRAPPER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/program"));
 /// The name of the tree in the input root. Its path is replaced in the output of tests, and the input root may be `/`, so
 /// this is no word that a test prints by chance.
 pub const TREE: &str = "tree-of-flotilla";
-/// The name of the built-in shell's program there.
-pub const SHELL: &str = "runner";
+/// The name of `runner` there, which is both the wrapper and the built-in shell.
+pub const RUNNER: &str = "runner";
 /// The time that an action has beyond the limits that the wrapper enforces.
 const MARGIN: Duration = Duration::from_secs(60);
 /// The longest time limit that an action asks for; servers refuse what they think too long.
-const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// All that one action needs besides the tree.
 pub struct ActionSpec {
     pub plan: Plan,
     /// The files that were made for the test, by name.
     pub made: BTreeMap<String, Vec<u8>>,
-    pub needs_shell: bool,
 }
 
 /// What the wrapper has found.
@@ -60,7 +52,7 @@ pub struct ActionEnd {
     pub report: Report,
     /// Standard output and standard error.
     pub streams: [Captured; 2],
-    /// Whether it is from the action cache.
+    /// Whether the result is from the action cache.
     pub cached: bool,
 }
 
@@ -70,92 +62,68 @@ pub struct Actions {
     settings: Arc<RemoteSettings>,
     events: UnboundedSender<GatewayEvent>,
     tree: Digest,
-    wrapper: Digest,
-    shell: OnceCell<(Digest, BlobSet)>,
+    runner: Digest,
+    /// The blobs of the tree and of `runner`.
     inputs: BlobSet,
-    /// How often the inputs were sent again, and the right to do so.
-    repairs: (Cell<u32>, Mutex<()>),
+    /// How often the inputs were sent again.
+    repairs: Cell<u32>,
+    /// Held while they are sent again.
+    repairing: Mutex<()>,
     /// Whether the server has failed to look into its action cache.
     is_cache_closed: Cell<bool>,
 }
 
 impl Actions {
-    /// Sends what the server lacks of the tree.
+    /// Sends what the server lacks of the tree and of `program`, which is the build of `runner` for its workers.
     pub async fn prepare(
         server: Server,
         settings: Arc<RemoteSettings>,
         tree: Arc<Tree>,
+        program: PathBuf,
         events: UnboundedSender<GatewayEvent>,
     ) -> Result<Self, RemoteError> {
         let function = server.function;
-        let dir = settings.digests.clone();
-        let shared = Arc::clone(&tree);
-        let files = spawn_blocking(move || function.of_files(&shared.files, dir.as_deref()))
-            .await
-            .map_err(internal)??;
-        let (tree, mut inputs) = convert(&tree, &files, &server)?;
-        let wrapper = inputs.add(&server, WRAPPER);
-        let (shell, repairs, is_cache_closed) = Default::default();
+        let cache = settings.digests.clone();
+        let hash_inputs = move || {
+            let mut inputs = BlobSet::default();
+            let files = function.digest_files(&tree.files, cache.as_deref())?;
+            for ((own, source), digest) in tree.files.iter().zip(files.values()) {
+                inputs.insert(digest.clone(), Content::File(*own, source.clone()));
+            }
+            let runner = inputs.add(function, read(&program)?);
+            let mut conversion = Conversion {
+                tree: &tree,
+                function,
+                digests: files,
+                directories: BTreeMap::new(),
+                blobs: &mut inputs,
+            };
+            let root = conversion.directory(tree.root)?;
+            Ok::<_, RemoteError>((root, runner, inputs))
+        };
+        let (tree, runner, inputs) = spawn_blocking(hash_inputs).await.map_err(internal)??;
         let actions = Self {
             server,
             settings,
             events,
             tree,
-            wrapper,
-            shell,
+            runner,
             inputs,
-            repairs,
-            is_cache_closed,
+            repairs: Cell::new(0),
+            repairing: Mutex::new(()),
+            is_cache_closed: Cell::new(false),
         };
-        actions.send(&actions.inputs).await?;
+        actions.send_inputs().await?;
         Ok(actions)
     }
 
-    async fn send(&self, blobs: &BlobSet) -> Result<(), RemoteError> {
-        let missing = self.server.missing(blobs).await?;
+    async fn send_inputs(&self) -> Result<(), RemoteError> {
+        let missing = self.server.missing(&self.inputs).await?;
         let _ = self.events.send(GatewayEvent::Lacks(missing.size()));
-        self.server
-            .upload(&missing, &|packed, unpacked| {
-                drop(self.events.send(GatewayEvent::Sent { packed, unpacked }));
-            })
-            .await
-    }
-
-    /// Returns the digest of the built-in shell's program, which is sent when it is first needed.
-    async fn shell(&self) -> Result<Digest, RemoteError> {
-        let send = || async {
-            let function = self.server.function;
-            let settings = Arc::clone(&self.settings);
-            let read = move || {
-                let path =
-                    std::path::PathBuf::from(settings.builtin.first().cloned().unwrap_or_default());
-                let unreadable = |error| {
-                    RemoteError::Refused(format!("cannot read {}: {error}", path.display()))
-                };
-                let bytes = std::fs::read(&path).map_err(unreadable)?;
-                let own = OwnDigest::of(&bytes);
-                let source = Source {
-                    path,
-                    size: bytes.len() as u64,
-                    order: 0,
-                    content: None,
-                };
-                let digests = function
-                    .of_files(&[(own, source.clone())].into(), settings.digests.as_deref())?;
-                let mut blobs = BlobSet::default();
-                let digest = blobs.insert(
-                    digests.into_values().next().unwrap_or_default(),
-                    Content::File(own, source),
-                );
-                Ok::<_, RemoteError>((digest, blobs))
-            };
-            let (digest, blobs) = spawn_blocking(read).await.map_err(internal)??;
-            self.send(&blobs).await.map(|()| (digest, blobs))
+        let progress = |packed, unpacked| {
+            let _ = self.events.send(GatewayEvent::Sent { packed, unpacked });
         };
-        self.shell
-            .get_or_try_init(send)
-            .await
-            .map(|(digest, _)| digest.clone())
+        self.server.upload(&missing, &progress).await
     }
 
     /// Has an action executed. With `may_be_cached`, the result may be one from the action cache.
@@ -165,25 +133,21 @@ impl Actions {
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<ActionEnd, RemoteError> {
-        let repairs = self.repairs.0.get();
-        match self.run_once(spec, may_be_cached, watch).await {
-            // Servers evict blobs at any time.
-            Err(RemoteError::Missing(_)) => {
-                let turn = self.repairs.1.lock().await;
-                if self.repairs.0.get() == repairs {
-                    for blobs in [&self.inputs]
-                        .into_iter()
-                        .chain(self.shell.get().map(|(_, blobs)| blobs))
-                    {
-                        self.send(blobs).await?;
-                    }
-                    self.repairs.0.set(repairs + 1);
-                }
-                drop(turn);
-                self.run_once(spec, false, watch).await
-            }
-            result => result,
+        let repairs = self.repairs.get();
+        let result = self.run_once(spec, may_be_cached, watch).await;
+        let Err(RemoteError::Missing(why)) = result else {
+            return result;
+        };
+        // Servers evict blobs at any time, and all actions in flight then fail together. The first one to get the lock
+        // sends the inputs again. The others see from the count that this has happened since they began.
+        let turn = self.repairing.lock().await;
+        if self.repairs.get() == repairs {
+            log::debug!("sending the inputs again: {why}");
+            self.send_inputs().await?;
+            self.repairs.set(repairs + 1);
         }
+        drop(turn);
+        self.run_once(spec, false, watch).await
     }
 
     async fn run_once(
@@ -195,7 +159,7 @@ impl Actions {
         let server = &self.server;
         let cache = self.settings.cache;
         let mut blobs = BlobSet::default();
-        let action = self.action(spec, &mut blobs).await?;
+        let action = self.action(spec, &mut blobs)?;
         if may_be_cached
             && cache != CacheUse::Off
             && let Some(end) = self.cached(&action).await
@@ -209,7 +173,7 @@ impl Actions {
         let request = ExecuteRequest {
             instance_name: server.instance.clone(),
             skip_cache_lookup: true,
-            action_digest: Some(blobs.add(server, action.encode_to_vec())),
+            action_digest: Some(blobs.add(server.function, action.encode_to_vec())),
             execution_policy: Some(ExecutionPolicy {
                 priority: self.settings.priority,
             }),
@@ -220,8 +184,10 @@ impl Actions {
         server.upload(&blobs, &|_, _| ()).await?;
         let response = server.execute(&request, watch).await?;
         check(response.status).map_err(|error| match error {
-            // The server itself answers.
-            RemoteError::Unavailable(why) | RemoteError::Refused(why) => RemoteError::Failed(why),
+            // The server has answered, so the status is about this one action.
+            RemoteError::Unavailable(why)
+            | RemoteError::Refused(why)
+            | RemoteError::Failed(why) => action_failed(why),
             error => error,
         })?;
         self.outputs(response.result.unwrap_or_default(), response.cached_result)
@@ -235,10 +201,14 @@ impl Actions {
         }
         match self
             .server
-            .cached(&self.server.function.of(&action.encode_to_vec()))
+            .cached(&self.server.function.digest(&action.encode_to_vec()))
             .await
         {
-            Ok(result) => self.outputs(result?, true).await.ok(),
+            Ok(result) => self
+                .outputs(result?, true)
+                .await
+                .inspect_err(|error| log::debug!("cannot use a cached result: {error}"))
+                .ok(),
             Err(error) => {
                 if !self.is_cache_closed.replace(true) {
                     let text =
@@ -251,8 +221,8 @@ impl Actions {
     }
 
     /// Returns the action that may be cached, and adds the blobs that it has of its own.
-    async fn action(&self, spec: &ActionSpec, blobs: &mut BlobSet) -> Result<Action, RemoteError> {
-        let mut add = |bytes: Vec<u8>| Some(blobs.add(&self.server, bytes));
+    fn action(&self, spec: &ActionSpec, blobs: &mut BlobSet) -> Result<Action, RemoteError> {
+        let mut add = |bytes: Vec<u8>| Some(blobs.add(self.server.function, bytes));
         let mut root = Directory::default();
         if !spec.made.is_empty() {
             let files = spec
@@ -274,12 +244,9 @@ impl Actions {
             name: TREE.into(),
             digest: Some(self.tree.clone()),
         });
-        if spec.needs_shell {
-            root.files
-                .push(file(SHELL, Some(self.shell().await?), true));
-        }
         root.files
-            .push(file("wrapper", Some(self.wrapper.clone()), true));
+            .push(file(RUNNER, Some(self.runner.clone()), true));
+        let plan = serde_json::to_string(&spec.plan).map_err(internal)?;
         let property = |(name, value): (&String, &String)| platform::Property {
             name: name.clone(),
             value: value.clone(),
@@ -292,10 +259,7 @@ impl Actions {
             reason = "servers before version 2.2 of the API read only these"
         )]
         let command = Command {
-            arguments: ["./wrapper".into()]
-                .into_iter()
-                .chain(spec.plan.words())
-                .collect(),
+            arguments: vec![format!("./{RUNNER}"), wrapper::OPTION.into(), plan],
             output_paths: OUTPUTS.map(String::from).into(),
             output_files: OUTPUTS.map(String::from).into(),
             platform: platform.clone(),
@@ -308,7 +272,7 @@ impl Actions {
             .flat_map(|step| [step.timeout, step.grace.unwrap_or_default()]);
         let seconds = limits
             .fold(MARGIN, Duration::saturating_add)
-            .min(LONGEST)
+            .min(MAX_TIMEOUT)
             .as_secs() as i64;
         Ok(Action {
             command_digest: add(command.encode_to_vec()),
@@ -319,50 +283,41 @@ impl Actions {
         })
     }
 
+    /// Fetches the output files of an action, and checks that the wrapper has written them.
     async fn outputs(&self, result: ActionResult, cached: bool) -> Result<ActionEnd, RemoteError> {
         let files = OUTPUTS.map(|name| result.output_files.iter().find(|file| file.path == name));
         if result.exit_code != 0 || files[0].is_none() {
             return Err(self.wrapper_failure(&result).await);
         }
-        let mut contents = Vec::new();
-        let mut wanted = Vec::new();
-        for file in files {
-            let digest = file
-                .filter(|file| file.contents.is_empty())
-                .and_then(|file| file.digest.clone());
-            wanted.extend(digest.map(|digest| (contents.len(), digest)));
-            contents.push(file.map(|file| file.contents.clone()).unwrap_or_default());
-        }
         let invalid =
             || RemoteError::Failed("the outputs of an action are not those of the wrapper".into());
-        let (places, digests): (Vec<usize>, Vec<Digest>) = wanted.into_iter().unzip();
-        if !digests
-            .iter()
-            .all(|digest| (0..=STREAM_LIMIT as i64).contains(&digest.size_bytes))
-        {
-            return Err(invalid());
+        // A server may put the content of a file into the result. The other files are downloaded together.
+        let mut contents =
+            files.map(|file| file.map(|file| file.contents.clone()).unwrap_or_default());
+        let mut to_fill = Vec::new();
+        let mut digests = Vec::new();
+        for (file, content) in files.into_iter().zip(&mut contents) {
+            if content.is_empty()
+                && let Some(digest) = file.and_then(|file| file.digest.clone())
+            {
+                if !(0..=STREAM_LIMIT as i64).contains(&digest.size_bytes) {
+                    return Err(invalid());
+                }
+                to_fill.push(content);
+                digests.push(digest);
+            }
         }
-        for (place, bytes) in places
+        for (content, bytes) in to_fill
             .into_iter()
             .zip(self.server.download(&digests).await?)
         {
-            contents[place] = bytes;
+            *content = bytes;
         }
-        let [report, stderr, stdout] = contents.try_into().map_err(|_| invalid())?;
-        let report = Report::read(&String::from_utf8_lossy(&report)).ok_or_else(invalid)?;
-        let stream = |bytes: Vec<u8>, total: u64| {
-            let tail = if total > STREAM_LIMIT as u64 {
-                STREAM_LIMIT / 2
-            } else {
-                0
-            };
-            (bytes.len() as u64 == total.min(STREAM_LIMIT as u64))
-                .then_some(Captured { bytes, total, tail })
-                .ok_or_else(invalid)
-        };
+        let [report, stderr, stdout] = contents;
+        let report = Report::parse(&report).ok_or_else(invalid)?;
         let streams = [
-            stream(stdout, report.written[0])?,
-            stream(stderr, report.written[1])?,
+            captured(stdout, report.written[0]).ok_or_else(invalid)?,
+            captured(stderr, report.written[1]).ok_or_else(invalid)?,
         ];
         Ok(ActionEnd {
             report,
@@ -371,29 +326,115 @@ impl Actions {
         })
     }
 
+    /// Explains an action that has left no report, with what it wrote to standard error.
     async fn wrapper_failure(&self, result: &ActionResult) -> RemoteError {
-        let digest = result
-            .stderr_digest
-            .clone()
-            .filter(|digest| (1..=1 << 20).contains(&digest.size_bytes));
-        let fetched = self
-            .server
-            .download(digest.as_slice())
-            .await
-            .ok()
-            .and_then(|mut all| all.pop());
-        let words = untrusted_text(
-            fetched.as_ref().unwrap_or(&result.stderr_raw).trim_ascii(),
-            SHORT,
-        );
+        let mut stderr = result.stderr_raw.clone();
+        if let Some(digest) = &result.stderr_digest
+            && (1..=1 << 20).contains(&digest.size_bytes)
+        {
+            match self.server.download(std::slice::from_ref(digest)).await {
+                Ok(contents) => stderr = contents.concat(),
+                Err(error) => log::debug!("cannot fetch the wrapper's standard error: {error}"),
+            }
+        }
         let text = format!(
-            "the wrapper ended with exit code {} and no report: {words}",
-            result.exit_code
+            "the wrapper ended with exit code {} and no report: {}",
+            result.exit_code,
+            untrusted_text(stderr.trim_ascii(), SHORT)
         );
-        RemoteError::Failed(text.trim_end_matches(": ").into())
+        action_failed(text.trim_end_matches(": ").into())
     }
+}
+
+/// Returns a stream from its file, and from the number of bytes that the test wrote; `None` if the two do not agree.
+fn captured(bytes: Vec<u8>, total: u64) -> Option<Captured> {
+    let limit = STREAM_LIMIT as u64;
+    let tail = if total > limit { STREAM_LIMIT / 2 } else { 0 };
+    (bytes.len() as u64 == total.min(limit)).then_some(Captured { bytes, total, tail })
+}
+
+/// Returns the error of an action that has failed for this reason, with a way out if `runner` does not start there.
+fn action_failed(mut why: String) -> RemoteError {
+    // Loaders and workers name the program that they cannot start, and another build names the option that it lacks.
+    if why.contains(&format!("/{RUNNER}")) || why.contains(wrapper::OPTION) {
+        why.push_str(
+            "; this build of runner does not run on the workers, whose C library may be older or missing: pass one that \
+             does, such as a static one, with --worker-binaries",
+        );
+    }
+    RemoteError::Failed(why)
 }
 
 fn internal(error: impl std::fmt::Display) -> RemoteError {
     RemoteError::Refused(format!("internal error: {error}"))
+}
+
+/// Makes the tree's Merkle nodes once more, in the server's form and with its digest function.
+struct Conversion<'a> {
+    tree: &'a Tree,
+    function: HashFunction,
+    /// The server's digest of each file, by our own.
+    digests: BTreeMap<OwnDigest, Digest>,
+    /// The server's digest of each directory that is converted already.
+    directories: BTreeMap<OwnDigest, Digest>,
+    blobs: &'a mut BlobSet,
+}
+
+impl Conversion<'_> {
+    fn directory(&mut self, own: OwnDigest) -> Result<Digest, RemoteError> {
+        if let Some(done) = self.directories.get(&own) {
+            return Ok(done.clone());
+        }
+        let blob = self.tree.directories.get(&own);
+        let blob = blob.ok_or_else(|| internal("a directory is missing"))?;
+        let entries = OwnDirectory::decode(blob).map_err(internal)?;
+        let mut directory = Directory::default();
+        // Both forms are sorted by bytes.
+        for entry in entries.entries() {
+            let name = utf8(entry.name.as_bytes())?;
+            match &entry.node {
+                EntryKind::File { digest, mode, .. } => {
+                    directory.files.push(file(
+                        &name,
+                        self.digests.get(digest).cloned(),
+                        mode.bits() & 0o100 != 0,
+                    ));
+                }
+                EntryKind::Directory { digest } => {
+                    directory.directories.push(DirectoryNode {
+                        name,
+                        digest: Some(self.directory(*digest)?),
+                    });
+                }
+                EntryKind::Symlink { target } => {
+                    directory.symlinks.push(SymlinkNode {
+                        name,
+                        target: utf8(target.as_bytes())?,
+                        node_properties: None,
+                    });
+                }
+            }
+        }
+        let digest = self.blobs.add(self.function, directory.encode_to_vec());
+        self.directories.insert(own, digest.clone());
+        Ok(digest)
+    }
+}
+
+fn file(name: &str, digest: Option<Digest>, is_executable: bool) -> FileNode {
+    FileNode {
+        name: name.into(),
+        digest,
+        is_executable,
+        node_properties: None,
+    }
+}
+
+fn utf8(name: &[u8]) -> Result<String, RemoteError> {
+    String::from_utf8(name.to_vec()).map_err(|_| {
+        RemoteError::Refused(format!(
+            "cannot send the input {}: the API needs names in UTF-8",
+            untrusted_text(name, NAME)
+        ))
+    })
 }

@@ -1,25 +1,21 @@
 //! From a lease to its result: the counterpart of a pool's thread.
 
 use std::path::Path;
-use std::time::Duration;
 
 use flotilla_execution::executor::LeaseResult;
 use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_failure};
 use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{Exit, Judgement, LeftBehind, Outcome, Output, TestCase};
+use flotilla_messages::{Judgement, Outcome, Output, TestCase};
 use flotilla_sandbox::job_process::probe_failure;
-use flotilla_wrapper::{Ending, STREAM_LIMIT, Step};
 use tokio::sync::OnceCell;
 
 use crate::action::{ActionEnd, ActionSpec, Actions};
 use crate::error::RemoteError;
-use crate::operation::Watch;
 use crate::planning::{Planner, compiled};
-
-/// The time limit of a probe.
-const PROBE_TIME: Duration = Duration::from_secs(60);
+use crate::server::Watch;
+use crate::wrapper::STREAM_LIMIT;
 
 /// Runs the tests of one job.
 pub struct Attempts {
@@ -46,20 +42,13 @@ impl Attempts {
 
     /// Checks that the engines start on the server's workers. Otherwise every test would fail there.
     pub async fn probe(&self, watch: &Watch<'_>) -> Result<(), RemoteError> {
-        for (argv, is_builtin) in self.planner.probes() {
+        for argv in self.planner.probes() {
             let name = Path::new(&argv[0])
                 .file_name()
                 .unwrap_or_default()
                 .display()
                 .to_string();
-            let spec = self.planner.command(
-                Step {
-                    argv,
-                    timeout: PROBE_TIME,
-                    ..Step::default()
-                },
-                is_builtin,
-            );
+            let spec = self.planner.probe(argv);
             let failure = match self.output(&spec, false, watch).await {
                 Ok((_, output)) => {
                     probe_failure(&name, &output).map(|why| untrusted_text(why, LONG))
@@ -95,22 +84,17 @@ impl Attempts {
             expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
-            Err(reason) => {
+            Err(error) => {
                 return Ok(RemoteEnding::Failed {
                     outcome: Outcome::Fail,
-                    reason,
+                    reason: error.to_string(),
                 });
             }
         };
+        let expected_bytes = expected.as_ref().ok().and_then(Option::as_deref);
         let run = async {
             self.trial(&case, watch).await?;
-            self.judged(
-                &case,
-                &spec,
-                expected.as_ref().ok().and_then(Option::as_deref),
-                watch,
-            )
-            .await
+            self.judged(&case, &spec, expected_bytes, watch).await
         };
         match run.await {
             Ok(run) => {
@@ -135,25 +119,22 @@ impl Attempts {
             let spec = self
                 .planner
                 .test(&trial.beside(case))
-                .map_err(RemoteError::Failed)?;
-            let output = self
-                .last_step(
-                    case,
-                    &spec,
-                    false,
-                    &Watch {
-                        executing: &|| (),
-                        ..*watch
-                    },
-                )
-                .await?;
-            trial_failure(trial, &output).map_or(Ok(()), |why| {
-                Err(RemoteError::Refused(format!("{}: {why}", trial.failure)))
-            })
+                .map_err(|error| RemoteError::Failed(error.to_string()))?;
+            // The run must not take the start of the trial for that of the test.
+            let silent = Watch {
+                executing: &|| (),
+                ..*watch
+            };
+            let output = self.last_step(case, &spec, false, &silent).await?;
+            match trial_failure(trial, &output) {
+                Some(why) => Err(RemoteError::Refused(format!("{}: {why}", trial.failure))),
+                None => Ok(()),
+            }
         };
         passed.get_or_try_init(run).await.copied()
     }
 
+    /// Runs the action of a test until there is a judgement.
     async fn judged(
         &self,
         case: &TestCase,
@@ -164,25 +145,25 @@ impl Attempts {
         let mut judging = Judging::new(&case.judge, expected);
         let mut may_be_cached = true;
         let (output, judgement) = loop {
-            let output = self
-                .last_step(case, spec, std::mem::take(&mut may_be_cached), watch)
-                .await?;
-            match judging.judge(&output) {
-                // The cache has whatever the wrapper reported, but only a pass saves a run.
-                judgement
-                    if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) =>
-                {
-                    judging = Judging::new(&case.judge, expected);
-                }
-                Some(judgement) => break (output, judgement),
-                // Tests of predictable builds run several times.
-                None => {}
+            let output = self.last_step(case, spec, may_be_cached, watch).await?;
+            may_be_cached = false;
+            let judgement = judging.judge(&output);
+            // The cache has whatever the wrapper reported, failures too, because the wrapper always exits with 0. Only a
+            // pass saves a run. Anything else from the cache is forgotten, and the test really runs.
+            if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) {
+                judging = Judging::new(&case.judge, expected);
+                continue;
+            }
+            // Without a judgement the test runs once more, as tests of predictable builds do.
+            if let Some(judgement) = judgement {
+                break (output, judgement);
             }
         };
+        // What the judge has missed may be in the part of the output that the wrapper had to cut.
         if judgement.outcome == Outcome::Fail && output.stdout.cut() + output.stderr.cut() > 0 {
-            let most = STREAM_LIMIT >> 20;
+            let limit = STREAM_LIMIT >> 20;
             return Err(RemoteError::Failed(format!(
-                "the test printed more than {most} MiB, which cannot be judged there"
+                "the test printed more than {limit} MiB, which cannot be judged there"
             )));
         }
         let compiled = compiled("$TMPDIR");
@@ -206,14 +187,15 @@ impl Attempts {
         may_be_cached: bool,
         watch: &Watch<'_>,
     ) -> Result<Output, RemoteError> {
-        match (self.output(spec, may_be_cached, watch).await?, &case.setup) {
-            ((0, output), Some(_)) if output.cached => {
+        let (step, output) = self.output(spec, may_be_cached, watch).await?;
+        match &case.setup {
+            Some(_) if step == 0 && output.cached => {
                 Box::pin(self.last_step(case, spec, false, watch)).await
             }
-            ((0, output), Some(setup)) => Err(RemoteError::Failed(
+            Some(setup) if step == 0 => Err(RemoteError::Failed(
                 SetupError::from_output(setup, &output).to_string(),
             )),
-            ((_, output), _) => Ok(output),
+            _ => Ok(output),
         }
     }
 
@@ -230,13 +212,10 @@ impl Attempts {
             cached,
         } = self.actions.run(spec, may_be_cached, watch).await?;
         let paths = self.planner.paths(&report);
-        let exit = match report.ending {
-            Ending::Code(code) => Exit::Code(code),
-            Ending::Signal(signal) => Exit::Signal(signal),
-            Ending::Unstarted(_) if cached => {
-                return Box::pin(self.output(spec, false, watch)).await;
-            }
-            Ending::Unstarted(reason) => {
+        let exit = match report.exit {
+            Ok(exit) => exit,
+            Err(_) if cached => return Box::pin(self.output(spec, false, watch)).await,
+            Err(reason) => {
                 return Err(RemoteError::Unstarted(untrusted_text(
                     paths.rewrite_text(reason),
                     LONG,
@@ -249,11 +228,7 @@ impl Attempts {
             stdout,
             stderr,
             duration: report.duration,
-            left_behind: report
-                .left_behind
-                .into_iter()
-                .map(|(pid, name)| LeftBehind { name, pid })
-                .collect(),
+            left_behind: report.left_behind,
             cached,
             ..Output::default()
         };

@@ -1,6 +1,5 @@
 //! Uploads and downloads: small blobs in batches, large ones by ByteStream, both compressed where the server offers it.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
 use std::sync::Arc;
@@ -20,7 +19,7 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
 use crate::error::{REQUEST_TIMEOUT, RemoteError, check, patiently};
-use crate::hashing::{CheckedFile, outdated};
+use crate::hashing::{CheckedFile, HashFunction};
 use crate::server::{MAX_ANSWER, Server, uuid};
 
 /// The maximum number of digests in one question: 4 MiB hold 25,000 of the longest.
@@ -37,7 +36,7 @@ const SLOWEST: u64 = 10_000;
 /// Where the content of a blob is.
 #[derive(Clone)]
 pub enum Content {
-    Bytes(Cow<'static, [u8]>),
+    Bytes(Vec<u8>),
     /// A file that had this digest when it was scanned.
     File(OwnDigest, Source),
 }
@@ -60,9 +59,8 @@ impl BlobSet {
     }
 
     /// Adds bytes, and returns their digest.
-    pub fn add(&mut self, server: &Server, bytes: impl Into<Cow<'static, [u8]>>) -> Digest {
-        let bytes = bytes.into();
-        self.insert(server.function.of(&bytes), Content::Bytes(bytes))
+    pub fn add(&mut self, function: HashFunction, bytes: Vec<u8>) -> Digest {
+        self.insert(function.digest(&bytes), Content::Bytes(bytes))
     }
 
     /// Returns the size of all blobs in bytes.
@@ -91,7 +89,7 @@ enum Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    fn of(content: &'a Content) -> Result<Self, RemoteError> {
+    fn new(content: &'a Content) -> Result<Self, RemoteError> {
         Ok(match content {
             Content::Bytes(bytes) => Self::Bytes(bytes),
             Content::File(
@@ -101,19 +99,17 @@ impl<'a> Pieces<'a> {
                     ..
                 },
             ) => Self::Bytes(bytes),
-            Content::File(own, source) => {
-                Self::File(Box::new(CheckedFile::open(*own, source).map_err(outdated)?))
-            }
+            Content::File(own, source) => Self::File(Box::new(CheckedFile::open(*own, source)?)),
         })
     }
 
-    fn next(&mut self, most: usize) -> Result<Vec<u8>, RemoteError> {
+    fn next(&mut self, max: usize) -> Result<Vec<u8>, RemoteError> {
         match self {
             Self::Bytes(bytes) => Ok(bytes
-                .split_off(..most.min(bytes.len()))
+                .split_off(..max.min(bytes.len()))
                 .unwrap_or_default()
                 .to_vec()),
-            Self::File(file) => Ok(file.next(most).map_err(outdated)?.unwrap_or_default()),
+            Self::File(file) => Ok(file.next(max)?.unwrap_or_default()),
         }
     }
 }
@@ -184,18 +180,13 @@ impl Server {
         let answers = stream::iter(all.chunks(MAX_ASKED))
             .map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
         let missing: Vec<Digest> = answers.buffer_unordered(AT_ONCE).try_concat().await?;
-        let missing: HashSet<&str> = missing.iter().map(|digest| digest.hash.as_str()).collect();
-        let lacking = blobs
-            .0
-            .iter()
-            .filter(|(hash, _)| missing.contains(hash.as_str()));
-        Ok(BlobSet(
-            lacking
-                .map(|(hash, blob)| (hash.clone(), blob.clone()))
-                .collect(),
-        ))
+        let missing: HashSet<String> = missing.into_iter().map(|digest| digest.hash).collect();
+        let mut lacking = blobs.clone();
+        lacking.0.retain(|hash, _| missing.contains(hash));
+        Ok(lacking)
     }
 
+    /// Sends blobs, several requests at a time.
     pub async fn upload(&self, blobs: &BlobSet, progress: Progress<'_>) -> Result<(), RemoteError> {
         let (batches, large) = self.batches(blobs.0.values(), |(digest, _)| size(digest));
         let batches = stream::iter(&batches)
@@ -213,7 +204,8 @@ impl Server {
                         self.write(digest, content, progress)
                     })
                 });
-        tokio::try_join!(batches, large).map(drop)
+        tokio::try_join!(batches, large)?;
+        Ok(())
     }
 
     async fn upload_batch(
@@ -223,15 +215,15 @@ impl Server {
     ) -> Result<(), RemoteError> {
         let mut requests = Vec::new();
         for (digest, content) in batch {
-            let data = Pieces::of(content)?.next(size(digest))?;
-            let packed = self
-                .compresses_batches
-                .then(|| zstd::bulk::compress(&data, 1).ok())
-                .flatten();
-            let (data, compressor) = match packed.filter(|packed| packed.len() < data.len()) {
-                Some(packed) => (packed, compressor::Value::Zstd.into()),
-                None => (data, compressor::Value::Identity.into()),
-            };
+            let mut data = Pieces::new(content)?.next(size(digest))?;
+            let mut compressor = compressor::Value::Identity.into();
+            if self.compresses_batches
+                && let Ok(packed) = zstd::bulk::compress(&data, 1)
+                && packed.len() < data.len()
+            {
+                data = packed;
+                compressor = compressor::Value::Zstd.into();
+            }
             requests.push(batch_update_blobs_request::Request {
                 digest: Some(digest.clone()),
                 data,
@@ -265,62 +257,70 @@ impl Server {
         Ok(())
     }
 
+    /// Uploads one blob by ByteStream.
     async fn write(
         &self,
         digest: &Digest,
         content: &Content,
         progress: Progress<'_>,
     ) -> Result<(), RemoteError> {
-        let (to_server, mut requests) = mpsc::channel(1);
-        let feed = async move {
-            let mut encoder = self
-                .compresses_streams
-                .then(|| zstd::Encoder::new(Vec::new(), 1))
-                .transpose()
-                .map_err(failed)?;
-            let resource_name = self.resource(&format!("uploads/{}/", uuid()), digest);
-            let mut pieces = Pieces::of(content)?;
-            let mut left = size(digest);
-            let mut write_offset = 0;
-            while left > 0 {
-                let mut data = pieces.next(PIECE.min(left))?;
-                let unpacked = data.len();
-                left -= unpacked;
-                if let Some(encoder) = &mut encoder {
-                    encoder.write_all(&data).map_err(failed)?;
-                    if left == 0 {
-                        encoder.do_finish()
-                    } else {
-                        encoder.flush()
-                    }
-                    .map_err(failed)?;
-                    data = std::mem::take(encoder.get_mut());
-                }
-                let packed = data.len();
-                let request = WriteRequest {
-                    resource_name: resource_name.clone(),
-                    write_offset,
-                    finish_write: left == 0,
-                    data,
-                };
-                // A server that has the blob by now answers early.
-                if to_server.send(request).await.is_err() {
-                    break;
-                }
-                write_offset += packed as i64;
-                progress(packed as u64, unpacked as u64);
-            }
-            Ok::<(), RemoteError>(())
-        };
-        let requests = self.request(stream::poll_fn(move |context| requests.poll_recv(context)));
+        // tonic takes the pieces as a stream that cannot fail or borrow, so they reach it through a channel.
+        let (to_server, mut pieces) = mpsc::channel(1);
+        let request = self.request(stream::poll_fn(move |context| pieces.poll_recv(context)));
         let mut client = ByteStreamClient::new(self.channel.clone());
         tokio::select! {
-            Err(error) = feed => Err(error),
-            answer = client.write(requests) => answer.map(drop).map_err(RemoteError::from),
+            Err(error) = self.feed(digest, content, to_server, progress) => Err(error),
+            answer = client.write(request) => {
+                answer?;
+                Ok(())
+            }
         }
     }
 
-    /// Returns the content of blobs, in their order. It is checked against their digests.
+    /// Cuts a blob into the requests of ByteStream. If they are compressed, they form one zstd frame together.
+    async fn feed(
+        &self,
+        digest: &Digest,
+        content: &Content,
+        to_server: mpsc::Sender<WriteRequest>,
+        progress: Progress<'_>,
+    ) -> Result<(), RemoteError> {
+        let mut encoder = zstd::Encoder::new(Vec::new(), 1).map_err(failed)?;
+        let resource_name = self.resource(&format!("uploads/{}/", uuid()), digest);
+        let mut pieces = Pieces::new(content)?;
+        let mut left = size(digest);
+        let mut write_offset = 0;
+        while left > 0 {
+            let mut data = pieces.next(PIECE.min(left))?;
+            let unpacked = data.len();
+            left -= unpacked;
+            if self.compresses_streams {
+                encoder.write_all(&data).map_err(failed)?;
+                if left == 0 {
+                    encoder.do_finish().map_err(failed)?;
+                } else {
+                    encoder.flush().map_err(failed)?;
+                }
+                data = std::mem::take(encoder.get_mut());
+            }
+            let packed = data.len();
+            let request = WriteRequest {
+                resource_name: resource_name.clone(),
+                write_offset,
+                finish_write: left == 0,
+                data,
+            };
+            // A server that has the blob by now answers early.
+            if to_server.send(request).await.is_err() {
+                break;
+            }
+            write_offset += packed as i64;
+            progress(packed as u64, unpacked as u64);
+        }
+        Ok(())
+    }
+
+    /// Returns the content of blobs, in their order, after checking it against their digests.
     pub async fn download(&self, digests: &[Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
         let (batches, large) = self
             .batches(digests.iter().filter(|it| it.size_bytes > 0), |digest| {
@@ -333,10 +333,11 @@ impl Server {
         for digest in large {
             found.push(patiently(time_for(size(digest)), || self.read(digest)).await?);
         }
+        // The server may answer in any order, so each blob is recognised by its content.
         let found: Vec<_> = found
             .into_iter()
             .chain([Vec::new()])
-            .map(|bytes| (self.function.of(&bytes), bytes))
+            .map(|bytes| (self.function.digest(&bytes), bytes))
             .collect();
         let content = |digest: &Digest| {
             let bytes = found
@@ -349,13 +350,14 @@ impl Server {
     }
 
     async fn download_batch(&self, batch: &[&Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
+        let mut acceptable_compressors = Vec::new();
+        if self.compresses_streams {
+            acceptable_compressors.push(compressor::Value::Zstd.into());
+        }
         let request = BatchReadBlobsRequest {
             instance_name: self.instance.clone(),
             digests: batch.iter().copied().cloned().collect(),
-            acceptable_compressors: Vec::from_iter(
-                self.compresses_streams
-                    .then_some(compressor::Value::Zstd.into()),
-            ),
+            acceptable_compressors,
             digest_function: self.function.0.into(),
         };
         let answers = self
@@ -364,18 +366,21 @@ impl Server {
             .await?
             .into_inner()
             .responses;
-        let contents =
-            answers
-                .into_iter()
-                .take(batch.len())
-                .map(|answer| match answer.compressor() {
-                    compressor::Value::Zstd => check(answer.status)
-                        .and(zstd::bulk::decompress(&answer.data, self.batch).map_err(failed)),
-                    _ => check(answer.status).map(|()| answer.data),
-                });
-        contents.collect()
+        let mut contents = Vec::new();
+        for answer in answers.into_iter().take(batch.len()) {
+            let compressor = answer.compressor();
+            check(answer.status)?;
+            contents.push(match compressor {
+                compressor::Value::Zstd => {
+                    zstd::bulk::decompress(&answer.data, self.batch).map_err(failed)?
+                }
+                _ => answer.data,
+            });
+        }
+        Ok(contents)
     }
 
+    /// Downloads one blob by ByteStream.
     async fn read(&self, digest: &Digest) -> Result<Vec<u8>, RemoteError> {
         let request = ReadRequest {
             resource_name: self.resource("", digest),

@@ -1,10 +1,11 @@
-//! Why the server, or one action, has failed.
+//! Why the server, or one action, has failed, and which failures are worth another attempt.
 
 use std::error::Error;
 use std::time::Duration;
 
 use bazel_remote_apis::google::rpc;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_store::inputs::SendError;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
@@ -15,16 +16,16 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// The maximum time for a request with at most a few MiB.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Each text reads well after the server's name and a colon.
+/// Why the server, or one action, has failed. Each text reads well after the server's name and a colon.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemoteError {
     /// The server does not answer, and may come back.
     #[error("{0}")]
     Unavailable(String),
-    /// It will not work for this client.
+    /// The server will not work for this client.
     #[error("{0}")]
     Refused(String),
-    /// It lacks a blob or an operation.
+    /// The server lacks a blob or an operation.
     #[error("{0}")]
     Missing(String),
     /// This request has failed; others may succeed.
@@ -60,6 +61,12 @@ impl From<Status> for RemoteError {
             Code::NotFound | Code::FailedPrecondition => Self::Missing(format!("it says {text}")),
             _ => Self::Failed(format!("it says {text}")),
         }
+    }
+}
+
+impl From<SendError> for RemoteError {
+    fn from(error: SendError) -> Self {
+        Self::Outdated(error.to_string())
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use flotilla_cluster::launch::{own_platform, program_for};
 use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
@@ -15,13 +16,13 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
+use crate::RemoteSettings;
 use crate::action::Actions;
 use crate::attempt::Attempts;
 use crate::error::RemoteError;
-use crate::operation::Watch;
 use crate::planning::Planner;
 use crate::server::Server;
-use crate::settings::RemoteSettings;
+use crate::server::Watch;
 
 /// After this time the user is told that the first action still waits.
 const SILENT: Duration = Duration::from_secs(10);
@@ -31,62 +32,79 @@ const SILENT: Duration = Duration::from_secs(10);
 pub struct RemoteGateway(Arc<RemoteSettings>);
 
 impl RemoteGateway {
-    /// Connects to nothing yet.
+    /// Creates the gateway, which connects only when it is used.
     pub fn new(settings: RemoteSettings) -> Self {
         Self(Arc::new(settings))
     }
 }
 
-fn runtime() -> io::Result<Runtime> {
-    Builder::new_current_thread().enable_all().build()
+fn runtime() -> Result<Runtime, RemoteError> {
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| RemoteError::Refused(format!("cannot start a runtime: {error}")))
 }
 
 impl Gateway for RemoteGateway {
     fn serve(self: Arc<Self>, job: GatewayJob) {
         let events = job.events.clone();
-        let life = move || {
+        let thread = std::thread::Builder::new().name("remote".into());
+        let started = thread.spawn(move || {
             let events = job.events.clone();
-            let runtime = runtime()
-                .map_err(|error| RemoteError::Refused(format!("cannot start a runtime: {error}")));
-            let result = runtime.and_then(|runtime| {
+            let result = runtime().and_then(|runtime| {
                 let result = runtime.block_on(serve(Arc::clone(&self.0), job));
-                // It may still be hashing.
+                // A thread of the runtime may still be hashing, which the end of the run does not wait for.
                 runtime.shutdown_background();
                 result
             });
             if let Err(error) = result {
                 let _ = events.send(last_event(&error));
             }
-        };
-        if let Err(error) = std::thread::Builder::new()
-            .name("remote".into())
-            .spawn(life)
-        {
-            let _ = events.send(GatewayEvent::Failed {
-                reason: format!("cannot start a thread: {error}"),
-                again: false,
-            });
+        });
+        if let Err(error) = started {
+            let error = RemoteError::Refused(format!("cannot start a thread: {error}"));
+            let _ = events.send(last_event(&error));
         }
     }
 
     fn check(&self) -> Result<String, String> {
         let server = runtime()
-            .map_err(|error| error.to_string())?
-            .block_on(Server::connect(&self.0));
-        let Server {
-            function,
-            compresses_streams,
-            ..
-        } = server.map_err(|error| error.to_string())?;
-        let compression = if compresses_streams { ", zstd" } else { "" };
+            .and_then(|runtime| runtime.block_on(Server::connect(&self.0)))
+            .map_err(|error| error.to_string())?;
+        let compression = if server.compresses_streams {
+            ", zstd"
+        } else {
+            ""
+        };
         Ok(format!(
             "{} actions at a time; {}{compression}",
             self.0.jobs,
-            function.0.as_str_name()
+            server.function.0.as_str_name()
         ))
     }
 }
 
+/// Returns the build of `runner` for the server's workers, which are taken to be of the engine's platform.
+fn worker_program(settings: &RemoteSettings, engine: &Engine) -> Result<PathBuf, RemoteError> {
+    let platform = match engine {
+        Engine::Native(native) if native.arch != std::env::consts::ARCH => {
+            format!("{}-linux", native.arch)
+        }
+        _ => own_platform(),
+    };
+    let own = settings
+        .builtin
+        .first()
+        .map(PathBuf::from)
+        .unwrap_or_default();
+    program_for(&platform, &own, settings.binaries.as_deref()).map_err(|error| {
+        RemoteError::Refused(format!(
+            "its workers need a runner for the engine's platform: {error}"
+        ))
+    })
+}
+
+/// Serves one job: sends the inputs, tries the engines, and answers leases until the run is done.
 async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), RemoteError> {
     let GatewayJob {
         tree,
@@ -94,15 +112,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         mut orders,
         events,
     } = job;
-    if let Engine::Native(native) = &packet.engine
-        && native.arch != std::env::consts::ARCH
-    {
-        let engine = &native.arch;
-        let own = std::env::consts::ARCH;
-        return Err(RemoteError::Refused(format!(
-            "the engine is for {engine}, but this runner's wrapper is for {own}"
-        )));
-    }
+    let program = worker_program(&settings, &packet.engine)?;
     let root = tree.on_disk.clone();
     let prepare = async {
         let server = Server::connect(&settings).await?;
@@ -110,13 +120,16 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
             slots: settings.jobs.get().into(),
         });
         let _ = events.send(GatewayEvent::Said(WorkMessage::Queue { ahead: 0 }));
-        Actions::prepare(server, Arc::clone(&settings), tree, events.clone()).await
+        Actions::prepare(server, Arc::clone(&settings), tree, program, events.clone()).await
     };
     let actions = tokio::select! {
         actions = prepare => actions?,
         () = until_done(&mut orders) => return Ok(()),
     };
     let attempts = Attempts::new(actions, Planner::new(packet, root, &settings.builtin));
+
+    // A server queues an action for ever if no worker matches its platform. That cannot be told from a busy server, so
+    // the probe goes on waiting, and the user is told once.
     let is_taken = Cell::new(false);
     let taken = || is_taken.set(true);
     let probed = cancellable(&attempts, until_done(&mut orders), &taken, async |watch| {
@@ -130,7 +143,12 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         }
         std::future::pending().await
     };
-    if tokio::select! { probed = probed => probed, never = explain => never }?.is_none() {
+    let probed = tokio::select! {
+        probed = probed => probed?,
+        never = explain => never,
+    };
+    if probed.is_none() {
+        // The run has ended meanwhile.
         return Ok(());
     }
     let _ = events.send(GatewayEvent::Said(WorkMessage::Ready {
@@ -141,20 +159,21 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
 }
 
 async fn until_done(orders: &mut UnboundedReceiver<WorkMessage>) {
-    while orders
-        .recv()
-        .await
-        .is_some_and(|order| order != WorkMessage::Done)
-    {}
+    while let Some(order) = orders.recv().await {
+        if order == WorkMessage::Done {
+            break;
+        }
+    }
 }
 
+/// Runs an action for each lease, all on this task, until the run is done or the server has failed.
 async fn serve_leases(
     attempts: &Attempts,
     orders: &mut UnboundedReceiver<WorkMessage>,
     events: &UnboundedSender<GatewayEvent>,
 ) {
-    // Dropping a sender withdraws its lease.
     let mut running = FuturesUnordered::new();
+    // Dropping one of these senders withdraws its lease.
     let mut wanted = BTreeMap::<u64, oneshot::Sender<()>>::new();
     let result = loop {
         tokio::select! {
@@ -170,7 +189,9 @@ async fn serve_leases(
                 _ => break Ok(()),
             },
             Some(ended) = running.next() => match ended {
-                Ok(lease) => drop(wanted.remove(&lease)),
+                Ok(lease) => {
+                    wanted.remove(&lease);
+                }
                 Err(error) => break Err(error),
             },
         }
@@ -179,6 +200,7 @@ async fn serve_leases(
     if let Err(error) = &result {
         let _ = events.send(last_event(error));
     }
+    // Each lease that is still running now cancels its operation at the server.
     drop(wanted);
     while running.next().await.is_some() {}
 }
@@ -204,7 +226,9 @@ async fn serve_lease(
     withdrawn: oneshot::Receiver<()>,
     events: &UnboundedSender<GatewayEvent>,
 ) -> Result<u64, RemoteError> {
-    let tell = |news| drop(events.send(GatewayEvent::Said(WorkMessage::News(vec![news]))));
+    let tell = |news| {
+        let _ = events.send(GatewayEvent::Said(WorkMessage::News(vec![news])));
+    };
     let arrived = Instant::now();
     let queued = Cell::new(None);
     let name = case.name.clone();
@@ -223,7 +247,9 @@ async fn serve_lease(
         .unwrap_or(RemoteEnding::Withdrawn);
     let mut queued = queued.get();
     // Servers need not report every stage.
-    if let (RemoteEnding::Judged(run), None) = (&ending, queued) {
+    if queued.is_none()
+        && let RemoteEnding::Judged(run) = &ending
+    {
         executing();
         queued = Some(arrived.elapsed().saturating_sub(run.output.duration));
     }

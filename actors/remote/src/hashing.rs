@@ -1,7 +1,6 @@
 //! The server's digest function, and the cache of what it makes of files.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -44,14 +43,14 @@ impl HashFunction {
         }
     }
 
-    pub fn of(self, bytes: &[u8]) -> Digest {
-        let hash = self.hasher().map_or_else(
-            || OwnDigest::of(bytes).to_string(),
-            |mut hasher| {
+    pub fn digest(self, bytes: &[u8]) -> Digest {
+        let hash = match self.hasher() {
+            Some(mut hasher) => {
                 hasher.update(bytes);
-                hexadecimal(&mut *hasher)
-            },
-        );
+                hexadecimal(hasher)
+            }
+            None => OwnDigest::of(bytes).to_string(),
+        };
         Digest {
             hash,
             size_bytes: bytes.len() as i64,
@@ -68,64 +67,67 @@ impl HashFunction {
         format!("{function}{}/{}", digest.hash, digest.size_bytes)
     }
 
-    /// Returns the digests of files by their own ones. Blocks, and uses all cores. Only those are read that the cache in
-    /// `dir` lacks: it is by content, so it is never out of date.
-    pub fn of_files(
+    /// Returns the digests of files by their own ones. Blocks, and uses all cores. Only those files are read that the cache
+    /// in `dir` lacks.
+    pub fn digest_files(
         self,
         files: &BTreeMap<OwnDigest, Source>,
         dir: Option<&Path>,
     ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
-        let path = dir
-            .filter(|_| self.hasher().is_some())
-            .map(|dir| dir.join(self.0.as_str_name().to_lowercase()));
-        let body = path
-            .as_ref()
-            .and_then(|path| sealed::read(path, &MAGIC))
+        // The cache goes by content, so it is never out of date. BLAKE3 needs none, because our own digests are BLAKE3.
+        let cache = match dir {
+            Some(dir) if self.0 != Value::Blake3 => {
+                Some(dir.join(self.0.as_str_name().to_lowercase()))
+            }
+            _ => None,
+        };
+        let mut known = cache
+            .as_deref()
+            .map(|path| self.load(path))
             .unwrap_or_default();
-        let text = String::from_utf8_lossy(&body);
-        let length = self.of(b"").hash.len();
-        let entries = text
-            .lines()
-            .filter_map(|line| line.split_once(' '))
-            .filter(|(_, hash)| hash.len() == length);
-        let known: BTreeMap<&str, &str> = entries.collect();
         let hashed = files.par_iter().map(|(own, source)| {
-            let (hash, is_new) = match known.get(own.to_string().as_str()) {
-                Some(hash) => ((*hash).to_owned(), false),
-                None => (self.of_file(*own, source)?, true),
+            let hash = match known.get(&own.to_string()) {
+                Some(hash) => hash.clone(),
+                None => self.hash_file(*own, source)?,
             };
-            Ok((
-                *own,
-                Digest {
-                    hash,
-                    size_bytes: source.size as i64,
-                },
-                is_new,
-            ))
+            let size_bytes = source.size as i64;
+            Ok((*own, Digest { hash, size_bytes }))
         });
-        let hashed: Vec<_> = hashed.collect::<Result<_, SendError>>().map_err(outdated)?;
-        if let Some(path) = path.filter(|_| hashed.iter().any(|(.., is_new)| *is_new)) {
-            let keeps = known.len() < MAX_OTHERS + files.len();
-            let old = known
-                .iter()
-                .filter(|_| keeps)
-                .map(|(own, hash)| format!("{own} {hash}\n"));
-            let new = hashed.iter().filter(|(.., is_new)| *is_new || !keeps);
-            let new = new.map(|(own, digest, _)| format!("{own} {}\n", digest.hash));
-            if let Err(error) = save(&path, &old.chain(new).collect::<String>()) {
+        let digests: BTreeMap<OwnDigest, Digest> = hashed.collect::<Result<_, SendError>>()?;
+        if let Some(path) = cache
+            && digests
+                .keys()
+                .any(|own| !known.contains_key(&own.to_string()))
+        {
+            if known.len() >= MAX_OTHERS + files.len() {
+                known.clear();
+            }
+            for (own, digest) in &digests {
+                known.insert(own.to_string(), digest.hash.clone());
+            }
+            if let Err(error) = save(&path, &known) {
                 log::warn!(
                     "the next run will read all inputs again: cannot write {}: {error}",
                     path.display()
                 );
             }
         }
-        Ok(hashed
-            .into_iter()
-            .map(|(own, digest, _)| (own, digest))
-            .collect())
+        Ok(digests)
     }
 
-    fn of_file(self, own: OwnDigest, source: &Source) -> Result<String, SendError> {
+    /// Returns the server's hashes in a cache, by our own digests. A cache that is missing or damaged has none.
+    fn load(self, path: &Path) -> BTreeMap<String, String> {
+        let body = sealed::read(path, &MAGIC).unwrap_or_default();
+        let length = self.digest(b"").hash.len();
+        String::from_utf8_lossy(&body)
+            .lines()
+            .filter_map(|line| line.split_once(' '))
+            .filter(|(_, hash)| hash.len() == length)
+            .map(|(own, hash)| (own.into(), hash.into()))
+            .collect()
+    }
+
+    fn hash_file(self, own: OwnDigest, source: &Source) -> Result<String, SendError> {
         let Some(mut hasher) = self.hasher() else {
             return Ok(own.to_string());
         };
@@ -138,27 +140,22 @@ impl HashFunction {
                 }
             }
         }
-        Ok(hexadecimal(&mut *hasher))
+        Ok(hexadecimal(hasher))
     }
 }
 
-/// Converts the error of an input that is not as it was scanned.
-pub fn outdated(error: SendError) -> RemoteError {
-    RemoteError::Outdated(error.to_string())
-}
-
-fn hexadecimal(hasher: &mut dyn DynDigest) -> String {
+fn hexadecimal(mut hasher: Box<dyn DynDigest>) -> String {
     let mut bytes = vec![0; hasher.output_size()];
+    // This fails only for a buffer of another size.
     let _ = hasher.finalize_into_reset(&mut bytes);
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn save(path: &Path, text: &str) -> io::Result<()> {
+fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
+    let lines = hashes.iter().map(|(own, hash)| format!("{own} {hash}\n"));
     flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
-    sealed::write(path, &MAGIC, text.as_bytes()).map(drop)
+    sealed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
+    Ok(())
 }
 
 /// A file that yields its last piece only if its content is what was scanned.
@@ -186,12 +183,12 @@ impl CheckedFile {
         })
     }
 
-    /// Reads the next `most` bytes, or the rest.
-    pub fn next(&mut self, most: usize) -> Result<Option<Vec<u8>>, SendError> {
+    /// Reads the next `max` bytes, or the rest.
+    pub fn next(&mut self, max: usize) -> Result<Option<Vec<u8>>, SendError> {
         if self.left == 0 {
             return Ok(None);
         }
-        let mut piece = vec![0; self.left.min(most as u64) as usize];
+        let mut piece = vec![0; self.left.min(max as u64) as usize];
         self.file
             .read_exact(&mut piece)
             .map_err(|source| match source.kind() {
@@ -232,7 +229,7 @@ mod tests {
         )]);
         let hash = || {
             sha256
-                .of_files(&files, Some(dir.path()))
+                .digest_files(&files, Some(dir.path()))
                 .map(|all| all.into_values().next().unwrap().hash)
         };
         fs::write(&path, "abd").unwrap();

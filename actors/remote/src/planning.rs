@@ -2,17 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
-use flotilla_messages::{Program, Streams, Supplied, TestCase};
+use flotilla_messages::{Streams, Supplied, TestCase};
 use flotilla_os::ReadRoot;
-use flotilla_wrapper::{MADE, Plan, ROOT, Report, Step, StepStreams, TEST_DIR, TMP};
 
-use crate::action::{ActionSpec, SHELL, TREE};
+use crate::action::{ActionSpec, RUNNER, TREE};
+use crate::wrapper::{MADE, Plan, ROOT, Report, Step, StepStreams, TEST_DIR, TMP};
+
+/// The time limit of a probe.
+const PROBE_TIME: Duration = Duration::from_secs(60);
+
+/// A part of a test's file cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot assemble the test: cannot read {}: {source}", path.display())]
+pub struct AssembleError {
+    path: PathBuf,
+    source: io::Error,
+}
 
 /// What all actions of a job share.
 pub struct Planner {
@@ -45,7 +58,7 @@ impl Planner {
             .into_iter()
             .map(|(name, value)| (text(name), text(value)))
             .collect();
-        let builtin = [Path::new(ROOT).join(SHELL).into()]
+        let builtin = [Path::new(ROOT).join(RUNNER).into()]
             .into_iter()
             .chain(builtin.iter().skip(1).cloned())
             .collect();
@@ -58,105 +71,90 @@ impl Planner {
         }
     }
 
-    /// Returns the commands that show whether the engines run there at all, each with whether it is the built-in shell.
-    pub fn probes(&self) -> Vec<(Vec<String>, bool)> {
+    /// Returns the commands that show whether the engines run there at all.
+    pub fn probes(&self) -> Vec<Vec<String>> {
         let Engine::Native(native) = &self.packet.engine else {
-            return vec![(
-                vec![text(Path::new(ROOT).join(SHELL)), "--version".into()],
-                true,
-            )];
-        };
-        let resolved = |(program, args): (&String, &[String])| {
-            ([&[text(self.tree.join(program))], args].concat(), false)
+            return vec![vec![text(Path::new(ROOT).join(RUNNER)), "--version".into()]];
         };
         native
             .probes
             .iter()
             .filter_map(|words| words.split_first())
-            .map(resolved)
+            .map(|(program, args)| [&[text(self.tree.join(program))], args].concat())
             .collect()
     }
 
-    pub fn command(&self, step: Step, needs_shell: bool) -> ActionSpec {
+    /// Returns the action of one of these commands.
+    pub fn probe(&self, argv: Vec<String>) -> ActionSpec {
         let step = Step {
-            env: self.env(&BTreeMap::new(), &[]),
-            ..step
+            argv,
+            env: self.env.clone(),
+            timeout: PROBE_TIME,
+            ..Step::default()
         };
         let plan = Plan {
-            directory: text(&self.tree),
+            directory: self.tree.clone(),
             links: Vec::new(),
             steps: vec![step],
         };
         ActionSpec {
             plan,
             made: BTreeMap::new(),
-            needs_shell,
         }
     }
 
     /// Returns the action of a test. Its setup command is the first step: no action sees what another one has done.
-    ///
-    /// # Errors
-    /// A part of its file cannot be read.
-    pub fn test(&self, case: &TestCase) -> Result<ActionSpec, String> {
+    pub fn test(&self, case: &TestCase) -> Result<ActionSpec, AssembleError> {
         let mut made = BTreeMap::new();
         let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {
-            let here = |path: &Path| {
-                path.strip_prefix(&self.tree)
-                    .map_or_else(|_| path.into(), |it| self.root.join(it))
+            // The file names its parts by their paths in the action, but they are read from this machine.
+            let here = |path: &Path| match path.strip_prefix(&self.tree) {
+                Ok(inside) => self.root.join(inside),
+                Err(_) => path.into(),
             };
-            let assembled =
-                recipe.assemble(&self.tree, |path| read_tree_file(&self.root, &here(path)));
-            let assembled = assembled.map_err(|error| {
-                format!(
-                    "cannot assemble the test: cannot read {}: {}",
-                    here(&error.path).display(),
-                    error.source
-                )
-            })?;
+            let assembled = recipe
+                .assemble(&self.tree, |path| read_tree_file(&self.root, &here(path)))
+                .map_err(|error| AssembleError {
+                    path: here(&error.path),
+                    source: error.source,
+                })?;
             made.insert(COMPILED_NAME.into(), assembled.file);
-            made.extend(
-                assembled
-                    .harness
-                    .map(|bytes| (text(harness_path(Path::new(COMPILED_NAME))), bytes)),
-            );
-            links.extend(recipe.beside.iter().map(|path| text(self.tree.join(path))));
+            if let Some(harness) = assembled.harness {
+                made.insert(text(harness_path(Path::new(COMPILED_NAME))), harness);
+            }
+            links.extend(recipe.beside.iter().map(|path| self.tree.join(path)));
         }
-        let setup = case.setup.as_deref().map(|setup| Step {
-            argv: setup
-                .argv(&self.tree, &self.builtin)
-                .into_iter()
-                .map(text)
-                .collect(),
-            env: self.env(&setup.env, &setup.unset_env),
-            timeout: setup.timeout,
-            ..Step::default()
-        });
-        let needs_shell = case.program == Program::Builtin
-            || case
-                .setup
-                .as_ref()
-                .is_some_and(|it| it.program == Program::Builtin);
-        let steps = setup.into_iter().chain([self.step(case)]).collect();
-        Ok(ActionSpec {
-            plan: Plan {
-                directory: text(&self.tree),
-                links,
-                steps,
-            },
-            made,
-            needs_shell,
-        })
+        let mut steps = Vec::new();
+        if let Some(setup) = &case.setup {
+            let argv = setup.argv(&self.tree, &self.builtin);
+            steps.push(Step {
+                argv: argv.into_iter().map(text).collect(),
+                env: self.env(&setup.env, &setup.unset_env),
+                timeout: setup.timeout,
+                ..Step::default()
+            });
+        }
+        steps.push(self.step(case));
+        let plan = Plan {
+            directory: self.tree.clone(),
+            links,
+            steps,
+        };
+        Ok(ActionSpec { plan, made })
     }
 
     fn step(&self, case: &TestCase) -> Step {
         let process = case.process.as_deref().cloned().unwrap_or_default();
-        // Each action has a directory to itself, and a number that varies would defeat the action cache.
-        let supplied = process.supplied.into_iter().map(|(name, what)| match what {
-            Supplied::LeaseNumber | Supplied::SlotNumber => (name, "0".into()),
-            Supplied::Directory => (name, format!("{TMP}/{TEST_DIR}")),
-        });
+        let mut env = self.env(&case.env, &case.unset_env);
+        for (name, supplied) in process.supplied {
+            // Each action has a directory to itself, and a number that varies would defeat the action cache.
+            let value = match supplied {
+                Supplied::LeaseNumber | Supplied::SlotNumber => "0".into(),
+                Supplied::Directory => format!("{TMP}/{TEST_DIR}"),
+            };
+            env.insert(name, value);
+        }
         let compiled = case.recipe.as_ref().map(|_| compiled(TMP));
         Step {
             argv: case
@@ -164,30 +162,27 @@ impl Planner {
                 .into_iter()
                 .map(text)
                 .collect(),
-            env: self.env(
-                &case.env.clone().into_iter().chain(supplied).collect(),
-                &case.unset_env,
-            ),
+            env,
             timeout: case.timeout,
             grace: case.term_grace,
             abort: process.abort_on_timeout,
             streams: match process.streams {
                 Streams::Pipes => StepStreams::Pipes,
                 Streams::Files => StepStreams::Files,
-                Streams::Terminal { input } => StepStreams::Terminal(text(
-                    input.map(|it| it.resolve(&self.tree)).unwrap_or_default(),
-                )),
+                Streams::Terminal { input } => {
+                    StepStreams::Terminal(input.map(|file| text(file.resolve(&self.tree))))
+                }
             },
             umask: process.umask,
             address_space: process.address_space,
         }
     }
 
-    fn env(&self, own: &BTreeMap<String, String>, unset: &[String]) -> Vec<(String, String)> {
+    fn env(&self, own: &BTreeMap<String, String>, unset: &[String]) -> BTreeMap<String, String> {
         let mut env = self.env.clone();
         env.retain(|name, _| !unset.contains(name));
         env.extend(own.clone());
-        env.into_iter().collect()
+        env
     }
 
     /// Returns which paths of an action become which of this machine, as on a peer.
@@ -197,8 +192,8 @@ impl Planner {
             Engine::Builtin => &[],
         };
         ClientPaths::new(
-            &Path::new(&report.root).join(TREE),
-            Path::new(&report.tmp),
+            &report.root.join(TREE),
+            &report.tmp,
             &self.packet.client_root,
             elsewhere,
         )

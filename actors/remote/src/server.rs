@@ -1,27 +1,34 @@
-//! The connection to a server, and what the server offers.
+//! The connection to a server, what the server offers, and the executions of actions, which outlast broken connections.
 
 #![allow(
     clippy::disallowed_methods,
     reason = "the user names these files, which may be pipes or devices"
 )]
 
+use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
+use bazel_remote_apis::build::bazel::remote::execution::v2::action_cache_client::ActionCacheClient;
 use bazel_remote_apis::build::bazel::remote::execution::v2::capabilities_client::CapabilitiesClient;
+use bazel_remote_apis::build::bazel::remote::execution::v2::execution_client::ExecutionClient;
 use bazel_remote_apis::build::bazel::remote::execution::v2::{
-    GetCapabilitiesRequest, RequestMetadata, ServerCapabilities, ToolDetails, compressor,
-    digest_function,
+    ActionResult, Digest, ExecuteOperationMetadata, ExecuteRequest, ExecuteResponse,
+    GetActionResultRequest, GetCapabilitiesRequest, RequestMetadata, ServerCapabilities,
+    ToolDetails, WaitExecutionRequest, compressor, digest_function, execution_stage,
 };
+use bazel_remote_apis::google::longrunning::operations_client::OperationsClient;
+use bazel_remote_apis::google::longrunning::{CancelOperationRequest, Operation, operation};
 use flotilla_os::process::RunId;
 use prost::Message;
+use tokio::time::{Instant, timeout};
 use tonic::metadata::{Ascii, MetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Extensions, Request};
 
-use crate::error::{RemoteError, patiently, root_cause};
+use crate::RemoteSettings;
+use crate::error::{Backoff, REQUEST_TIMEOUT, RemoteError, check, patiently, root_cause};
 use crate::hashing::HashFunction;
-use crate::settings::RemoteSettings;
 
 /// The maximum time for a connection, and for the first answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -31,6 +38,20 @@ const KEEP_ALIVE: Duration = Duration::from_secs(310);
 const MAX_BATCH: usize = 3 << 20;
 /// The maximum size of an answer in bytes.
 pub const MAX_ANSWER: usize = 64 << 20;
+/// How often an action is executed again because the server has forgotten its operation.
+const MAX_FORGOTTEN: u32 = 3;
+/// A stream that lasted this long was working: proxies end idle ones.
+const WORKING: Duration = Duration::from_secs(10);
+/// The maximum time for a cancellation.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the owner of an execution learns while it goes on.
+pub struct Watch<'a> {
+    /// The name of the operation until it is done, for [`Server::cancel`].
+    pub name: &'a RefCell<Option<String>>,
+    /// Called whenever the server says that a worker has the action.
+    pub executing: &'a dyn Fn(),
+}
 
 /// A server that can execute actions.
 pub struct Server {
@@ -49,12 +70,9 @@ pub struct Server {
 impl Server {
     /// Connects, and asks for the server's capabilities.
     pub async fn connect(settings: &RemoteSettings) -> Result<Self, RemoteError> {
-        let metadata = metadata(settings).map_err(RemoteError::Refused)?;
-        let channel = endpoint(settings)
-            .map_err(RemoteError::Refused)?
-            .connect()
-            .await;
-        let channel = channel.map_err(|error| unreachable(settings, &root_cause(&error)))?;
+        let metadata = metadata(settings)?;
+        let channel = endpoint(settings)?.connect().await;
+        let channel = channel.map_err(|error| connect_error(settings, &root_cause(&error)))?;
         let mut server = Self {
             channel,
             instance: settings.instance.clone(),
@@ -83,19 +101,23 @@ impl Server {
             }
             error => error,
         })?;
-        server.adopt(offered).map_err(RemoteError::Refused)?;
+        server.adopt(offered)?;
         Ok(server)
     }
 
-    fn adopt(&mut self, offered: ServerCapabilities) -> Result<(), String> {
+    /// Chooses the digest function, the size of batches and the compression from what the server offers.
+    fn adopt(&mut self, offered: ServerCapabilities) -> Result<(), RemoteError> {
         if let Some(oldest) = offered.low_api_version.filter(|oldest| oldest.major > 2) {
-            return Err(format!(
+            return Err(RemoteError::Refused(format!(
                 "it needs version {} of the API, and this is a client of version 2",
                 oldest.major
-            ));
+            )));
         }
-        let execution = offered.execution_capabilities.filter(|it| it.exec_enabled);
-        let execution = execution.ok_or("it is only a cache: it does not execute actions")?;
+        let Some(execution) = offered.execution_capabilities.filter(|it| it.exec_enabled) else {
+            return Err(RemoteError::Refused(
+                "it is only a cache: it does not execute actions".into(),
+            ));
+        };
         let cache = offered.cache_capabilities.unwrap_or_default();
         let has = |function: &HashFunction| {
             let number = i32::from(function.0);
@@ -104,7 +126,9 @@ impl Server {
         };
         self.function = HashFunction::ALL.into_iter().find(has).ok_or_else(|| {
             let name = execution.digest_function().as_str_name();
-            format!("its digest function is {name}; runner has BLAKE3, SHA256, SHA384 and SHA512")
+            RemoteError::Refused(format!(
+                "its digest function is {name}; runner has BLAKE3, SHA256, SHA384 and SHA512"
+            ))
         })?;
         if let Ok(most @ 1..) = usize::try_from(cache.max_batch_total_size_bytes) {
             self.batch = most.min(MAX_BATCH);
@@ -119,9 +143,130 @@ impl Server {
     pub fn request<T>(&self, message: T) -> Request<T> {
         Request::from_parts(self.metadata.clone(), Extensions::new(), message)
     }
+
+    /// Executes an action. The status within the response is not checked.
+    pub async fn execute(
+        &self,
+        request: &ExecuteRequest,
+        watch: &Watch<'_>,
+    ) -> Result<ExecuteResponse, RemoteError> {
+        let mut backoff = Backoff::default();
+        let mut forgotten = 0;
+        loop {
+            let begun = Instant::now();
+            let error = match self.follow(request, watch, &mut backoff).await {
+                Ok(result) => {
+                    watch.name.take();
+                    return response(result);
+                }
+                Err(error) => error,
+            };
+            // A stream that broke after a long time is no sign of a server that is down, so the patience begins anew.
+            if begun.elapsed() > WORKING {
+                backoff = Backoff::default();
+            }
+            // If the operation has a name, what the server misses is the operation, and the next round starts a new one.
+            // Otherwise the server misses a blob, which the caller has to send.
+            let has_name = watch.name.borrow().is_some();
+            if matches!(error, RemoteError::Missing(_)) && has_name && forgotten < MAX_FORGOTTEN {
+                log::debug!("executing an action again, because the server has forgotten it");
+                watch.name.take();
+                forgotten += 1;
+            } else {
+                backoff.after(error).await?;
+            }
+        }
+    }
+
+    /// Starts the operation, or returns to it. Returns its result.
+    async fn follow(
+        &self,
+        request: &ExecuteRequest,
+        watch: &Watch<'_>,
+        backoff: &mut Backoff,
+    ) -> Result<Option<operation::Result>, RemoteError> {
+        let mut client =
+            ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+        let name = watch.name.borrow().clone();
+        let stream = match name {
+            Some(name) => {
+                client
+                    .wait_execution(self.request(WaitExecutionRequest { name }))
+                    .await
+            }
+            None => client.execute(self.request(request.clone())).await,
+        };
+        let mut stream = stream?.into_inner();
+        while let Some(Operation {
+            name,
+            metadata,
+            done,
+            result,
+        }) = stream.message().await?
+        {
+            if done {
+                return Ok(result);
+            }
+            // Proxies end streams at any time. A server that answers is there, and --peer-timeout limits the wait for it.
+            *backoff = Backoff::default();
+            watch.name.replace(Some(name));
+            let metadata =
+                metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
+            if metadata.is_some_and(|it| it.stage() == execution_stage::Value::Executing) {
+                (watch.executing)();
+            }
+        }
+        Err(RemoteError::Unavailable(
+            "it keeps ending the stream of an operation before its result".into(),
+        ))
+    }
+
+    /// Asks the server to stop an operation, which the server need not do.
+    pub async fn cancel(&self, name: String) {
+        let mut client = OperationsClient::new(self.channel.clone());
+        let answer = timeout(
+            CANCEL_TIMEOUT,
+            client.cancel_operation(self.request(CancelOperationRequest { name })),
+        );
+        if let Ok(Err(status)) = answer.await {
+            log::debug!("cannot cancel an action: {}", RemoteError::from(status));
+        }
+    }
+
+    /// Looks an action up in the action cache.
+    pub async fn cached(&self, action: &Digest) -> Result<Option<ActionResult>, RemoteError> {
+        let ask = || async {
+            let request = GetActionResultRequest {
+                instance_name: self.instance.clone(),
+                action_digest: Some(action.clone()),
+                digest_function: self.function.0.into(),
+                ..GetActionResultRequest::default()
+            };
+            let mut client =
+                ActionCacheClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+            Ok(client
+                .get_action_result(self.request(request))
+                .await?
+                .into_inner())
+        };
+        match patiently(REQUEST_TIMEOUT, ask).await {
+            Err(RemoteError::Missing(_)) => Ok(None),
+            result => result.map(Some),
+        }
+    }
 }
 
-fn unreachable(settings: &RemoteSettings, cause: &str) -> RemoteError {
+fn response(result: Option<operation::Result>) -> Result<ExecuteResponse, RemoteError> {
+    let invalid = || RemoteError::Failed("it has ended an operation without a valid result".into());
+    match result.ok_or_else(invalid)? {
+        operation::Result::Response(any) => {
+            ExecuteResponse::decode(&*any.value).map_err(|_| invalid())
+        }
+        operation::Result::Error(status) => Err(check(Some(status)).err().unwrap_or_else(invalid)),
+    }
+}
+
+fn connect_error(settings: &RemoteSettings, cause: &str) -> RemoteError {
     let has_port = settings
         .authority
         .rsplit_once(':')
@@ -136,18 +281,15 @@ fn unreachable(settings: &RemoteSettings, cause: &str) -> RemoteError {
     })
 }
 
-fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, String> {
+fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
     let scheme = if settings.tls { "https" } else { "http" };
     let endpoint = Endpoint::from_shared(format!("{scheme}://{}", settings.authority))
-        .map_err(|error| format!("invalid address: {}", root_cause(&error)))?
+        .map_err(|error| RemoteError::Refused(format!("invalid address: {}", root_cause(&error))))?
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE);
     if !settings.tls {
         return Ok(endpoint);
     }
-    let read = |path: &Path| {
-        std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
-    };
     let mut tls = match &settings.ca {
         Some(path) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(read(path)?)),
         None => ClientTlsConfig::new().with_native_roots(),
@@ -157,17 +299,23 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, String> {
     }
     endpoint
         .tls_config(tls.timeout(CONNECT_TIMEOUT))
-        .map_err(|error| format!("cannot set up TLS: {}", root_cause(&error)))
+        .map_err(|error| RemoteError::Refused(format!("cannot set up TLS: {}", root_cause(&error))))
 }
 
-fn metadata(settings: &RemoteSettings) -> Result<MetadataMap, String> {
+/// Reads a file that the user has named.
+pub fn read(path: &Path) -> Result<Vec<u8>, RemoteError> {
+    std::fs::read(path)
+        .map_err(|error| RemoteError::Refused(format!("cannot read {}: {error}", path.display())))
+}
+
+fn metadata(settings: &RemoteSettings) -> Result<MetadataMap, RemoteError> {
     let mut metadata = MetadataMap::new();
     for (name, value) in &settings.headers {
         let invalid = || {
-            format!(
+            RemoteError::Refused(format!(
                 "the header '{}' has an invalid name or value (remote.headers)",
                 name.escape_debug()
-            )
+            ))
         };
         let key: MetadataKey<Ascii> = name.parse().map_err(|_| invalid())?;
         let mut value: MetadataValue<Ascii> = value.parse().map_err(|_| invalid())?;

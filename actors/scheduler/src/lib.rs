@@ -7,6 +7,7 @@ pub mod changes;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod fake;
 pub mod history;
+pub mod peers;
 mod request;
 mod run_event;
 pub mod scheduler;

@@ -148,6 +148,10 @@ impl Executors {
             store: ssh.store,
         };
         all.launch.binaries = worker_binaries.as_deref().map(path);
+        if let Some(url) = remote.url.clone() {
+            all.add(&url.value.authority, Reach::Gateway);
+            all.gateway = Some(gateway(url.value, remote, &path, &all.launch)?);
+        }
         if let Some(dir) = all
             .launch
             .binaries
@@ -155,10 +159,6 @@ impl Executors {
             .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
         {
             return Err(ExecutorsError::NoBinaries(dir.clone()));
-        }
-        if let Some(url) = remote.url.clone() {
-            all.add(&url.value.authority, Reach::Gateway);
-            all.gateway = Some(gateway(url.value, remote, &path, program)?);
         }
         Ok(all)
     }
@@ -183,7 +183,7 @@ fn gateway(
     url: RemoteUrl,
     remote: RemoteTable,
     path: &dyn Fn(&Path) -> PathBuf,
-    program: &Path,
+    launch: &LaunchOptions,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     use std::num::NonZeroU16;
 
@@ -222,7 +222,8 @@ fn gateway(
             Some(CacheMode::On) => CacheUse::On,
         },
         digests: cache_directory().map(|dir| dir.join("remote")),
-        builtin: crate::helper_process::shell_command(program),
+        builtin: crate::helper_process::shell_command(&launch.program),
+        binaries: launch.binaries.clone(),
     })))
 }
 
@@ -246,7 +247,7 @@ fn gateway(
     _: RemoteUrl,
     _: RemoteTable,
     _: &dyn Fn(&Path) -> PathBuf,
-    _: &Path,
+    _: &LaunchOptions,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     Err(ExecutorsError::NotBuilt)
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use flotilla_actors::SandboxOptions;
 use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
+use flotilla_sandbox::SandboxOptions;
 use flotilla_sandbox::confine::{Confinement, JobNetwork};
-use flotilla_sandbox::job_process::{detect, list_confined};
+use flotilla_sandbox::job_process::{JobProcessError, detect, list_confined};
 use flotilla_store::engine::{SurveyError, survey};
 use flotilla_suites::{Bound, Inputs, Products};
 
@@ -34,7 +34,7 @@ pub enum SandboxError {
     KeyVisible { home: PathBuf, place: String },
     /// The system has no sandbox that is strict enough.
     #[error(transparent)]
-    System(Box<dyn std::error::Error + Send + Sync>),
+    System(#[from] JobProcessError),
 }
 
 /// Returns the strictest sandbox that works here, and warns if it is not full. `program` is the built-in shell.
@@ -50,9 +50,7 @@ pub async fn sandbox_options(
     let mut least = confinement(root, inputs)?;
     least.read.push(program.into());
     let command = job_process_command();
-    let best = detect(&command, least)
-        .await
-        .map_err(|error| SandboxError::System(error.into()))?;
+    let best = detect(&command, least).await?;
     if let Some(warning) = best.warning {
         notice!("runner: warning: {warning}");
     }
@@ -190,5 +188,6 @@ impl ListRunner for SandboxedCommands {
         let mut least = confinement(&self.root, inputs).map_err(|error| error.to_string())?;
         least.read.extend(self.readable.iter().map(Into::into));
         list_confined(&job_process_command(), least, &self.launcher, command)
+            .map_err(|error| error.to_string())
     }
 }

@@ -109,7 +109,7 @@ impl Run<'_> {
             );
         }
         let sandbox = if settings.sandbox {
-            Some(linux::sandbox_options(root, tree, program).await?)
+            Some(Box::new(linux::sandbox_options(root, tree, program).await?) as _)
         } else {
             None
         };
@@ -399,7 +399,7 @@ fn options(
         reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
         watch: watch(run),
-        peers: network.peers.clone(),
+        peers: network.peers.clone().map(|peers| Box::new(peers) as _),
         unusable_peers: std::mem::take(&mut network.unusable),
         header: RunHeader {
             local_only: network.why_not.take().map(|why| why.to_string()),

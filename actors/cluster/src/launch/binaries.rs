@@ -46,13 +46,28 @@ pub(super) fn platform(uname: &str) -> String {
         .to_lowercase()
 }
 
-pub(super) fn own_platform() -> String {
+/// Returns the name of this machine's platform, such as `x86_64-linux`.
+pub fn own_platform() -> String {
     let uname = rustix::system::uname();
     platform(&format!(
         "{} {}",
         uname.sysname().to_string_lossy(),
         uname.machine().to_string_lossy()
     ))
+}
+
+/// Returns the build of `runner` for a platform. `own` is this program, and the files `runner-PLATFORM` in `dir` take
+/// precedence over it.
+///
+/// # Errors
+/// The platform is not that of this machine, and `dir` has no build for it.
+pub fn program_for(platform: &str, own: &Path, dir: Option<&Path>) -> Result<PathBuf, LaunchError> {
+    match dir.map(|dir| dir.join(format!("runner-{platform}"))) {
+        Some(path) if path.exists() => Ok(path),
+        _ if platform == own_platform() => Ok(own.into()),
+        Some(path) => Err(LaunchError::NoBinary(platform.into(), path)),
+        None => Err(LaunchError::OtherPlatform(platform.into())),
+    }
 }
 
 impl Binaries {
@@ -84,13 +99,7 @@ impl Binaries {
 
     /// Returns the program for a platform. Fails if it is missing or unreadable.
     pub(super) async fn get(&self, platform: &str) -> Result<WorkerBinary, LaunchError> {
-        let name = format!("runner-{platform}");
-        let path = match self.dir.as_ref().map(|dir| dir.join(&name)) {
-            Some(path) if path.exists() => path,
-            _ if platform == own_platform() => self.own.clone(),
-            Some(path) => return Err(LaunchError::NoBinary(platform.into(), path)),
-            None => return Err(LaunchError::OtherPlatform(platform.into())),
-        };
+        let path = program_for(platform, &self.own, self.dir.as_deref())?;
         let cell = Rc::clone(self.read.borrow_mut().entry(path.clone()).or_default());
         let file = path.clone();
         let read = cell

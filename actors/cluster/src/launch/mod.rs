@@ -24,6 +24,7 @@ use tokio::net::UnixStream;
 use tokio::time::{sleep, timeout};
 
 use self::binaries::Binaries;
+pub use self::binaries::{own_platform, program_for};
 pub use self::options::{LaunchOptions, SlurmOptions, SshHost, SshOptions, WorkerStart};
 use self::slurm::Pilots;
 use self::ssh::SshSession;
@@ -72,7 +73,7 @@ pub enum LaunchError {
     #[error("it is {0}, and there is no {path}", path = .1.display())]
     NoBinary(String, PathBuf),
     /// The machine has this platform, and no program was given for it.
-    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and pass that as --worker-binaries", own = binaries::own_platform())]
+    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and pass that as --worker-binaries", own = own_platform())]
     OtherPlatform(String),
     /// The worker's program has been rebuilt.
     #[error("cannot send {}: it has changed since the run began", .0.display())]

@@ -20,6 +20,7 @@ use flotilla_runtime::reactor_now;
 use flotilla_runtime::shell::run_later;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
+use flotilla_scheduler::peers::{RunParts, StopPeers};
 use flotilla_scheduler::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use flotilla_store::inputs::{ScanError, StatCache, scan};
 
@@ -105,11 +106,6 @@ struct Scans {
     waiting: Vec<usize>,
 }
 
-/// The run is over: say Bye to all peers. Answered when they have received it, or after a time limit.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct StopPeers;
-
 impl Peers {
     /// Creates the actor for a run in the tree at `root`.
     #[expect(
@@ -120,10 +116,7 @@ impl Peers {
         peers: PeersOptions,
         root: &Path,
         exec: ExecSettings,
-        cases: Arc<dyn Cases>,
-        watch: Arc<InputWatch>,
-        scheduler: Addr<Scheduler>,
-        aggregator: Addr<ResultAggregator>,
+        run: RunParts,
         idle_local_executor: Option<ExecutorId>,
     ) -> Self {
         // Each link fills in the recipient, the exporter and the time. The root and the number of tests are set later.
@@ -144,10 +137,10 @@ impl Peers {
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
             packet,
-            cases,
-            watch,
-            scheduler,
-            aggregator,
+            cases: run.cases,
+            watch: run.watch,
+            scheduler: run.scheduler,
+            aggregator: run.aggregator,
             idle_local_executor,
             scanned: false,
             joining_since: None,
@@ -299,7 +292,7 @@ impl Peers {
         if let Some(notice) = inputs.tree.unsent.notice() {
             self.notice(notice);
         }
-        let maker = match CaseMaker::start(Arc::clone(&self.cases), Some(Arc::clone(&self.watch))) {
+        let maker = match CaseMaker::start(Arc::clone(&self.cases), Arc::clone(&self.watch)) {
             Ok(maker) => maker,
             Err(error) => {
                 let why = format!("cannot start a thread for test cases: {error}");

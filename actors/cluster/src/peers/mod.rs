@@ -1,15 +1,12 @@
 //! The peers of one run: when they are worth asking, which are dialled, and what becomes of one that is lost.
 //!
-//! [`PeersCore`] decides, without a clock or an actor. [`Peers`] is the actor around it: it scans the inputs, starts a
+//! [`PeersCore`] decides, without a clock or an actor. `Peers` is the actor around it: it scans the inputs, starts a
 //! [proxy](crate::proxy) for each dial, and keeps the timers.
 
 mod actor;
 mod core;
-mod nobody;
 mod options;
 mod worth;
 
-pub use actor::{Peers, StopPeers};
 pub use core::{Effect, Input, PeersCore};
-pub use nobody::Nobody;
 pub use options::PeersOptions;

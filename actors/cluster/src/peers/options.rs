@@ -1,18 +1,23 @@
 //! What a run tells its peers, and how it reaches them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix::{Actor, Recipient};
+use flotilla_execution::executor::ExecutorId;
+use flotilla_messages::ExecSettings;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::packet::Engine;
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Identity;
+use flotilla_scheduler::peers::{PeerSource, RunParts, StopPeers};
 use flotilla_store::inputs::Selection;
 
+use super::actor::Peers;
 use crate::daemon_client::DaemonSession;
 use crate::launch::LaunchOptions;
-use crate::proxy::{Gateway, Target};
+use crate::proxy::{Gateway, Reach, Target};
 
 /// The options for running tests on peers.
 #[derive(Clone, Debug)]
@@ -51,4 +56,28 @@ pub struct PeersOptions {
     /// it, and learns from it which peers lose trust, come back or move. Without it, all stays as it was when the run
     /// began.
     pub daemon: Option<DaemonSession>,
+}
+
+impl PeerSource for PeersOptions {
+    fn infra_retries(&self) -> u32 {
+        self.infra_retries
+    }
+
+    fn launches_workers(&self) -> bool {
+        self.peers
+            .iter()
+            .any(|peer| matches!(peer.reach, Reach::Worker(_)))
+    }
+
+    fn start(
+        self: Box<Self>,
+        root: &Path,
+        exec: ExecSettings,
+        run: RunParts,
+        idle_local_executor: Option<ExecutorId>,
+    ) -> Recipient<StopPeers> {
+        Peers::new(*self, root, exec, run, idle_local_executor)
+            .start()
+            .recipient()
+    }
 }

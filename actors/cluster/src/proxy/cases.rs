@@ -1,13 +1,11 @@
 //! Test cases for peers: how they are made, and the form in which they are sent.
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 
 use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
-use flotilla_execution::executor::{Failed, Lease, LeaseId};
-use flotilla_execution::pool::panic_text;
+use flotilla_execution::executor::{Lease, LeaseId};
 use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{
     Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, TestCase, TestName,
@@ -26,7 +24,7 @@ const MAX_BATCH_BYTES: usize = 512 << 10;
 /// may wait for.
 pub struct CaseMaker {
     cases: Arc<dyn Cases>,
-    watch: Option<Arc<InputWatch>>,
+    watch: Arc<InputWatch>,
 }
 
 /// A request to make the cases of these leases, in this order.
@@ -47,28 +45,16 @@ pub struct Make {
 pub struct MadeCases(pub Vec<(LeaseId, Made)>, pub Vec<(LeaseId, ChangedInputs)>);
 
 impl CaseMaker {
-    /// Starts the thread. Must be called inside an actix `System`. Cases for peers need the `watch`.
+    /// Starts the thread. Must be called inside an actix `System`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub fn start(cases: Arc<dyn Cases>, watch: Option<Arc<InputWatch>>) -> io::Result<Addr<Self>> {
+    pub fn start(cases: Arc<dyn Cases>, watch: Arc<InputWatch>) -> io::Result<Addr<Self>> {
         let maker = move || Self {
             cases: Arc::clone(&cases),
-            watch: watch.clone(),
+            watch: Arc::clone(&watch),
         };
         starting_threads(move || SyncArbiter::start(1, maker))
-    }
-
-    fn make(&self, lease: Lease) -> Made {
-        let made = catch_unwind(AssertUnwindSafe(|| self.cases.case(lease.test)));
-        match made {
-            Ok(Ok(case)) => Ok(Box::new(case)),
-            Ok(Err(unrunnable)) => Err(Box::new(Failed::unrunnable(*unrunnable))),
-            Err(panic) => {
-                let reason = format!("internal error: {}", panic_text(&*panic));
-                Err(Box::new(Failed::nameless(lease.test, reason)))
-            }
-        }
     }
 }
 
@@ -84,13 +70,11 @@ impl Handler<Make> for CaseMaker {
         let mut changed = Vec::new();
         let mut bytes = 0;
         for lease in leases {
-            let case = self.make(lease);
+            let case = lease.make_case(&*self.cases);
             bytes += case.as_ref().map_or(0, |case| wire_size(case));
-            if let Some(watch) = &self.watch {
-                let files = watch.on_peer(lease.test, case.as_deref().ok(), &sent);
-                if !files.is_empty() {
-                    changed.push((lease.id, files));
-                }
+            let files = self.watch.on_peer(lease.test, case.as_deref().ok(), &sent);
+            if !files.is_empty() {
+                changed.push((lease.id, files));
             }
             made.push((lease.id, case));
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {

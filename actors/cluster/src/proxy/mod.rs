@@ -29,7 +29,7 @@
 //!
 //! [`ProxyCore`] holds the conversation with the peer, without a clock, a socket or an actor. The actor around it reaches
 //! the peer at a port, as a worker or through a [`Gateway`], and sends it the inputs that it lacks. All proxies of a run
-//! share one [`CaseMaker`], and one exchange that decides which peers get large blobs from other peers.
+//! share one `CaseMaker`, and one exchange that decides which peers get large blobs from other peers.
 
 mod actor;
 mod cases;
@@ -44,7 +44,7 @@ mod transfer;
 
 pub use actor::PeerProxy;
 pub(crate) use actor::{Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, StopProxy};
-pub use cases::{CaseMaker, MadeCases, Make};
+pub(crate) use cases::CaseMaker;
 pub use core::{Effect, Excuse, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};

@@ -225,7 +225,7 @@ impl WorkSession {
         let setup = host_setup(run, packet, place, settings, *jobs, confinement.clone());
         self.mishaps = Mishaps::of(&place.root);
         let session = context.address();
-        let owner = JobOwner::of(move |kind| {
+        let owner = JobOwner::new(move |kind| {
             session.do_send(ExecutorEvent {
                 executor: ExecutorId(0),
                 kind,

@@ -18,8 +18,8 @@ use rustix::mount::{
 };
 use rustix::process::{chdir, pivot_root, umask};
 
-use super::confinement::{ConfineError, Doing};
 use super::visible::{Permission, TEMPORARY, Visible};
+use super::{ConfineError, Doing};
 
 /// Where the new root is mounted at first; any directory that exists will do.
 const STAGE: &str = "/dev";
@@ -47,6 +47,7 @@ pub(super) fn change_root(
     // The kernel allows this only while the machine's /proc is in sight, and no part of it is covered.
     mount_new("proc", "/proc", MountFlags::NODEV | MountFlags::NOEXEC, "").doing("mount /proc")?;
     devices().doing("set up /dev")?;
+    // A directory comes before what is below it. What has the permission of its parent is there already.
     for (path, permission) in &visible.paths {
         if path.parent().and_then(|parent| visible.permission(parent)) != Some(*permission) {
             bind(path).doing(format_args!("mount {}", path.display()))?;
@@ -54,11 +55,13 @@ pub(super) fn change_root(
     }
     unmount(OLD, UnmountFlags::DETACH).doing("unmount the old root")?;
     fs::remove_dir(OLD).doing("remove the old root")?;
+    // A read-only mount does not keep a test from connecting to a socket, so each one that has come along is covered.
     for socket in socket_paths(sockets) {
         if fs::metadata(socket).is_ok_and(|meta| meta.file_type().is_socket()) {
             mount_bind("/dev/null", socket).doing(format_args!("cover {}", socket.display()))?;
         }
     }
+    // Only now do all mounts exist that have to become read-only.
     protect(visible)?;
     for (alias, real) in &visible.aliases {
         // If this fails, the name is below a visible directory, and exists already.

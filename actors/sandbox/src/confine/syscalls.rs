@@ -1,6 +1,6 @@
 //! Confinement by seccomp: refuses the system calls that reach past namespaces and Landlock.
 //!
-//! It is a list of refusals, because engines and sanitizers use almost everything else. A process that makes a call of
+//! The filter is a list of refusals, because engines and sanitizers use almost everything else. A process that makes a call of
 //! another architecture, such as a 32-bit program, is killed.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use seccompiler::{
     SeccompRule, apply_filter, sock_filter,
 };
 
-use super::confinement::{ConfineError, Confinement, Doing, JobNetwork};
+use super::{ConfineError, Confinement, Doing, JobNetwork};
 
 /// Calls that seem not to exist, so that programs fall back on others. A filter can see neither the operations of
 /// io_uring nor the flags of `clone3` and `openat2`.
@@ -113,7 +113,7 @@ pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), Conf
     let programs = || -> Result<_, BackendError> {
         Ok([
             [&without_x32()[..], &program(always(ABSENT), libc::ENOSYS)?].concat(),
-            // It could fill the disk between two checks. The C library writes zeros instead.
+            // `fallocate` could fill the disk between two checks. The C library writes zeros instead.
             program(always(&[libc::SYS_fallocate]), libc::EOPNOTSUPP)?,
             program(refused(confinement, scoped)?, libc::EPERM)?,
         ])
@@ -125,9 +125,11 @@ pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), Conf
         .doing("install a seccomp filter")
 }
 
+/// Returns the calls that fail with EPERM.
 fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, BackendError> {
     let full = confinement.extent == Extent::Full;
     let mut calls = always(REFUSED);
+    // Without a PID namespace, a test could otherwise slow down or limit the other processes of its user.
     for call in ONLY_ON_ITSELF {
         calls.insert(*call, vec![when([(0, Ne, 0)])?]);
     }
@@ -157,41 +159,8 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
             holds(libc::PTRACE_SETOPTIONS as c_int)?,
         ],
     );
-    let (unix, internet) = match confinement.network {
-        JobNetwork::None => (full, false),
-        JobNetwork::Loopback => (full, full),
-        // Abstract sockets belong to the network namespace.
-        JobNetwork::Host => (full && scoped, true),
-    };
-    // getifaddrs(3) needs it, and so Node's `os.networkInterfaces()`. Without capabilities it only reads.
-    let routes = full && internet;
-    let families = [
-        (libc::AF_UNIX, unix),
-        (libc::AF_INET, internet),
-        (libc::AF_INET6, internet),
-        (libc::AF_NETLINK, routes),
-    ];
-    let others = families
-        .into_iter()
-        .filter(|(_, allowed)| *allowed)
-        .map(|(family, _)| (0, Ne, family));
-    let other_netlink = when([(0, Eq, libc::AF_NETLINK), (2, Ne, libc::NETLINK_ROUTE)])?;
-    calls.insert(
-        libc::SYS_socket,
-        if unix || internet {
-            vec![when(others)?, other_netlink]
-        } else {
-            Vec::new()
-        },
-    );
-    let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
-    if !unix {
-        // One end of a pair for datagrams can send to any address.
-        for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
-            pairs.push(when([(1, MaskedEq(SOCKET_TYPE), kind)])?);
-        }
-    }
-    calls.insert(libc::SYS_socketpair, pairs);
+    calls.extend(refused_sockets(confinement.network, full, scoped)?);
+    // Without a root of its own, the job sees all paths, and no read-only mount guards what Landlock does not.
     if !full {
         calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
         // Landlock allows opening any file for neither reading nor writing, which is enough for `fchmod`.
@@ -207,11 +176,55 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
     Ok(calls)
 }
 
+/// Returns the cases in which `socket` and `socketpair` are refused. `full`: the job has namespaces.
+fn refused_sockets(
+    network: JobNetwork,
+    full: bool,
+    scoped: bool,
+) -> Result<RefusedCalls, BackendError> {
+    // Unix sockets are safe only in a root of the job's own, where the machine's sockets have no path. Loopback is safe
+    // only in a network namespace, where it is not that of the machine.
+    let (unix, internet) = match network {
+        JobNetwork::None => (full, false),
+        JobNetwork::Loopback => (full, full),
+        // Abstract sockets belong to the network namespace.
+        JobNetwork::Host => (full && scoped, true),
+    };
+    // getifaddrs(3) needs it, and so Node's `os.networkInterfaces()`. Without capabilities it only reads.
+    let routes = full && internet;
+    let families = [
+        (libc::AF_UNIX, unix),
+        (libc::AF_INET, internet),
+        (libc::AF_INET6, internet),
+        (libc::AF_NETLINK, routes),
+    ];
+    // A rule can only say when a call is refused: here, if the family differs from each allowed one.
+    let others = families
+        .into_iter()
+        .filter(|(_, allowed)| *allowed)
+        .map(|(family, _)| (0, Ne, family));
+    let other_netlink = when([(0, Eq, libc::AF_NETLINK), (2, Ne, libc::NETLINK_ROUTE)])?;
+    let sockets = if unix || internet {
+        vec![when(others)?, other_netlink]
+    } else {
+        // A call without rules is always refused.
+        Vec::new()
+    };
+    let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
+    if !unix {
+        // One end of a pair for datagrams can send to any address.
+        for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
+            pairs.push(when([(1, MaskedEq(SOCKET_TYPE), kind)])?);
+        }
+    }
+    Ok([(libc::SYS_socket, sockets), (libc::SYS_socketpair, pairs)].into())
+}
+
 fn always(calls: &[c_long]) -> RefusedCalls {
     calls.iter().map(|call| (*call, Vec::new())).collect()
 }
 
-/// The case that all of these hold: the index of an argument, a comparison, and a value. Like the kernel, it ignores the
+/// Returns the case that all of these hold: the index of an argument, a comparison, and a value. Like the kernel, it ignores the
 /// upper half of the argument.
 fn when(
     all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>,
@@ -242,7 +255,7 @@ fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError
     .try_into()
 }
 
-/// The start of a program that refuses all x32 calls; seccompiler has no rule for a range of numbers.
+/// Returns the start of a program that refuses all x32 calls; seccompiler has no rule for a range of numbers.
 fn without_x32() -> [sock_filter; 3] {
     let instruction = |code: u32, k, jf| sock_filter {
         code: code as u16,

@@ -1,10 +1,19 @@
-//! Which paths of this machine a job's tests get.
+//! Which paths of this machine a job's tests get, and how Landlock keeps them from all others.
+//!
+//! Landlock covers files from Linux 5.13 on, signals and abstract sockets from 6.12, and sockets with a path from 7.1.
+//! The network is left to its namespace and to seccomp.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::confinement::{ConfineError, Confinement, Doing};
+use flotilla_messages::Extent;
+use landlock::{
+    ABI, Access, AccessFs, CompatLevel, Compatible, LandlockStatus, Ruleset, RulesetAttr,
+    RulesetCreated, RulesetCreatedAttr, Scope, path_beneath_rules,
+};
+
+use super::{ConfineError, Confinement, Doing};
 
 /// Installed software and information about the system. `resolv.conf` is often a link into `/run`.
 const INSTALLED: [&str; 13] = [
@@ -33,6 +42,8 @@ const DEVICES: [&str; 6] = [
 ];
 /// The directories that are empty and writable in a job's own root.
 pub(super) const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
+/// The newest version of Landlock that is known here; an older kernel enforces the rights that it has.
+const LANDLOCK: ABI = ABI::V10;
 
 /// Whether a path without links is in the installed system, which tests can read unless it is
 /// [hidden](Confinement::hide).
@@ -62,8 +73,8 @@ pub(super) struct Visible {
 }
 
 impl Visible {
-    /// Looks the paths up.
-    pub fn of(confinement: &Confinement) -> Result<Self, ConfineError> {
+    /// Looks the paths up. Those that are only read need not exist.
+    pub fn new(confinement: &Confinement) -> Result<Self, ConfineError> {
         let mut visible = Self::default();
         let hidden: Vec<_> = confinement
             .hide
@@ -71,10 +82,9 @@ impl Visible {
             .filter_map(|dir| fs::canonicalize(dir).ok())
             .collect();
         for path in INSTALLED {
-            let Ok(real) = visible.resolve(path.as_ref()) else {
-                continue;
-            };
-            visible.add_without(real, &hidden);
+            if let Ok(real) = visible.resolve(path.as_ref()) {
+                visible.add_without(real, &hidden);
+            }
         }
         let devices = DEVICES
             .iter()
@@ -84,10 +94,9 @@ impl Visible {
             .iter()
             .map(|path| (Path::new(path), Permission::Read));
         for (path, permission) in devices.chain(read) {
-            let Ok(real) = visible.resolve(path) else {
-                continue;
-            };
-            visible.paths.insert(real, permission);
+            if let Ok(real) = visible.resolve(path) {
+                visible.paths.insert(real, permission);
+            }
         }
         for path in &confinement.write {
             let real = visible
@@ -107,12 +116,58 @@ impl Visible {
 
     /// Checks that the current user, who has this id, may pass through the directories above all paths.
     pub fn check_reachable(&self, user: u32) -> Result<(), ConfineError> {
-        self.paths.keys().try_for_each(|path| {
-            let path_shown = path.display();
-            fs::metadata(path).map(drop).doing(format_args!(
-                "reach {path_shown} as user {user}, who runs the tests"
-            ))
-        })
+        for path in self.paths.keys() {
+            fs::metadata(path).doing(format_args!(
+                "reach {} as user {user}, who runs the tests",
+                path.display()
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Restricts this thread to the visible paths. Returns whether signals and abstract sockets stay within the job.
+    pub fn restrict(&self, extent: Extent) -> Result<bool, ConfineError> {
+        let all = AccessFs::from_all(LANDLOCK);
+        let read = AccessFs::Execute | AccessFs::ReadFile | AccessFs::ReadDir;
+        let mut paths: Vec<_> = self
+            .paths
+            .iter()
+            .map(|(path, permission)| (&**path, *permission))
+            .collect();
+        paths.push((Path::new("/proc"), Permission::Read));
+        if extent == Extent::Full {
+            paths.extend([
+                (Path::new("/"), Permission::Read),
+                (Path::new("/dev/pts"), Permission::Device),
+            ]);
+            paths.extend(TEMPORARY.map(|dir| (Path::new(dir), Permission::Write)));
+        }
+        let rules = paths.into_iter().flat_map(|(path, permission)| {
+            let rights = match permission {
+                Permission::Read => read,
+                Permission::Device => read | AccessFs::WriteFile | AccessFs::IoctlDev,
+                Permission::Write => all,
+            };
+            path_beneath_rules([path], rights)
+        });
+        let status = Ruleset::default()
+            .set_compatibility(CompatLevel::BestEffort)
+            .handle_access(all)
+            .and_then(|ruleset| ruleset.scope(Scope::from_all(LANDLOCK)))
+            .and_then(Ruleset::create)
+            .and_then(|ruleset| ruleset.add_rules(rules))
+            .and_then(RulesetCreated::restrict_self)
+            .doing("use Landlock")?;
+        match status.landlock {
+            // Without namespaces, only Landlock keeps tests from truncating the user's files.
+            LandlockStatus::Available { effective_abi, .. }
+                if extent != Extent::Full && effective_abi < ABI::V3 =>
+            {
+                Err("without namespaces, it needs Linux 6.2").doing("use Landlock")
+            }
+            LandlockStatus::Available { effective_abi, .. } => Ok(effective_abi >= ABI::V6),
+            _ => Err("it is not enabled in this kernel").doing("use Landlock"),
+        }
     }
 
     fn resolve(&mut self, path: &Path) -> std::io::Result<PathBuf> {
@@ -136,7 +191,7 @@ impl Visible {
         for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
             let entry = entry.path();
             if entry.is_symlink() {
-                // It works if its target is visible.
+                // The link works if its target is visible, and a dangling one is of no use.
                 let _ = self.resolve(&entry);
             } else if !hidden.contains(&entry) && (entry.is_dir() || entry.is_file()) {
                 self.add_without(entry, hidden);

@@ -1,4 +1,4 @@
-//! The owner's side of a job process.
+//! The owner's side of a job process, and the search for the strictest confinement that works on this machine.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,6 +6,7 @@ use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,23 +18,27 @@ use flotilla_execution::pool::LocalPool;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::wire::Codec;
-use flotilla_messages::{OutputViewer, TestCase, untrusted_lines};
+use flotilla_messages::{CaseId, Extent, OutputViewer, TestCase, untrusted_lines};
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::protocol::{JobEvent, JobOrder, JobSetup, LARGE, PIPE, UNFIT};
+use crate::confine::Confinement;
 
+/// The maximum time for a job process to start.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum time for the processes of a job to end once they are killed.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
 /// The maximum time for a job process to answer a question.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the running tests have printed last.
-type LeaseOutputs = Vec<(LeaseId, Vec<u8>)>;
+/// What the running tests have printed last. The pool of a job process numbers each case as its lease.
+type LeaseOutputs = Vec<(CaseId, Vec<u8>)>;
 
 /// Where the events of a job process go.
 pub struct JobOwner {
@@ -49,7 +54,7 @@ pub struct JobOwner {
 
 impl JobOwner {
     /// Returns an owner without a viewer, for which a failed trial is the loss of the executor.
-    pub fn of(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
+    pub fn new(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
         let trial_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
         Self {
@@ -59,6 +64,23 @@ impl JobOwner {
             viewer: None,
         }
     }
+}
+
+/// Why a job process has not done what it was started for.
+#[derive(Debug, thiserror::Error)]
+pub enum JobProcessError {
+    /// The system refuses to start it.
+    #[error("cannot start a job process: {0}")]
+    Start(#[source] io::Error),
+    /// It has not become ready in time.
+    #[error("cannot start a job process: it does not answer")]
+    Silent,
+    /// It has failed, and has given this reason.
+    #[error("{0}")]
+    Failed(String),
+    /// The directory for its temporary files cannot be created.
+    #[error("cannot create {}: {}", .0.display(), .1)]
+    Scratch(PathBuf, #[source] io::Error),
 }
 
 /// A running job process. Dropping it ends the job.
@@ -91,20 +113,20 @@ impl JobProcess {
         let (program, args) = command
             .split_first()
             .ok_or_else(|| io::Error::other("no command is set"))?;
-        let (orders, ordered, open, asking) = Default::default();
         let shared = Rc::new(JobChannel {
             owner,
-            orders,
-            ordered,
-            open,
-            asking,
+            orders: RefCell::default(),
+            ordered: Notify::new(),
+            open: RefCell::default(),
+            asking: RefCell::default(),
         });
-        // One for the supervisor, and one for the job process.
+        // The supervisor reads the first copy from the pipe, and the job process the second.
         shared.send(setup)?;
         shared.send(setup)?;
         let (orders, stdin) = pipe::pipe()?;
         let (stdout, events) = pipe::pipe()?;
         let (stderr, errors) = pipe::pipe()?;
+        // Nothing of the owner may reach the tests: neither its variables nor its working directory.
         let mut supervisor = Command::new(program)
             .arg0("flotilla")
             .args(args)
@@ -116,13 +138,15 @@ impl JobProcess {
             .spawn()?;
         let writer = actix_rt::spawn(Rc::clone(&shared).write_orders(orders)).abort_handle();
         let (ending, ended) = watch::channel(());
-        let host = Self {
+        let process = Self {
             shared: Rc::clone(&shared),
             writer: writer.clone(),
             ended,
         };
         let codec = setup.event_codec();
         let credit = LocalPool::credit(setup.jobs);
+        // This task outlives the handle. Whichever ends first, the events or the supervisor, it aborts the writer. That
+        // closes the pipe for orders, which ends the rest of the job.
         actix_rt::spawn(async move {
             let read = async {
                 let read = shared.read_events(events, codec, credit).await;
@@ -139,35 +163,33 @@ impl JobProcess {
                 Ok(()) => "the job process has ended".to_owned(),
                 Err(error) => format!("cannot read from the job process: {error}"),
             });
+            // A death counts against the tests that were running. It is none if no test can have caused it.
             let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(UNFIT.into()));
             let death = (!unfit && !shared.open.borrow().is_empty()).then_some(Death::JobProcess);
             (shared.owner.events)(ExecutorEventKind::end(death, reason));
             drop(ending);
         });
-        Ok(host)
+        Ok(process)
     }
 
     /// Runs a test; if it is urgent, before those that wait. The caller limits the number of waiting leases.
     pub fn run(&self, lease: RemoteLease, urgent: bool) {
+        let id = lease.lease;
         let order = JobOrder::Run {
             lease: Box::new(lease),
             urgent,
         };
         let sent = self.shared.send(&order);
-        let JobOrder::Run { lease, .. } = order else {
-            return;
-        };
-        self.shared
-            .open
-            .borrow_mut()
-            .insert(lease.lease, (lease.case, false));
+        // The case is taken back out of the order, which spares a copy for each test.
+        if let JobOrder::Run { lease, .. } = order {
+            self.shared
+                .open
+                .borrow_mut()
+                .insert(id, (lease.case, false));
+        }
         if let Err(error) = sent {
-            self.shared.finish(
-                lease.lease,
-                RemoteEnding::Unable {
-                    reason: error.to_string(),
-                },
-            );
+            let reason = error.to_string();
+            self.shared.finish(id, RemoteEnding::Unable { reason });
         }
     }
 
@@ -198,7 +220,11 @@ impl JobProcess {
 
     /// Returns the last part of what each running test has printed.
     pub async fn outputs(&self) -> Vec<(LeaseId, Vec<u8>)> {
-        self.ask(&JobOrder::ShowOutputs).await
+        let outputs = self.ask(&JobOrder::ShowOutputs).await;
+        outputs
+            .into_iter()
+            .map(|(id, text)| (LeaseId(id.0), text))
+            .collect()
     }
 
     /// Kills every process of the job and waits for their end, for some seconds if one does not die.
@@ -223,11 +249,11 @@ impl JobProcess {
         let (asking, answer) = oneshot::channel();
         self.shared.asking.replace(Some(asking));
         self.order(order);
-        timeout(ANSWER_TIMEOUT, answer)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_default()
+        let Ok(Ok(outputs)) = timeout(ANSWER_TIMEOUT, answer).await else {
+            log::debug!("the job process has not answered {order:?}");
+            return Vec::new();
+        };
+        outputs
     }
 }
 
@@ -280,7 +306,11 @@ impl JobChannel {
             viewer,
         } = &self.owner;
         match event {
-            JobEvent::Ready => ready.take().into_iter().for_each(events),
+            JobEvent::Ready => {
+                if let Some(ready) = ready.take() {
+                    events(ready);
+                }
+            }
             JobEvent::Started(lease) => {
                 if let Some((case, started @ false)) = self.open.borrow_mut().get_mut(&lease) {
                     *started = true;
@@ -320,12 +350,7 @@ impl JobChannel {
             JobEvent::TrialFailed(reason) => trial_failed(reason),
             JobEvent::Answer(outputs) => {
                 if let Some(asking) = self.asking.take() {
-                    let _ = asking.send(
-                        outputs
-                            .into_iter()
-                            .map(|(id, text)| (LeaseId(id.0), text))
-                            .collect(),
-                    );
+                    let _ = asking.send(outputs);
                 }
             }
         }
@@ -348,4 +373,82 @@ async fn last_words(pipe: pipe::Receiver) -> Option<String> {
     let mut words = Vec::new();
     let _ = pipe.take(LONG as u64).read_to_end(&mut words).await;
     (!words.is_empty()).then(|| untrusted_lines(words.trim_ascii(), LONG))
+}
+
+/// The strictest confinement that works on this machine.
+#[derive(Clone, Debug)]
+pub struct BestConfinement {
+    /// The confinement, with the extent that was reached.
+    pub confinement: Confinement,
+    /// If that is not full: what it lacks and why, for users.
+    pub warning: Option<String>,
+}
+
+/// Returns the strictest confinement that works, at least to the extent of `least`. `command` starts a job process. Takes
+/// a few milliseconds.
+///
+/// # Errors
+/// Why not even that works; the text begins with "cannot".
+pub async fn detect(
+    command: &[OsString],
+    least: Confinement,
+) -> Result<BestConfinement, JobProcessError> {
+    let (job, best) = ReadyJob::start_strictest(command, JobSetup::bare(least)).await?;
+    job.process.end().await;
+    Ok(best)
+}
+
+/// A job process that has confined itself, with the events that follow `Ready`.
+pub(super) struct ReadyJob {
+    pub process: JobProcess,
+    pub events: UnboundedReceiver<ExecutorEventKind>,
+}
+
+impl ReadyJob {
+    /// Starts a job process with the strictest confinement that works, at least to the extent in `setup`. Only trying
+    /// can tell which that is: a security module may allow a namespace and forbid the mounts in it.
+    pub async fn start_strictest(
+        command: &[OsString],
+        mut setup: JobSetup,
+    ) -> Result<(Self, BestConfinement), JobProcessError> {
+        let least = setup.confinement.extent;
+        let mut last_error = JobProcessError::Silent;
+        for extent in [Extent::Full, Extent::Partial, Extent::Off] {
+            if extent < least {
+                break;
+            }
+            setup.confinement.extent = extent;
+            match Self::start(command, &setup).await {
+                Ok(job) => {
+                    let best = BestConfinement {
+                        confinement: setup.confinement,
+                        warning: extent
+                            .caveat()
+                            .map(|caveat| format!("{caveat} ({last_error})")),
+                    };
+                    return Ok((job, best));
+                }
+                Err(error) => {
+                    log::debug!("the confinement {extent:?} does not work: {error}");
+                    last_error = error;
+                }
+            }
+        }
+        Err(last_error)
+    }
+
+    async fn start(command: &[OsString], setup: &JobSetup) -> Result<Self, JobProcessError> {
+        let (sender, mut events) = unbounded_channel();
+        let owner = JobOwner::new(move |event| {
+            let _ = sender.send(event);
+        });
+        let process = JobProcess::start(command, setup, owner).map_err(JobProcessError::Start)?;
+        let error = match timeout(START_TIMEOUT, events.recv()).await {
+            Ok(Some(ExecutorEventKind::Ready { .. })) => return Ok(Self { process, events }),
+            Ok(Some(ExecutorEventKind::Lost { reason })) => JobProcessError::Failed(reason),
+            _ => JobProcessError::Silent,
+        };
+        process.end().await;
+        Err(error)
+    }
 }

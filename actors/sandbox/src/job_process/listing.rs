@@ -7,44 +7,40 @@ use flotilla_execution::executor::{ExecutorEventKind, LeaseResult};
 use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{Arg, ListCommand, ListOutput, Program, TestCase, TestName};
 use flotilla_os::process::{Launcher, RunId, scratch};
-use tokio::sync::mpsc::unbounded_channel;
 
-use super::detect::detect;
-use super::handle::{JobOwner, JobProcess};
+use super::handle::{JobProcessError, ReadyJob};
 use super::protocol::JobSetup;
 use crate::confine::Confinement;
 
-/// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `host` starts a job
-/// process, which is confined at least as `least` says. Must not be called in an actix `System`.
+/// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `job_process`
+/// starts that process, which is confined at least as `least` says. Must not be called in an actix `System`.
 ///
 /// # Errors
 /// Why the command could not be confined or started.
 pub fn list_confined(
-    host: &[OsString],
+    job_process: &[OsString],
     least: Confinement,
     launcher: &Launcher,
     command: &ListCommand,
-) -> Result<ListOutput, String> {
-    let case = case_of(command, launcher.root()).ok_or("the command is empty")?;
+) -> Result<ListOutput, JobProcessError> {
+    let case = test_case(command, launcher.root())
+        .ok_or_else(|| JobProcessError::Failed("the command is empty".into()))?;
     let tmp = scratch::path(&RunId::random(), None);
-    scratch::make(&tmp).map_err(|error| format!("cannot create {}: {error}", tmp.display()))?;
-    let result = actix_rt::System::new().block_on(async {
-        let confinement = detect(host, least).await?.confinement;
-        let mut setup = JobSetup::of_sandbox(confinement, launcher, &tmp);
-        setup.exec.output_cap = command.max_output;
-        run_alone(host, &setup, case).await
-    });
+    scratch::make(&tmp).map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
+    let mut setup = JobSetup::for_sandbox(least, launcher, &tmp);
+    setup.exec.output_cap = command.max_output;
+    let result = actix_rt::System::new().block_on(run_alone(job_process, setup, case));
     scratch::remove(&tmp);
-    let output = match result? {
-        LeaseResult::Judged(judged) => judged.run.output,
-        LeaseResult::Failed(failed) => return Err(failed.reason),
-        LeaseResult::Unable { reason } | LeaseResult::Unsent { reason } => return Err(reason),
-        LeaseResult::Withdrawn => return Err("it was stopped".into()),
+    let reason = match result? {
+        LeaseResult::Judged(judged) => return Ok(judged.run.output.into()),
+        LeaseResult::Failed(failed) => failed.reason,
+        LeaseResult::Unable { reason } | LeaseResult::Unsent { reason } => reason,
+        LeaseResult::Withdrawn => "it was stopped".into(),
     };
-    Ok(output.into())
+    Err(JobProcessError::Failed(reason))
 }
 
-fn case_of(command: &ListCommand, root: &Path) -> Option<TestCase> {
+fn test_case(command: &ListCommand, root: &Path) -> Option<TestCase> {
     // The root's path need not be UTF-8.
     let arg = |word: &OsStr| match Path::new(word).strip_prefix(root) {
         Ok(inside) => Arg::Path(inside.to_string_lossy().into_owned()),
@@ -66,24 +62,19 @@ fn case_of(command: &ListCommand, root: &Path) -> Option<TestCase> {
 }
 
 async fn run_alone(
-    host: &[OsString],
-    setup: &JobSetup,
+    job_process: &[OsString],
+    setup: JobSetup,
     case: TestCase,
-) -> Result<LeaseResult, String> {
-    let (events, mut incoming) = unbounded_channel();
-    let owner = JobOwner::of(move |event| drop(events.send(event)));
-    let host = JobProcess::start(host, setup, owner)
-        .map_err(|error| format!("cannot start a job process: {error}"))?;
-    host.run(
-        RemoteLease {
-            lease: 0,
-            case,
-            keep_output: true,
-        },
-        false,
-    );
+) -> Result<LeaseResult, JobProcessError> {
+    let (mut job, _) = ReadyJob::start_strictest(job_process, setup).await?;
+    let lease = RemoteLease {
+        lease: 0,
+        case,
+        keep_output: true,
+    };
+    job.process.run(lease, false);
     let result = loop {
-        match incoming.recv().await {
+        match job.events.recv().await {
             Some(ExecutorEventKind::Finished { ending, .. }) => break Ok(ending),
             Some(ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason, .. }) => {
                 break Err(reason);
@@ -92,6 +83,6 @@ async fn run_alone(
             Some(_) => {}
         }
     };
-    host.end().await;
-    result
+    job.process.end().await;
+    result.map_err(JobProcessError::Failed)
 }

@@ -1,11 +1,11 @@
 //! A pool in a confined process of its own: one for each job of a client, and for `runner --sandbox`.
 //!
 //! ```text
-//!  peerd or runner           supervisor           job process                      tests
-//!  JobProcess ───────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
+//!  peerd or runner           supervisor           job process                   tests
+//!  JobProcess ────starts───▶ checks limits ─────▶ confined; init of the job ──▶ ...
 //!     │ ▲                    ends what is left    relay ◀──▶ ProcessRunner*
-//!     │ └────────────── JobEvent (stdout) ─────────┘ ▲
-//!     └──────────────── JobOrder (stdin) ────────────┘
+//!     │ └─────────────── JobEvent (stdout) ─────────┘ ▲
+//!     └───────────────── JobOrder (stdin) ────────────┘
 //! ```
 //!
 //! There are two processes because only a child can be init of a new PID namespace. That leaves the supervisor outside
@@ -13,30 +13,16 @@
 //!
 //! Invariants: the job ends when the pipe for orders is closed, also by the death of its owner. When the supervisor has
 //! exited, no process of the job is left. The owner opens no file that a test case names, and does not trust events.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `protocol` | [`JobSetup`], orders and events |
-//! | `listing` | [`list_confined`], for a command that lists tests |
-//! | `handle` | [`JobProcess`], the owner's side |
-//! | `detect` | finds out how well this machine can confine tests |
-//! | `main` | the start of both processes |
-//! | `supervisor` | the outer process |
-//! | `relay` | between the pipes and the pool |
-//! | `probes` | checks that a client's engine runs here |
 
-mod detect;
 mod handle;
 mod listing;
-mod main;
 mod probes;
 mod protocol;
 mod relay;
 mod supervisor;
 
-pub use detect::{BestConfinement, detect};
-pub use handle::{JobOwner, JobProcess};
+pub use handle::{BestConfinement, JobOwner, JobProcess, JobProcessError, detect};
 pub use listing::list_confined;
-pub use main::main;
 pub use probes::probe_failure;
 pub use protocol::JobSetup;
+pub use supervisor::main;

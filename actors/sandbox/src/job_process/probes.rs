@@ -1,10 +1,13 @@
 //! Checks that a client's engines run on this machine, before the first lease.
 
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::io;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
 use flotilla_messages::{Exit, Output};
-use flotilla_os::process::{Ended, Launch, Launcher, Limits, StopSwitch, Worker};
+use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::protocol::JobSetup;
@@ -20,61 +23,56 @@ const UNDEFINED: &str = " not found (required by ";
 /// The maximum number of bytes kept of each stream of a probe, which are reported if the probe fails.
 const PROBE_OUTPUT: usize = 500;
 
-/// Runs the job's probes. The error says why this machine cannot run the client's engine.
-pub(super) fn run(setup: &JobSetup) -> Result<(), String> {
-    let begun = Instant::now();
-    setup
-        .probes
-        .iter()
-        .try_for_each(|words| probe(setup, words, begun))
-}
+/// Why this machine cannot run a client's engine, with the paths that the client knows.
+#[derive(Debug, thiserror::Error)]
+#[error("the engine does not work here: {0}")]
+pub(super) struct ProbeError(String);
 
-/// Checks that a program starts and ends by itself. Its exit code does not matter, except for the codes by which
-/// loaders and shells report that something is missing (POSIX.1-2024, 2.8.2; ld.so).
-fn probe(setup: &JobSetup, probe: &[String], begun: Instant) -> Result<(), String> {
-    let Some((program, args)) = probe.split_first() else {
-        return Ok(());
-    };
+/// Runs the job's probes, until one fails.
+pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     let launcher = Launcher::new(setup.root.clone().into(), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
-    let mut argv = vec![launcher.root().join(program).into_os_string()];
-    argv.extend(args.iter().map(Into::into));
-    let env = Default::default();
     let marker = setup.run.value(PROBE);
-    let launch = Launch::plain(&argv, &env, &[], &marker);
+    let begun = Instant::now();
+    for (program, args) in setup.probes.iter().filter_map(|words| words.split_first()) {
+        let mut argv = vec![launcher.root().join(program).into_os_string()];
+        argv.extend(args.iter().map(Into::into));
+        let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
+        let failure = match output(&launcher, &argv, &marker, timeout) {
+            Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(why) = failure {
+            return Err(ProbeError(client.rewrite_text(why)));
+        }
+    }
+    Ok(())
+}
+
+fn output(
+    launcher: &Launcher,
+    argv: &[OsString],
+    marker: &str,
+    timeout: Duration,
+) -> io::Result<Output> {
+    let env = BTreeMap::new();
+    let launch = Launch::plain(argv, &env, &[], marker);
     let limits = Limits {
-        timeout: PROBE_TIME.saturating_sub(begun.elapsed()),
+        timeout,
         grace: None,
         abort: false,
         cap: PROBE_OUTPUT,
     };
-    let failed = |why: String| {
-        format!(
-            "the engine does not work here: {}",
-            client.rewrite_text(why)
-        )
-    };
-    let mut worker = Worker::new().map_err(|error| failed(error.to_string()))?;
-    let never = StopSwitch::new().map_err(|error| failed(error.to_string()))?;
-    let Ended { output, .. } = worker
-        .run(
-            &launcher,
-            launch,
-            limits,
-            [&mut |_| {}, &mut |_| {}],
-            &never,
-        )
-        .map_err(|error| failed(error.to_string()))?;
-    // As typed in a shell. `failed` replaces the paths by those that the client knows.
-    let typed = argv
-        .iter()
-        .map(|word| word.to_string_lossy())
-        .collect::<Vec<_>>()
-        .join(" ");
-    probe_failure(&typed, &output).map_or(Ok(()), |why| Err(failed(why)))
+    let never = StopSwitch::new()?;
+    let ended = Worker::new()?
+        .run(launcher, launch, limits, [&mut |_| {}, &mut |_| {}], &never)
+        .map_err(io::Error::other)?;
+    Ok(ended.output)
 }
 
-/// Returns why the output of a probe shows that its engine does not work, if it does.
+/// Returns why the output of a probe shows that its engine does not work, if it shows that. The engine must
+/// start and end by itself. Its exit code does not matter, except for the codes by which loaders and shells report that
+/// something is missing (POSIX.1-2024, 2.8.2; ld.so).
 pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
     let words = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let words = words.iter().find(|words| !words.is_empty());
@@ -96,4 +94,78 @@ pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt;
+
+    use flotilla_execution::pool::ClientPaths;
+    use flotilla_messages::Extent;
+
+    use super::*;
+    use crate::confine::{Confinement, JobNetwork};
+
+    /// Returns the result of a probe with this script as the engine. The script includes its `#!` line.
+    fn probed(script: &str) -> Result<(), String> {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        let engine = root.join("engine");
+        fs::write(&engine, script).unwrap();
+        fs::set_permissions(&engine, fs::Permissions::from_mode(0o755)).unwrap();
+        let rewrite = vec![(
+            root.as_os_str().as_encoded_bytes().to_vec(),
+            b"/home/ada/v8".to_vec(),
+        )];
+        run(&JobSetup {
+            root: root.into(),
+            env: vec![("PATH".into(), "/usr/bin:/bin".into())],
+            probes: vec![vec!["engine".into(), "/dev/null".into()]],
+            client: Some(ClientPaths { rewrite }),
+            ..JobSetup::bare(Confinement {
+                extent: Extent::Off,
+                network: JobNetwork::Loopback,
+                read: Vec::new(),
+                write: Vec::new(),
+                hide: Vec::new(),
+                user: None,
+            })
+        })
+        .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_probe_tells_an_engine_that_runs_from_one_that_does_not() {
+        assert_eq!(probed("#!/bin/sh\nexit 0\n"), Ok(()));
+        // The engine fails, perhaps because it rejects an empty script, but it runs.
+        assert_eq!(probed("#!/bin/sh\nexit 1\n"), Ok(()));
+        let loader =
+            "error while loading shared libraries: libx.so: cannot open shared object file";
+        for (script, words) in [
+            (
+                format!("#!/bin/sh\necho '{loader}' >&2; exit 127\n"),
+                loader,
+            ),
+            (
+                "#!/bin/sh\necho \"$0: version 'GLIBC_9' not found (required by $0)\" >&2; exit 1"
+                    .into(),
+                "GLIBC_9",
+            ),
+            ("#!/bin/sh\nkill -ILL $$\n".into(), "SIGILL"),
+            (
+                "#!/no/such/interpreter\n".into(),
+                "its interpreter or loader does not",
+            ),
+            (
+                "\x7fELF, of another machine".into(),
+                "neither a program for this machine",
+            ),
+        ] {
+            let refusal = probed(&script).unwrap_err();
+            assert!(
+                refusal.starts_with("the engine does not work here: ") && refusal.contains(words),
+                "{refusal}"
+            );
+            // A refusal shows no path of this machine.
+            assert!(!refusal.contains("/tmp/"), "{refusal}");
+        }
+    }
+}

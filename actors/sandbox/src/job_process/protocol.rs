@@ -79,7 +79,7 @@ impl JobSetup {
     }
 
     /// Returns the setup of a job process for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
-    pub fn of_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
+    pub fn for_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
         confinement.write.push(tmp.into());
         let mut env = launcher.env().to_vec();
         env.extend(["HOME", "TMPDIR"].map(|name| (name.into(), tmp.into())));
@@ -93,7 +93,7 @@ impl JobSetup {
 
     /// Returns the job's cgroup, if it gets one.
     pub(super) fn cgroup(&self) -> Option<Cgroup> {
-        Some(self.limits.as_ref()?.cgroups.as_ref()?.of_job(&self.run))
+        Some(self.limits.as_ref()?.cgroups.as_ref()?.for_job(&self.run))
     }
 
     /// Returns the codec for events. A result for a client has to fit into a frame of its link anyway.
@@ -142,7 +142,7 @@ pub(super) enum JobEvent {
     },
     /// The answer to `Recall`. These leases get no result.
     Recalled(Vec<u64>),
-    /// This and the next two are calls of the owner's viewer.
+    /// This event and the next two are calls of the owner's viewer.
     OutputStarts(TestName),
     Printed(PrintedTo, ByteBuf),
     OutputEnds,

@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
-use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Setup};
+use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
 use flotilla_messages::{OutputViewer, PrintedTo, TestName};
@@ -46,19 +46,21 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         unsent: Notify::new(),
     });
     let for_trials = Arc::clone(&outbox);
-    let disk = setup
-        .confinement
-        .write
-        .first()
-        .cloned()
-        .zip(setup.limits.map(|limits| limits.free_disk));
+    let mut review: Option<Review> = None;
+    if let Some(limits) = setup.limits
+        && let Some(dir) = setup.confinement.write.first().cloned()
+    {
+        review = Some(Arc::new(move |_, result| {
+            blame_full_disk(result, &dir, limits.free_disk)
+        }));
+    }
     let root = match setup.client {
         Some(_) => ReadRoot::confined(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
         // The sandbox hides what a link may not lead to.
         None => setup.root.into(),
     };
     let pool_setup = Setup {
-        // Without it, processes that leave their test's group live until the job ends.
+        // If this fails, processes that leave their test's group live until the job ends.
         orphans: Orphans::adopt(&setup.run).ok(),
         run: setup.run,
         launcher: Launcher::new(root, setup.env).enter_root()?,
@@ -68,7 +70,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         client: setup.client,
         permits: None,
         isolates_serial: false,
-        review: None,
+        review,
         trial_failed: Arc::new(move |reason| for_trials.send(&JobEvent::TrialFailed(reason))),
         viewer: setup
             .viewed
@@ -81,14 +83,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
             ExecutorId(0),
             setup.jobs,
             pool_setup,
-            Arc::new(move |mut event| {
-                if let (ExecutorEventKind::Finished { ending, .. }, Some((dir, keep_free))) =
-                    (&mut event.kind, &disk)
-                {
-                    blame_full_disk(ending, dir, *keep_free);
-                }
-                for_pool.report(event);
-            }),
+            Arc::new(move |event| for_pool.report(event)),
         )?;
         actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
             .await
@@ -113,9 +108,11 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     outbox.send(&JobEvent::Ready);
     let control = pool.control();
     let mut orders = BufReader::with_capacity(PIPE, orders);
+    // The tests stay paused until these guards are dropped.
     let mut paused = Vec::new();
     let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
+        // Any other order may be about the leases before it, so the pool gets those first.
         if !matches!(order, JobOrder::Run { .. }) {
             pool.run(std::mem::take(&mut batch));
         }
@@ -140,7 +137,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 }
             }
             JobOrder::Withdraw(leases) => {
-                control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)))
+                control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)));
             }
             JobOrder::Recall => {
                 let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
@@ -159,6 +156,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
             JobOrder::ShowOutputs => outbox.send(&JobEvent::Answer(control.outputs())),
         }
     }
+    // The owner has closed the pipe, or has died.
     drop(paused);
     control.stop(true);
     control.await_idle(KILL_TIMEOUT);
@@ -197,12 +195,14 @@ impl Outbox {
         let is_first = state.frames.is_empty();
         match event.kind {
             ExecutorEventKind::Started { lease, .. } => {
-                drop(state.push(&JobEvent::Started(lease.0)))
+                // Only a result can be too large for a frame.
+                let _ = state.push(&JobEvent::Started(lease.0));
             }
             ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
             _ => return,
         }
-        // The owner sends a lease for each result: that must happen before the pool's queue is empty.
+        // The owner sends a new lease for each result, which must arrive before the pool's queue is empty. So the batch
+        // goes out as soon as it has as many results as leases are still waiting.
         if state.results >= state.open.len().saturating_sub(self.jobs) {
             state.flush();
         } else if is_first {

@@ -1,9 +1,12 @@
-//! The parent of a job process: starts it, checks the job's limits, and ends all of its processes.
+//! The start of a job: the supervisor starts the job process, checks the job's limits, and ends all of its processes.
 
 use std::collections::HashSet;
+use std::ffi::OsString;
 use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitCode, ExitStatus};
 
 use flotilla_messages::Extent;
 use flotilla_os::linux::procfs;
@@ -11,23 +14,29 @@ use flotilla_os::process::keep_child_status;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
     Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, WaitOptions, getpid, kill_process, pidfd_open,
-    set_child_subreaper, setsid, waitid, waitpid,
+    set_child_subreaper, set_parent_process_death_signal, setsid, waitid, waitpid,
 };
 
-use super::protocol::JobSetup;
+use super::probes::{self, ProbeError};
+use super::protocol::{JobSetup, UNFIT, read_frame};
+use super::relay;
 use crate::confine::{ConfineError, Doing};
-use crate::limits::{Excess, LimitWatch};
+use crate::limits::{Excess, JobLimits, LimitWatch};
 
 /// The last word of the job process's command line.
-pub(super) const INSIDE: &str = "inside";
+const INSIDE: &str = "inside";
 /// The supervisor's name for `ps`. `killall peerd` must not kill it too.
-const NAME: &std::ffi::CStr = c"flotilla-super";
+const SUPERVISOR_NAME: &std::ffi::CStr = c"flotilla-super";
+/// The name of the job process for `ps`.
+const JOB_NAME: &std::ffi::CStr = c"flotilla-job";
 
 /// Why a job ended before its owner ended it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum JobError {
+enum JobError {
     #[error(transparent)]
     Setup(#[from] ConfineError),
+    #[error(transparent)]
+    Probe(#[from] ProbeError),
     #[error(transparent)]
     Limit(#[from] Excess),
     #[error("the job process was killed ({0})")]
@@ -37,15 +46,73 @@ pub(super) enum JobError {
 }
 
 impl JobError {
-    /// Whether a single test can cause this.
-    pub(super) fn may_be_of_a_test(&self) -> bool {
-        !matches!(self, Self::Setup(_) | Self::Limit(Excess::Time(_)))
+    /// Returns [`UNFIT`] unless a single test can have caused this.
+    fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::Setup(_) | Self::Probe(_) | Self::Limit(Excess::Time(_)) => UNFIT.into(),
+            Self::Limit(_) | Self::Killed(_) | Self::Stopped => ExitCode::FAILURE,
+        }
     }
 }
 
+/// Runs the supervisor or the job process, for the binary's hidden subcommand; `words` follow that subcommand. The process
+/// must have one thread.
+pub fn main(words: &[OsString]) -> ExitCode {
+    match run(words == [INSIDE]) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // Nobody reads it if the owner is gone.
+            let _ = writeln!(io::stderr(), "{error}");
+            error.exit_code()
+        }
+    }
+}
+
+fn run(inside: bool) -> Result<(), JobError> {
+    // The buffer of `Stdin` would take the frames that are meant for the job process.
+    let orders = io::stdin()
+        .as_fd()
+        .try_clone_to_owned()
+        .doing("read the job's setup")?;
+    let orders = File::from(orders);
+    let setup: JobSetup = read_frame(&orders).doing("read the job's setup")?;
+    if !inside {
+        return supervise(&setup, &orders);
+    }
+    let _ = rustix::thread::set_name(JOB_NAME);
+    confine(&setup)?;
+    probes::run(&setup)?;
+    let served = relay::serve(setup, orders).doing("run tests");
+    // The supervisor does this too, unless it was killed.
+    kill_descendants();
+    Ok(served?)
+}
+
+/// Puts the job process under its limits and into its confinement.
+fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
+    let limits = setup.limits.as_ref();
+    if let Some(cgroup) = setup.cgroup() {
+        cgroup.join().doing("join the job's cgroup")?;
+    }
+    if limits.is_some() {
+        JobLimits::lower_priority();
+    }
+    let own_users = setup
+        .confinement
+        .enter(limits.map(|limits| limits.memory))?;
+    if setup.confinement.extent == Extent::Full {
+        // The kernel then kills the whole namespace. A change of user would clear this.
+        set_parent_process_death_signal(Some(Signal::KILL)).doing("follow the supervisor")?;
+    }
+    if let Some(limits) = limits {
+        limits.impose(setup.jobs.get(), own_users)?;
+    }
+    Ok(())
+}
+
 /// Runs the job process until it ends, the job exceeds a limit, or the owner closes `orders`.
-pub(super) fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
-    let _ = rustix::thread::set_name(NAME);
+fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
+    let _ = rustix::thread::set_name(SUPERVISOR_NAME);
     // The job gets neither the owner's terminal nor its signals.
     setsid().doing("start a session")?;
     keep_child_status().doing("watch processes")?;
@@ -63,12 +130,14 @@ pub(super) fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError>
     result
 }
 
+/// Starts the job process, and waits for the first reason to end the job.
 fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let mut limits = setup
         .limits
         .as_ref()
         .map(|limits| LimitWatch::new(limits, &setup.confinement.write));
     let mut check = |root| limits.as_mut().map_or(Ok(()), |limits| limits.check(root));
+    // A job does not start on a disk that is full already.
     check(None)?;
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
         cgroup
@@ -76,48 +145,46 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
             .doing("create the job's cgroup")?;
     }
     setup.confinement.prepare_child()?;
+    // The job process is this program once more, with the same words and one added.
     let mut words = std::env::args_os();
     let mut command = Command::new("/proc/self/exe");
     command
         .arg0(words.next().unwrap_or_default())
         .args(words)
         .arg(INSIDE);
-    let mut host = command.spawn().doing("start the job process")?;
-    // Without it, the end is noticed at the next check.
-    let end = pidfd_open(Pid::from_child(&host), PidfdFlags::empty()).ok();
+    let mut child = command.spawn().doing("start the job process")?;
+    let pid = Pid::from_child(&child);
+    let has_own_root = setup.confinement.extent == Extent::Full;
+    // Without a pidfd, the end is noticed at the next check.
+    let end = pidfd_open(pid, PidfdFlags::empty()).ok();
     let pause = Timespec::try_from(LimitWatch::EVERY).ok();
     loop {
-        // A closed pipe is reported even if nothing is asked for.
+        // The orders are for the job process to read. `poll` reports a closed pipe even if nothing is asked for.
         let mut waited = vec![PollFd::new(orders, PollFlags::empty())];
         waited.extend(end.iter().map(|end| PollFd::new(end, PollFlags::IN)));
         if poll(&mut waited, pause.as_ref()).is_ok() && !waited[0].revents().is_empty() {
             return Ok(());
         }
-        match host.try_wait().doing("watch the job process")? {
-            // It has given its reason itself.
+        match child.try_wait().doing("watch the job process")? {
+            // The job process has given its reason itself.
             Some(status) if status.code().is_some() => return Ok(()),
             Some(status) => return Err(JobError::Killed(status)),
             None => {}
         }
-        // Without a PID namespace a test can do that, and would keep the job slots beyond every deadline.
+        // Without a PID namespace a test can stop the job process, and would keep the slots beyond every deadline.
         let stopped = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
-        if matches!(
-            waitid(WaitId::Pid(Pid::from_child(&host)), stopped),
-            Ok(Some(_))
-        ) {
+        if matches!(waitid(WaitId::Pid(pid), stopped), Ok(Some(_))) {
             return Err(JobError::Stopped);
         }
-        check(
-            (setup.confinement.extent == Extent::Full)
-                .then(|| format!("/proc/{}/root", host.id()).into()),
-        )?;
+        check(has_own_root.then(|| format!("/proc/{pid}/root").into()))?;
     }
 }
 
 /// Kills all descendants of this subreaper, a generation at a time, and waits for their end. If the only child is init of
 /// a PID namespace, the kernel does that.
-pub(super) fn kill_descendants() {
-    // They stay zombies until all are dead. So they count against the limit of processes, and a fork bomb starves.
+fn kill_descendants() {
+    // The children of a killed process become children of this one, and are killed in the next round. The dead stay
+    // zombies until all are dead. So they count against the limit of processes, and a fork bomb starves.
     let mut dead = HashSet::new();
     loop {
         let mut living = procfs::own_children();

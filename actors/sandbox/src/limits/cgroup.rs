@@ -62,7 +62,7 @@ impl Cgroup {
     }
 
     /// Returns the cgroup of a job, without creating it.
-    pub(crate) fn of_job(&self, id: impl std::fmt::Display) -> Self {
+    pub(crate) fn for_job(&self, id: impl std::fmt::Display) -> Self {
         Self(self.0.join(format!("job-{id}")))
     }
 
@@ -132,7 +132,7 @@ mod tests {
     fn each_job_gets_a_cgroup_beside_the_daemons() {
         let mount = tempfile::tempdir().unwrap();
         let own = taken(mount.path(), "cpu memory pids\n", "7\n").unwrap();
-        let job = own.of_job("a");
+        let job = own.for_job("a");
         job.create(1 << 20, 50).unwrap();
         job.join().unwrap();
         for (file, value) in [

@@ -1,18 +1,20 @@
-//! The supervisor's periodic check of a job's limits.
+//! The supervisor's periodic check of a job's limits. Where the job has no cgroup, this includes measuring its memory
+//! through /proc, and comparing it with that of the other jobs.
 
-use std::ffi::OsString;
-use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use flotilla_os::files::DiskSpace;
+use flotilla_os::linux::procfs;
 use flotilla_os::unix_nanos;
-use rustix::fs::statvfs;
+use rustix::fs::{MemfdFlags, fstat, memfd_create, statvfs};
 use walkdir::WalkDir;
 
-use super::board::MemoryBoard;
-use super::job_limits::JobLimits;
-use super::memory;
+use super::JobLimits;
 
 /// The limit that has ended a job. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +37,7 @@ pub(crate) struct LimitWatch<'a> {
     /// The directories that tests write to, on one disk.
     dirs: &'a [OsString],
     begun: Instant,
-    /// The same by the clock of files, in nanoseconds since the epoch.
+    /// The start by the clock of files, in nanoseconds since the epoch.
     begun_at: i64,
     /// The bytes that the job may have written: those last counted, plus every loss of free space since.
     written: u64,
@@ -75,7 +77,7 @@ impl<'a> LimitWatch<'a> {
         }
         if self.limits.cgroups.is_none() {
             // Until the job process has changed its root, the path leads to that of the machine.
-            let device = |path: &std::path::Path| path.metadata().map(|meta| meta.dev()).ok();
+            let device = |path: &Path| path.metadata().map(|meta| meta.dev()).ok();
             let tmpfs = root
                 .filter(|root| device(root) != device("/".as_ref()))
                 .and_then(|root| statvfs(root).ok());
@@ -93,15 +95,20 @@ impl<'a> LimitWatch<'a> {
             .as_ref()
             .map(MemoryBoard::others)
             .unwrap_or_default();
+        // All jobs share one limit. An exact measurement is slow, so one is made only if this job may exceed what is left.
         let left = others.iter().copied().fold(limit, u64::saturating_sub);
-        let used = files + memory::used(left.saturating_sub(files));
+        let used = files + memory_used(left.saturating_sub(files));
         if used > limit {
             return Err(Excess::Memory(limit));
         }
-        self.board.iter().for_each(|board| board.post(used));
+        if let Some(board) = &self.board {
+            board.post(used);
+        }
+        // If the jobs exceed the limit only together, the largest gives way. Each supervisor decides that for its own job.
         let is_largest = used > left && others.iter().all(|other| *other <= used);
         self.largest = if is_largest { self.largest + 1 } else { 0 };
-        // The others measure exactly only once they have seen that memory is short.
+        // The others measure exactly only once they have seen that memory is short. So their figures may be too high at
+        // first, and the decision waits for two more checks.
         if self.largest > 2 {
             Err(Excess::SharedMemory(limit))
         } else {
@@ -145,4 +152,124 @@ impl<'a> LimitWatch<'a> {
             files.filter(|file| file.ctime() * 1_000_000_000 + file.ctime_nsec() >= self.begun_at);
         changed.map(|file| file.blocks() * 512).sum()
     }
+}
+
+/// A file that was not written for this long is that of a supervisor that was killed.
+const STALE: Duration = Duration::from_secs(10);
+
+/// Lets the supervisors of a daemon see how much memory each other's jobs use. The path is this supervisor's file, in a
+/// directory with one for each job, which tests cannot reach. If the disk fails, each job has only its own limit.
+struct MemoryBoard(PathBuf);
+
+impl MemoryBoard {
+    fn new(dir: &OsStr) -> Self {
+        let _ = fs::create_dir(dir);
+        Self(Path::new(dir).join(std::process::id().to_string()))
+    }
+
+    /// Publishes the bytes that this job uses.
+    fn post(&self, bytes: u64) {
+        let file = File::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&self.0);
+        let _ = file.and_then(|file| file.write_all_at(&bytes.to_le_bytes(), 0));
+    }
+
+    /// Returns the bytes that each other job uses.
+    fn others(&self) -> Vec<u64> {
+        let entries = self.0.parent().into_iter().flat_map(fs::read_dir).flatten();
+        let mut others = Vec::new();
+        for path in entries.flatten().map(|entry| entry.path()) {
+            let modified = path.metadata().and_then(|file| file.modified());
+            if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > STALE)) {
+                let _ = fs::remove_file(path);
+            } else if path != self.0
+                && let Ok(bytes) = flotilla_os::read(&path)
+                && let Ok(number) = bytes.try_into()
+            {
+                others.push(u64::from_le_bytes(number));
+            }
+        }
+        others
+    }
+}
+
+impl Drop for MemoryBoard {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+/// Returns the bytes that the descendants use together. A result of at most `limit` may be too high.
+fn memory_used(limit: u64) -> u64 {
+    let processes = descendants();
+    let files = memory_files(&processes);
+    // PSS divides a shared page among its users. Reading it walks the page tables, so the upper bound comes first.
+    let proportional = |(thread, resident): &(PathBuf, u64)| {
+        sum(&thread.join("smaps_rollup"), &["Pss:", "SwapPss:"])
+            .or_else(|| thread.exists().then_some(*resident))
+            .unwrap_or(0)
+    };
+    let upper_bound = files + processes.iter().map(|(_, resident)| resident).sum::<u64>();
+    if upper_bound <= limit {
+        upper_bound
+    } else {
+        files + processes.iter().map(proportional).sum::<u64>()
+    }
+}
+
+/// Returns, for each descendant, the directory of one of its threads and its resident and swapped bytes.
+fn descendants() -> Vec<(PathBuf, u64)> {
+    let mut found = Vec::new();
+    let mut open = procfs::own_children();
+    while let Some(pid) = open.pop() {
+        let threads = fs::read_dir(format!("/proc/{pid}/task"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let threads: Vec<_> = threads.map(|entry| entry.path()).collect();
+        open.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
+        // The main thread shows nothing if it has ended before the others.
+        found.extend(threads.into_iter().find_map(|thread| {
+            sum(&thread.join("status"), &["VmRSS:", "VmSwap:"]).map(|resident| (thread, resident))
+        }));
+    }
+    found
+}
+
+/// Returns the bytes in open files of memfd_create(2), which take memory without being mapped.
+fn memory_files(processes: &[(PathBuf, u64)]) -> u64 {
+    let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else {
+        return 0;
+    };
+    let open = processes
+        .iter()
+        .flat_map(|(thread, _)| fs::read_dir(thread.join("fd")))
+        .flatten()
+        .flatten();
+    let files = open
+        .flat_map(|entry| fs::metadata(entry.path()))
+        .filter(|file| file.dev() == sample.st_dev);
+    files
+        .map(|file| (file.ino(), file.blocks() * 512))
+        .collect::<BTreeMap<_, _>>()
+        .values()
+        .sum()
+}
+
+/// Adds up lines such as `Pss:  12 kB`, in bytes. `None` if the file has no such line.
+fn sum(file: &Path, keys: &[&str]) -> Option<u64> {
+    // The name of a process need not be UTF-8.
+    let bytes = fs::read(file).ok()?;
+    let value = |line: &str| {
+        let rest = keys.iter().find_map(|key| line.strip_prefix(key))?;
+        rest.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    String::from_utf8_lossy(&bytes)
+        .lines()
+        .filter_map(value)
+        .reduce(|a, b| a + b)
+        .map(|kib| kib << 10)
 }

@@ -299,8 +299,7 @@ fn a_small_file_is_read_whatever_the_cache_says() {
     let first = scan(&selection, &mut cache).unwrap();
     assert_eq!((first.counts.read, cache.len()), (1, 0));
 
-    let stat =
-        FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
+    let stat = FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
     cache.absorb(vec![StatRecord {
         stat,
         digest: Digest::of(b"stale"),

@@ -1,4 +1,4 @@
-//! A server for unit tests, with the features and faults that BuildGrid does not have. It really runs the wrapper.
+//! A server for tests, with the features and faults that BuildGrid does not have. It really runs the wrapper.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,12 +13,13 @@ use bazel_remote_apis::google::bytestream::*;
 use bazel_remote_apis::google::longrunning::{Operation, operation};
 use bazel_remote_apis::google::protobuf::Any;
 use bazel_remote_apis::google::rpc;
+use flotilla_messages::inputs::Digest as OwnDigest;
+use flotilla_os::process::RunId;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use prost::Message;
+use sha2::Digest as _;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Code, Request, Response, Status, Streaming, async_trait};
-
-use crate::hashing::HashFunction;
 
 type Answer<T> = Result<Response<T>, Status>;
 type Answers<T> = BoxStream<'static, Result<T, Status>>;
@@ -57,7 +58,7 @@ pub struct DoubleState {
 
 #[derive(Clone)]
 pub struct Double {
-    function: HashFunction,
+    function: digest_function::Value,
     zstd: bool,
     state: Arc<Mutex<DoubleState>>,
 }
@@ -66,7 +67,7 @@ impl Double {
     /// Starts a server that wants the header `token: secret`, and takes batches of 64 KiB.
     pub fn start(function: digest_function::Value, zstd: bool) -> (Self, SocketAddr) {
         let double = Self {
-            function: HashFunction(function),
+            function,
             zstd,
             state: Arc::default(),
         };
@@ -93,7 +94,15 @@ impl Double {
     }
 
     fn put(&self, bytes: Vec<u8>) -> Digest {
-        let digest = self.function.of(&bytes);
+        let hexadecimal = |hash: &[u8]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = match self.function {
+            digest_function::Value::Blake3 => OwnDigest::of(&bytes).to_string(),
+            digest_function::Value::Sha256 => hexadecimal(&sha2::Sha256::digest(&bytes)),
+            digest_function::Value::Sha512 => hexadecimal(&sha2::Sha512::digest(&bytes)),
+            other => unreachable!("{other:?}"),
+        };
+        let size_bytes = bytes.len() as i64;
+        let digest = Digest { hash, size_bytes };
         self.state().blobs.insert(digest.hash.clone(), bytes);
         digest
     }
@@ -122,7 +131,7 @@ impl Double {
         } else {
             "/blobs/"
         };
-        let function = if self.function.0 == digest_function::Value::Blake3 {
+        let function = if self.function == digest_function::Value::Blake3 {
             "blake3/"
         } else {
             ""
@@ -227,7 +236,7 @@ impl capabilities_server::Capabilities for Double {
             .get("token")
             .filter(|token| *token == "secret")
             .ok_or(Status::unauthenticated("who?"))?;
-        let function = self.function.0.into();
+        let function = self.function.into();
         let zstd = Vec::from_iter(self.zstd.then_some(compressor::Value::Zstd.into()));
         let cache = CacheCapabilities {
             digest_functions: vec![function],
@@ -259,7 +268,7 @@ impl execution_server::Execution for Double {
     async fn execute(&self, request: Request<ExecuteRequest>) -> Answer<Answers<Operation>> {
         let fault = self.state().faults.pop();
         let this = self.clone();
-        let name = crate::server::uuid();
+        let name = RunId::random().to_string();
         if let Some(Fault::Evicted) = fault {
             self.state().blobs.clear();
         }
@@ -294,7 +303,9 @@ impl execution_server::Execution for Double {
             ..begun.clone()
         };
         match fault {
-            Some(Fault::Broken) => drop(self.state().operations.insert(name, done)),
+            Some(Fault::Broken) => {
+                self.state().operations.insert(name, done);
+            }
             Some(Fault::Forgotten) => {}
             Some(Fault::Short(count)) => {
                 self.state().operations.insert(name, done);

@@ -1,8 +1,17 @@
 //! Tests of the gateway, with the real wrapper and a double of a server.
 
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test that cannot go on has failed"
+)]
+
+mod double;
+
 use std::fs;
 use std::num::NonZeroU16;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,20 +26,19 @@ use flotilla_messages::port::work::{
 use flotilla_messages::{
     Arg, Exit, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
 };
+use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
 use flotilla_store::inputs::{Selection, StatCache, scan};
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::Code;
 
-use crate::action::WRAPPER;
 use crate::double::{Double, Fault};
-use crate::{CacheUse, RemoteGateway, RemoteSettings};
 
 /// A server, and a tree whose engine is `sh -c`.
 struct Site {
     double: Double,
     settings: RemoteSettings,
     root: tempfile::TempDir,
-    probes: Vec<Vec<String>>,
+    engine: Native,
     /// The bytes of inputs that the last job has sent.
     sent: u64,
 }
@@ -49,6 +57,10 @@ impl Site {
         fs::write(root.path().join("t/large"), "0123456789".repeat(300_000)).unwrap();
         fs::write(root.path().join("t/small"), "typed\n".repeat(100)).unwrap();
         symlink("large", root.path().join("t/link")).unwrap();
+        // The server gets a script instead of the program, which is large in a debug build.
+        let runner = root.path().join("runner");
+        let program = env!("CARGO_BIN_EXE_wrap-action");
+        fs::write(&runner, format!("#!/bin/sh\nexec '{program}' \"$@\"\n")).unwrap();
         let settings = RemoteSettings {
             authority: address.to_string(),
             tls: false,
@@ -61,13 +73,14 @@ impl Site {
             jobs: NonZeroU16::MIN,
             cache: CacheUse::Off,
             digests: None,
-            builtin: Vec::new(),
+            builtin: vec![runner.into()],
+            binaries: None,
         };
         Self {
             double,
             settings,
             root,
-            probes: Vec::new(),
+            engine: Native::here(),
             sent: 0,
         }
     }
@@ -81,10 +94,7 @@ impl Site {
             ..Selection::default()
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
-        let engine = Engine::Native(Native {
-            probes: self.probes.clone(),
-            ..Native::here()
-        });
+        let engine = Engine::Native(self.engine.clone());
         let mut packet = WorkPacket {
             root: tree.root,
             client_root: root.display().to_string(),
@@ -159,11 +169,49 @@ fn script(text: &str) -> TestCase {
     }
 }
 
-#[test]
-fn the_wrapper_is_small_and_static() {
-    assert!(WRAPPER.len() <= 2_000_000, "{}", WRAPPER.len());
-    // A dynamic program names its loader in its first page.
-    assert!(!WRAPPER[..4096].windows(3).any(|bytes| bytes == b"ld-"));
+#[tokio::test]
+async fn a_runner_that_does_not_start_there_is_explained_and_can_be_replaced() {
+    let mut site = Site::new(Sha256, false);
+    site.engine.probes = vec![vec!["t/sh".into(), "true".into()]];
+    let dir = site.root.path().to_owned();
+    fs::rename(dir.join("runner"), dir.join("runner-vax-linux")).unwrap();
+    let loader = "#!/bin/sh\necho \"$0: version GLIBC_9 not found\" >&2; exit 1";
+    fs::write(dir.join("runner"), loader).unwrap();
+    assert_eq!(
+        site.run(script("")).await.unwrap_err(),
+        "the server cannot run an action: the wrapper ended with exit code 1 and no report: ./runner: version GLIBC_9 \
+         not found; this build of runner does not run on the workers, whose C library may be older or missing: pass one \
+         that does, such as a static one, with --worker-binaries"
+    );
+    site.engine.arch = "vax".into();
+    let reason = site.run(script("")).await.unwrap_err();
+    assert!(
+        reason.contains("a build named runner-vax-linux"),
+        "{reason}"
+    );
+    site.settings.binaries = Some(dir);
+    assert_eq!(site.stdout(script("echo a")).await, "a\n");
+}
+
+#[tokio::test]
+async fn a_test_does_not_outlive_a_wrapper_that_is_killed() {
+    let mut site = Site::new(Sha256, false);
+    let fifo = site.root.path().join("fifo");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&fifo)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let test = script(&format!(
+        "exec >{}; kill -9 $PPID; sleep 1000",
+        fifo.display()
+    ));
+    // The pipe ends with the last process of the test.
+    let ended = tokio::task::spawn_blocking(move || fs::read(fifo));
+    site.unable(test).await;
+    ended.await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -225,6 +273,8 @@ async fn signals_timeouts_and_leftovers_are_reported() {
         (flooded.judgement.outcome, flooded.output.exit),
         (Outcome::Timeout, Exit::Signal(9))
     );
+    let stopped = site.judged(script("kill -STOP $$")).await;
+    assert_eq!(stopped.judgement.outcome, Outcome::Timeout);
     let left = site
         .judged(script("setsid sleep 1000 &"))
         .await
@@ -350,7 +400,7 @@ async fn faults_of_the_server_are_mended_or_are_no_verdict() {
 #[tokio::test]
 async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
     let mut site = Site::new(Sha256, false);
-    site.probes = vec![vec!["t/sh".into(), "no-such-loader".into()]];
+    site.engine.probes = vec![vec!["t/sh".into(), "no-such-loader".into()]];
     assert!(
         site.run(script(""))
             .await

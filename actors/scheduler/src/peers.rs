@@ -1,0 +1,50 @@
+//! What a run needs of the machines that help it. The cluster crate implements this.
+
+use std::fmt::Debug;
+use std::path::Path;
+use std::sync::Arc;
+
+use actix::{Addr, Message, Recipient};
+use flotilla_execution::executor::ExecutorId;
+use flotilla_messages::{Cases, ExecSettings};
+
+use crate::aggregator::ResultAggregator;
+use crate::changes::InputWatch;
+use crate::scheduler::Scheduler;
+
+/// The parts of a run that its executors work with.
+#[derive(Clone)]
+pub struct RunParts {
+    /// Makes the case of each lease.
+    pub cases: Arc<dyn Cases>,
+    /// Knows which inputs have changed during the run.
+    pub watch: Arc<InputWatch>,
+    /// Executors join it, and answer its leases.
+    pub scheduler: Addr<Scheduler>,
+    /// Takes the events for the reports.
+    pub aggregator: Addr<ResultAggregator>,
+}
+
+/// Brings other machines into a run as executors.
+pub trait PeerSource: Debug {
+    /// Returns how often a test that is suspected of killing executors runs alone on a peer before it is given up.
+    fn infra_retries(&self) -> u32;
+
+    /// Whether commands such as ssh will be started on this machine. The processes that these leave are not the run's.
+    fn launches_workers(&self) -> bool;
+
+    /// Begins to bring in peers for the tree at `root`. `idle_local_executor` is this machine's executor, if that runs no
+    /// tests. Must be called in an actix `System`.
+    fn start(
+        self: Box<Self>,
+        root: &Path,
+        exec: ExecSettings,
+        run: RunParts,
+        idle_local_executor: Option<ExecutorId>,
+    ) -> Recipient<StopPeers>;
+}
+
+/// The run is over: say Bye to all peers. Answered when they have received it, or after a time limit.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct StopPeers;
